@@ -74,7 +74,7 @@ refused 'this machine has no such address' ssh root@10.0.0.4 $joins
 refused 'without a certificate' ssh root@10.0.0.4 $joins --listen-client-urls http://0.0.0.0:2379
 
 ssh root@10.0.0.4 "exec $joins --initial-advertise-peer-urls https://10.0.0.4:2380 --advertise-client-urls https://10.0.0.4:2379 2> log" &
-until grep -qs 'connects from 10.0.0.4, which certs/db4.crt does not name' 10.0.0.4/log; do sleep 0.1; done
+until grep -qs 'connects from 10.0.0.4, which is not listed in certs/db4.crt' 10.0.0.4/log; do sleep 0.1; done
 test "$(mainstay member list -o name | wc -l)" = 3
 
 # A start that fails leaves no learner.
