@@ -7,7 +7,7 @@ use proto::etcdserverpb as pb;
 use crate::{Finding, Quorum, Seen, Weight, states};
 
 /// A member that is this many entries behind serves old data and cannot become the leader soon.
-pub const BEHIND: u64 = 5000;
+const BEHIND: u64 = 5000;
 
 /// Checks the quorum, each member, and the space in their databases.
 pub fn of_cluster(seen: &[Seen], alarms: &[pb::AlarmMember]) -> Vec<Finding> {
@@ -16,6 +16,19 @@ pub fn of_cluster(seen: &[Seen], alarms: &[pb::AlarmMember]) -> Vec<Finding> {
     members(seen, &mut found);
     space(seen, alarms, &mut found);
     found
+}
+
+/// The finding for a member that is far behind the others.
+pub fn of_lag(one: &Seen, all: &[Seen]) -> Option<Finding> {
+    let newest = states(all).map(|(_, status)| status.raft_index).max()?;
+    let behind = newest.saturating_sub(one.status.as_ref().ok()?.raft_applied_index);
+    (behind > BEHIND).then(|| Finding {
+        weight: Weight::Warn,
+        what: format!("{} is {behind} entries behind", one.title()),
+        at: Vec::new(),
+        why: "its stale reads are old, and it cannot become the leader",
+        next: "check its disk (`mainstay bench disk` in its data directory) and its network".into(),
+    })
 }
 
 /// The finding for a backup that is not current.
@@ -128,19 +141,7 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
             next: "run `mainstay status` again; then check the connections between the peer URLs".into(),
         });
     }
-    let newest = states(seen).map(|(_, status)| status.raft_index).max().unwrap_or(0);
-    for (one, status) in states(seen) {
-        let behind = newest.saturating_sub(status.raft_applied_index);
-        if behind > BEHIND {
-            found.push(Finding {
-                weight: Weight::Warn,
-                what: format!("{} is {behind} entries behind", one.title()),
-                at: Vec::new(),
-                why: "its stale reads are old, and it cannot become the leader",
-                next: "check its disk (`mainstay bench disk` in its data directory) and its network".into(),
-            });
-        }
-    }
+    found.extend(states(seen).filter_map(|(one, _)| of_lag(one, seen)));
     let mut versions: Vec<&str> = states(seen).map(|(_, status)| status.version.as_str()).collect();
     versions.sort_unstable();
     versions.dedup();

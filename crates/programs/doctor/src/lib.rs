@@ -8,7 +8,7 @@ mod metrics;
 mod pages;
 mod seen;
 
-pub use cluster::{BEHIND, of_backup, of_cluster};
+pub use cluster::{of_backup, of_cluster, of_lag};
 pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
 pub use metrics::Metrics;

@@ -7,7 +7,7 @@ use std::{
 
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
-use doctor::{BEHIND, Quorum, Seen, states};
+use doctor::{Quorum, Seen, states};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
@@ -122,15 +122,8 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
 }
 
 fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
-    let newest = states(seen).map(|(_, status)| status.raft_index).max().unwrap_or(0);
     for (one, status) in states(seen) {
-        let behind = newest.saturating_sub(status.raft_applied_index);
-        if behind > BEHIND {
-            troubles.push(Trouble::amber(
-                format!("{} is {behind} entries behind", one.title()),
-                "check its disk (`mainstay bench disk` in its data directory) and its network",
-            ));
-        }
+        troubles.extend(doctor::of_lag(one, seen).map(|lag| Trouble::amber(lag.what, lag.next)));
         if UNSAFE.contains(&status.version.as_str()) {
             troubles.push(Trouble::red(
                 format!("{} runs {}, which can corrupt data when it crashes", one.title(), status.version),
