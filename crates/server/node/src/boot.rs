@@ -681,7 +681,7 @@ fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
     let Ready { repairs: _, mut parts, mut log, backend, reader, space, handle, published } = ready;
     let failed =
         |e| BootError::Raft(format!("cannot start a thread: {e}; raise the limits for memory and processes"));
-    log.start_segments().map_err(failed)?;
+    log.start_workers().map_err(failed)?;
     parts.log.start("log", log).map_err(failed)?;
     parts.backend.start("backend", backend).map_err(failed)?;
     parts.reader.start("reader", reader).map_err(failed)?;

@@ -7,6 +7,7 @@
 
 mod journal;
 mod segments;
+mod side;
 mod snapshots;
 
 use std::{
@@ -27,6 +28,7 @@ use wal::{SegmentPreparer, Wal};
 pub(crate) use self::{
     journal::Journal,
     segments::{SegmentJob, SegmentKeeper},
+    side::{SideJob, SideSyncer},
 };
 
 use crate::{
@@ -70,6 +72,9 @@ pub(crate) struct LogThread {
     wal: Wal,
     preparer: SegmentPreparer,
     segments: Worker<SegmentJob>,
+    pub(crate) side: Worker<SideJob>,
+    /// Whether the side file was abandoned at the last check.
+    side_has_failed: bool,
     /// A hard state that was not written yet because only its commit index is newer.
     held: Option<HardState>,
     /// Snapshots whose `.snap` file is being written, oldest first.
@@ -90,7 +95,7 @@ impl JobHandler for LogThread {
             Ok(false) => {}
             Err(error) => self.report(LogDone::Failed(error)),
         }
-        self.stop_segments();
+        self.stop_workers();
         false
     }
 }
@@ -112,9 +117,33 @@ impl LogThread {
         snap_dir: PathBuf,
         core: Arc<Inbox<Input>>,
     ) -> LogThread {
-        let preparer = wal.preparer();
-        let (segments, unrecorded) = (Worker::default(), Vec::new());
-        LogThread { wal, preparer, segments, held: None, unrecorded, disk, snap_dir, core }
+        LogThread {
+            preparer: wal.preparer(),
+            wal,
+            segments: Worker::default(),
+            side: Worker::default(),
+            side_has_failed: false,
+            held: None,
+            unrecorded: Vec::new(),
+            disk,
+            snap_dir,
+            core,
+        }
+    }
+
+    /// Starts the threads for the work that appends do not wait for.
+    pub(crate) fn start_workers(&mut self) -> std::io::Result<()> {
+        let (keeper, _) = self.segments();
+        self.segments.start("log-segments", keeper)?;
+        self.side.start("log-side", SideSyncer).inspect_err(|_| self.stop_workers())
+    }
+
+    /// Waits until these threads have done their jobs and exited.
+    fn stop_workers(&mut self) {
+        self.segments.send(SegmentJob::Stop);
+        self.side.send(SideJob::Stop);
+        self.segments.join();
+        self.side.join();
     }
 
     /// Returns `false` after a stop job.

@@ -22,7 +22,7 @@ use crate::{
     core::Core,
     inbox::Inbox,
     input::Input,
-    log_thread::{LogThread, SegmentKeeper},
+    log_thread::{LogThread, SegmentKeeper, SideSyncer},
     reader_thread::Reader,
     space::Space,
 };
@@ -35,6 +35,8 @@ pub enum Part {
     Log,
     /// Creates WAL segments in advance, and removes old ones.
     Segments,
+    /// Syncs the side files of the WAL.
+    Side,
     /// Commits to the backend file.
     Backend,
     /// Reads history and hashes.
@@ -43,7 +45,7 @@ pub enum Part {
 
 impl Part {
     /// All of them.
-    pub const ALL: [Part; 4] = [Part::Log, Part::Segments, Part::Backend, Part::Reader];
+    pub const ALL: [Part; 5] = [Part::Log, Part::Segments, Part::Side, Part::Backend, Part::Reader];
 }
 
 /// A member without threads.
@@ -54,6 +56,7 @@ pub struct Stepped {
     stage: Stage,
     log: ManualWorker<LogThread>,
     segments: ManualWorker<SegmentKeeper>,
+    side: ManualWorker<SideSyncer>,
     backend: ManualWorker<BackendThread>,
     reader: ManualWorker<Reader>,
     space: Arc<Space>,
@@ -98,6 +101,7 @@ impl Stepped {
         }
         let (keeper, segment_jobs) = log.segments();
         let mut stepped = Stepped {
+            side: ManualWorker::new(SideSyncer, log.side.jobs()),
             log: ManualWorker::new(log, parts.log.jobs()),
             segments: ManualWorker::new(keeper, segment_jobs),
             backend: ManualWorker::new(backend, parts.backend.jobs()),
@@ -177,6 +181,7 @@ impl Stepped {
         match part {
             Part::Log => self.log.take_jobs(),
             Part::Segments => self.segments.take_jobs(),
+            Part::Side => self.side.take_jobs(),
             Part::Backend => self.backend.take_jobs(),
             Part::Reader => self.reader.take_jobs(),
         }
@@ -190,6 +195,7 @@ impl Stepped {
         match part {
             Part::Log => self.log.turn(may),
             Part::Segments => self.segments.turn(may),
+            Part::Side => self.side.turn(may),
             Part::Backend => self.backend.turn(may),
             Part::Reader => self.reader.turn(may),
         }

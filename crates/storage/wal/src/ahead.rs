@@ -27,16 +27,17 @@ impl Ahead {
     }
 
     /// Called before a batch of `batch` bytes is written at `start`. A failure, such as a full disk, does not
-    /// matter. The first part of a segment is never prepared, because many logs in tests are short.
-    pub(crate) fn prepare(&mut self, file: &dyn File, start: u64, batch: u64) {
+    /// matter. The first part of a segment is never prepared, because many logs in tests are short. Nothing is
+    /// prepared beyond `full`, the size of a segment, because truncating the file would cost the cut another sync.
+    pub(crate) fn prepare(&mut self, file: &dyn File, start: u64, batch: u64, full: u64) {
         self.batch = (self.batch * 15 + batch) / 16;
         let end = start + batch;
-        if end < ZEROS_AHEAD_BYTES {
+        if !(ZEROS_AHEAD_BYTES..full).contains(&end) {
             return;
         }
-        let zeros = (end + ZEROS_AHEAD_BYTES).next_multiple_of(ZEROS_WRITE_BYTES);
+        let zeros = (end + ZEROS_AHEAD_BYTES).next_multiple_of(ZEROS_WRITE_BYTES).min(full);
         if zeros > self.allocated {
-            self.allocated = zeros + ALLOCATED_AHEAD_BYTES;
+            self.allocated = (zeros + ALLOCATED_AHEAD_BYTES).min(full);
             let _ = file.allocate(start, self.allocated - start);
         }
         if self.batch <= ZEROS_FOR_BATCHES_MAX && end > self.zeros {
@@ -48,7 +49,7 @@ impl Ahead {
 
 fn write_zeros(file: &dyn File, mut at: u64, end: u64) -> std::io::Result<()> {
     while at < end {
-        let next = (at + 1).next_multiple_of(ZEROS_WRITE_BYTES);
+        let next = (at + 1).next_multiple_of(ZEROS_WRITE_BYTES).min(end);
         file.write_if_room_at(&ZEROS[..(next - at) as usize], at)?;
         at = next;
     }
@@ -71,7 +72,7 @@ mod tests {
         ahead.begin(0);
         while end < 8 << 20 {
             let calls = disk.io_count();
-            ahead.prepare(&*file, end, batch);
+            ahead.prepare(&*file, end, batch, u64::MAX);
             // Some of these I/O calls may be allocations.
             zeros += disk.io_count() - calls;
             file.write_all_at(&vec![1; batch as usize], end).unwrap();
@@ -99,7 +100,7 @@ mod tests {
         let file = disk.open(Path::new("/f"), OpenMode::Create).unwrap();
         disk.set_capacity(Some(1000));
         for batch in [1000, 1 << 20] {
-            Ahead::default().prepare(&*file, 1 << 20, batch);
+            Ahead::default().prepare(&*file, 1 << 20, batch, u64::MAX);
         }
         assert_eq!(file.len().unwrap(), 0);
     }

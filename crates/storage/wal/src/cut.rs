@@ -15,6 +15,7 @@ use crate::{
     prepare::{SegmentPreparer, create_locked},
     record::{Metadata, SnapshotRecord, encode_hard_state},
     side::{self, Row, SideWriter},
+    side_sync::SideSync,
     wal::{LiveSegment, Side, Wal, parent},
 };
 
@@ -65,6 +66,7 @@ impl Wal {
             last_index: 0,
             snapshots: vec![(0, 0)],
             side: Side::Off,
+            side_sync: SideSync::default(),
             unsynced: false,
             poisoned: None,
         };
@@ -132,7 +134,11 @@ impl Wal {
                 }
             }
             let side = SideWriter::open(&*self.disk, &dir, name, binding)?;
-            self.disk.sync_dir(&dir)?;
+            if afresh {
+                self.disk.sync_dir(&dir)?;
+            } else {
+                self.side_sync.dir = Some((self.disk.clone(), dir));
+            }
             Ok(side)
         })();
         self.side = match opened {
@@ -163,16 +169,15 @@ pub(crate) fn make_side_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 }
 
 /// Begins the next segment (contract/semantics.md 14.20). The log on disk is complete after every step.
+/// Writes wait for all of it, so it makes only the syncs that the next batch depends on.
 pub(crate) fn cut(wal: &mut Wal) -> Result<(), WalError> {
     let (old, old_path) = (wal.tail_file()?, wal.tail_path());
     if old.len().doing("measure", &old_path)? != wal.end {
         old.set_len(wal.end).doing("cut", &old_path)?;
+        wal.unsynced = true;
     }
-    old.sync_data().doing("sync", &old_path)?;
-    wal.with_side(|side| {
-        side.flush()?;
-        side.sync()
-    });
+    wal.sync_now()?;
+    wal.defer_side_sync();
 
     let building = wal.dir.join(CUT);
     let file = new_segment_file(wal, &building)?;

@@ -50,6 +50,7 @@ mod purge;
 mod record;
 mod rotate;
 mod side;
+mod side_sync;
 pub mod snap;
 mod tail;
 mod wal;
@@ -69,6 +70,7 @@ pub use prepare::SegmentPreparer;
 pub use purge::Retired;
 pub use record::{Metadata, Record, SnapshotRecord};
 pub use rotate::OldSegments;
+pub use side_sync::SideSync;
 pub use wal::Wal;
 pub use walk::Located;
 

@@ -18,6 +18,7 @@ use crate::{
     prepare::{SegmentPreparer, lock},
     record::Record,
     side::{self, Row, SideWriter},
+    side_sync::SideSync,
     wal::{LiveSegment, Side, Wal, parent},
     walk::{Located, Segment, Walked, walk},
 };
@@ -92,6 +93,7 @@ impl Wal {
             last_index: recovered.entries.last().map_or(recovered.start.index, |entry| entry.index),
             snapshots,
             side: Side::Off,
+            side_sync: SideSync::default(),
             unsynced: false,
             poisoned: None,
         };

@@ -228,11 +228,12 @@ impl SideWriter {
 
     /// Syncs the file.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
-        if self.unsynced {
-            self.file.sync_data()?;
-            self.unsynced = false;
-        }
-        Ok(())
+        self.take_unsynced().map_or(Ok(()), |file| file.sync_data())
+    }
+
+    /// Returns the file if it was written since the last call. The caller must sync it.
+    pub(crate) fn take_unsynced(&mut self) -> Option<Arc<dyn File>> {
+        std::mem::take(&mut self.unsynced).then(|| Arc::clone(&self.file))
     }
 }
 

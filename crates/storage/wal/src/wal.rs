@@ -19,12 +19,13 @@ use crate::{
     cut,
     error::{Context, WalError},
     frame::{Encoder, RecordKind},
-    limits::{BUFFER_KEPT_BYTES, BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX, UNCACHED_BYTES_MIN},
+    limits::{BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX, UNCACHED_BYTES_MIN},
     name::SegmentName,
     options::WalOptions,
     prepare::SegmentPreparer,
     record::{Metadata, Record, SnapshotRecord, encode_hard_state},
     side::{Row, SideWriter},
+    side_sync::SideSync,
 };
 
 /// A log that is open for writing. Locks ensure that there is only one per directory.
@@ -59,6 +60,7 @@ pub struct Wal {
     /// The remaining snapshot records, each with the sequence number of its segment; oldest first.
     pub(crate) snapshots: Vec<(u64, u64)>,
     pub(crate) side: Side,
+    pub(crate) side_sync: SideSync,
     pub(crate) preparer: SegmentPreparer,
     /// Whether something was written since the last sync.
     pub(crate) unsynced: bool,
@@ -140,20 +142,6 @@ impl Wal {
     /// Every error poisons the log.
     pub fn cut_if_due(&mut self) -> Result<(), WalError> {
         self.guarded(Wal::cut_if_due_now)
-    }
-
-    /// Syncs the side file. Should be called about once a second: if rows are lost in a power loss, their
-    /// records are unprotected. Errors are shown by [`Wal::side_error`].
-    /// Also frees the memory that large batches have needed.
-    pub fn sync_side(&mut self) {
-        self.release_buffer_above(BUFFER_KEPT_BYTES);
-        let flush = !self.unsynced && self.poisoned.is_none();
-        self.with_side(|side| {
-            if flush {
-                side.flush()?;
-            }
-            side.sync()
-        });
     }
 
     /// Syncs everything and removes the prepared segment. A log that is dropped without this loses nothing.
@@ -308,9 +296,7 @@ impl Wal {
     fn write_buffer(&mut self) -> Result<(), WalError> {
         let file = self.tail_file()?;
         let bytes = self.encoder.buffer.len() as u64;
-        if self.end + bytes < self.options.segment_bytes {
-            self.ahead.prepare(&*file, self.end, bytes);
-        }
+        self.ahead.prepare(&*file, self.end, bytes, self.options.segment_bytes);
         // From here on, the state on disk is unknown until the next sync.
         self.unsynced = true;
         let written = if bytes < UNCACHED_BYTES_MIN {
@@ -325,7 +311,7 @@ impl Wal {
         Ok(())
     }
 
-    fn release_buffer_above(&mut self, bytes: usize) {
+    pub(crate) fn release_buffer_above(&mut self, bytes: usize) {
         if self.encoder.buffer.capacity() > bytes {
             (self.encoder.buffer, self.encoder.encrypted) = (Vec::new(), Vec::new());
         }

@@ -16,12 +16,6 @@ use crate::{
 };
 
 impl LogThread {
-    /// Starts a thread that creates and removes segments.
-    pub(crate) fn start_segments(&mut self) -> std::io::Result<()> {
-        let (keeper, _) = self.segments();
-        self.segments.start("log-segments", keeper)
-    }
-
     /// The worker that creates and removes segments, and its jobs, for a caller that runs it without a
     /// thread.
     pub(crate) fn segments(&self) -> (SegmentKeeper, Arc<Inbox<SegmentJob>>) {
@@ -32,12 +26,6 @@ impl LogThread {
             core: Arc::clone(&self.core),
         };
         (keeper, self.segments.jobs())
-    }
-
-    /// Waits until the worker has done its jobs and exited.
-    pub(super) fn stop_segments(&mut self) {
-        self.segments.send(SegmentJob::Stop);
-        self.segments.join();
     }
 
     /// See [`LogJob::LeaveOldKeys`](super::LogJob::LeaveOldKeys).

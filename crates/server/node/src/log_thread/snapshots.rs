@@ -50,10 +50,10 @@ impl LogThread {
             LogJob::LeaveOldKeys { data_key, below, may_retire } => {
                 self.leave_old_keys(data_key, below, may_retire).map_err(|e| e.to_string())?;
             }
-            LogJob::SyncSide => self.wal.sync_side(),
+            LogJob::SyncSide => self.begin_side_sync(),
             LogJob::Stop => {
                 self.sync_all()?;
-                self.stop_segments();
+                self.stop_workers();
                 // The stopping core no longer reports whether the `.snap` file was written, so write the file again.
                 if let Some(snapshot) = self.unrecorded.pop().filter(|last| !self.is_outdated(last)) {
                     write_snap_file(&*self.disk, &self.snap_dir, &snapshot)?;

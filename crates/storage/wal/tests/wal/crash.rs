@@ -153,16 +153,10 @@ fn check_image(image: SimDisk, options: &WalOptions, expected: &Expected, contex
     assert_eq!(after.entries[..after.entries.len() - 3], found.entries, "{context}");
     assert_eq!(after.entries.last(), Some(&entry(next + 2, 99, 400)), "{context}");
     if torn {
-        crash_in_repair(expected, options, context, &image);
+        let (_, found) = open(&image.kill(), options).unwrap_or_else(|e| panic!("{context}, killed: {e}"));
+        assert!(found.start.index >= expected.snapshots.0, "{context}");
     }
     torn
-}
-
-/// Checks that the repaired image still opens, with its snapshot record, after the process is killed.
-fn crash_in_repair(expected: &Expected, options: &WalOptions, context: &str, image: &SimDisk) {
-    let killed = image.kill();
-    let (_, found) = open(&killed, options).unwrap_or_else(|e| panic!("{context}, killed: {e}"));
-    assert!(found.start.index >= expected.snapshots.0, "{context}");
 }
 
 #[test]

@@ -177,6 +177,30 @@ fn prepared_segments_contain_zeros_and_are_used() {
     assert!(!disk.exists(&wal_dir().join("0.tmp")).unwrap());
 }
 
+/// Writes wait for a cut. With six syncs, it took seconds on a busy disk.
+#[test]
+fn a_cut_makes_three_syncs_and_leaves_the_side_files_for_later() {
+    let (disk, options) = (disk(), options(600_000, true));
+    let mut wal = create(&disk, &options);
+    assert!(wal.preparer().prepare().unwrap());
+    while wal.size() < options.segment_bytes {
+        wal.append(&[entry(wal.last_index() + 1, 1, 5000)], state(1, 0)).unwrap();
+    }
+    wal.sync().unwrap();
+    let before = disk.io_count();
+    wal.cut_if_due().unwrap();
+    // Two renames and a write, each with a sync. Then the side file is created and written.
+    assert_eq!((wal.segments().len(), disk.io_count() - before), (2, 3 * 2 + 2));
+    let after_power_loss = || {
+        let (_, found) = open(&disk.crash(CrashPlan::LoseUnsynced), &options).unwrap();
+        (found.entries.len() as u64, found.report.unprotected > 0)
+    };
+    let sync = wal.take_side_sync();
+    assert_eq!(after_power_loss(), (wal.last_index(), true));
+    sync.run().unwrap();
+    assert_eq!(after_power_loss(), (wal.last_index(), false));
+}
+
 #[test]
 fn a_failed_preparation_leaves_the_log_alone() {
     let disk = disk();
