@@ -121,6 +121,7 @@ fn node(settings: &Settings) -> node::Config {
         quota_bytes: storage.quota_bytes,
         quota_reported: storage.quota_reported,
         backend_batch_interval: storage.backend_batch_interval,
+        backend_busy_interval: storage.backend_busy_interval,
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
         work_limits: work_limits(os::memory::limit()),

@@ -35,8 +35,10 @@ use crate::load;
 
 /// The command that makes this program a process of the floor.
 pub(crate) const COMMAND: &str = "floor";
-/// The defaults of `--heartbeat-interval` and `--backend-batch-interval`.
+/// The default of `--heartbeat-interval`.
 const TICK: Duration = Duration::from_millis(100);
+/// A member commits to its database every 500 ms while writes keep arriving.
+const TICKS_PER_COMMIT: u64 = 5;
 const FOLLOWERS: usize = 2;
 
 const PROPOSE: u8 = 0;
@@ -68,7 +70,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
         report_health(&address(flag("--listen-metrics-urls")?))?;
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut member = Member { number, peers, files, ticks, client: None, log: Log::default() };
+        let mut member = Member { number, peers, files, ticks, ticked: 0, client: None, log: Log::default() };
         loop {
             tokio::select! {
                 biased;
@@ -134,6 +136,7 @@ struct Member {
     peers: Vec<Wire>,
     files: Files,
     ticks: Interval,
+    ticked: u64,
     client: Option<Client>,
     log: Log,
 }
@@ -153,7 +156,10 @@ impl Member {
             }
         }
         while self.ticks.poll_tick(cx).is_ready() {
-            self.files.commit()?;
+            self.ticked += 1;
+            if self.ticked.is_multiple_of(TICKS_PER_COMMIT) {
+                self.files.commit()?;
+            }
             if self.number == 0 {
                 self.send(HEARTBEAT, 0, &[]);
             }

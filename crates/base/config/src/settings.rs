@@ -138,8 +138,10 @@ pub struct Storage {
     pub quota_bytes: Option<u64>,
     /// The quota in the reply of Status: as given, or 2 GiB for 0.
     pub quota_reported: i64,
-    /// Maximum time between two commits of the backend.
+    /// Time from a write until the backend commits it.
     pub backend_batch_interval: Duration,
+    /// The same while writes keep arriving. It is only longer if no interval was given.
+    pub backend_busy_interval: Duration,
     /// Number of operations that cause an immediate commit of the backend, never 0.
     pub backend_batch_limit: u64,
     /// Whether free pages are kept in an array instead of a map.

@@ -250,13 +250,21 @@ fn rules_of_files() {
 }
 
 #[test]
+fn a_given_batch_interval_also_holds_under_load() {
+    for (flags, expected) in [(&[][..], [100, 500]), (&["--backend-batch-interval=100ms"], [100, 100])] {
+        let storage = settings(flags).storage;
+        let found = [storage.backend_batch_interval, storage.backend_busy_interval];
+        assert_eq!(found, expected.map(Duration::from_millis));
+    }
+}
+
+#[test]
 fn settings_derived_from_defaults() {
     let settings = settings(&[]);
     assert_eq!(settings.member.data_dir.to_str(), Some("default.etcd"));
     assert_eq!(settings.cluster.initial, "default=http://localhost:2380");
     assert_eq!((settings.raft.tick, settings.raft.election_ticks), (Duration::from_millis(100), 10));
     assert_eq!((settings.storage.quota_bytes, settings.storage.quota_reported), (Some(2 << 30), 2 << 30));
-    assert_eq!(settings.storage.backend_batch_interval, Duration::from_millis(100));
     assert_eq!((settings.storage.backend_batch_limit, settings.compaction.batch_limit), (10_000, 1000));
     assert_eq!(
         (settings.compaction.auto, settings.compaction.sleep),

@@ -73,8 +73,10 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     /// The quota that `Status` reports: the flag as given, 2 GiB for 0.
     pub quota_reported: i64,
-    /// Longest time between two backend commits while there is something to commit.
+    /// Time from the last write until the backend commits it.
     pub backend_batch_interval: Duration,
+    /// Time between two backend commits while writes keep arriving.
+    pub backend_busy_interval: Duration,
     /// Number of operations that triggers an immediate backend commit.
     pub backend_batch_limit: usize,
     /// Largest proposal, in bytes of the encoded `InternalRaftRequest`.
@@ -207,6 +209,7 @@ impl Config {
             quota_bytes: Some(QUOTA_BYTES_DEFAULT),
             quota_reported: QUOTA_BYTES_DEFAULT as i64,
             backend_batch_interval: Duration::from_millis(100),
+            backend_busy_interval: Duration::from_millis(500),
             backend_batch_limit: 10_000,
             request_bytes_max: defaults::REQUEST_BYTES_MAX,
             log_queue_bytes_max: 256 << 20,

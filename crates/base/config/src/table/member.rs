@@ -98,7 +98,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-interval",
         Kind::Duration,
         "0",
-        "Time between two backend commits; 0 for 100ms. While writes keep arriving, a commit may be half an interval late.",
+        "Time between two backend commits; 0 for 100ms, or 500ms while writes keep arriving. Under load, a commit may be half an interval late.",
     ),
     Flag::new(
         "backend-batch-limit",

@@ -4,6 +4,8 @@
 //! durable in the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot record in
 //! the WAL are written only after the backend contains at least their index.
 
+mod schedule;
+
 use std::{collections::VecDeque, time::Duration};
 
 use bolt::Snapshot;
@@ -15,6 +17,7 @@ use types::{
     raft::SnapshotMeta,
 };
 
+use self::schedule::Schedule;
 use super::{
     Raft,
     after_flush::AfterFlush,
@@ -40,6 +43,8 @@ const SNAPSHOT_BYTES: u64 = 256 << 20;
 const BATCH_BYTES: u64 = 2 << 20;
 /// If `--backend-batch-limit` asks for larger batches, they may have this many bytes for each operation.
 const BATCH_BYTES_PER_WRITE: u64 = 200;
+/// A generous estimate of how many bytes the file grows for each byte of a batch's keys and values.
+const GROWTH_PER_BYTE: u64 = 4;
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
@@ -56,10 +61,8 @@ pub(super) struct Persist {
     waiting: Option<Batch>,
     /// The batch that the backend thread is writing, and the total bytes put up to its end.
     running: Option<(SnapshotBase, u64)>,
-    /// When the batch interval ends; `None` while nothing has changed.
-    due: Option<Moment>,
-    /// Until when the next batch may wait for an append, which makes its commit index durable without an extra sync.
-    waits_until: Option<Moment>,
+    /// When the next batch is sealed; `None` while nothing has changed.
+    schedule: Option<Schedule>,
     /// Whether a call waits for a commit, so that the next batch must be sealed immediately.
     wanted: bool,
     /// The number of the last sealed batch.
@@ -89,6 +92,8 @@ struct Batch {
     sealed: Sealed,
     /// Total bytes put up to its end.
     put_bytes: u64,
+    /// Until when it may wait for an append, which makes its commit index durable without an extra sync.
+    waits_until: Option<Moment>,
 }
 
 /// A raft snapshot without its database.
@@ -120,8 +125,7 @@ impl Persist {
             base,
             waiting: None,
             running: None,
-            due: None,
-            waits_until: None,
+            schedule: None,
             wanted: false,
             last_batch: 0,
             after: VecDeque::new(),
@@ -163,8 +167,12 @@ impl Persist {
 
     /// When [`Persist::seal_if_due`] must be called next.
     pub(super) fn next_seal(&self) -> Option<Moment> {
+        let next = match &self.waiting {
+            Some(batch) => batch.waits_until,
+            None => self.schedule.as_ref().map(Schedule::wake),
+        };
         // While the state is being replaced, nothing can be sealed, so a due batch must not wake the core.
-        self.waits_until.filter(|_| !self.installation.is_running())
+        next.filter(|_| !self.installation.is_running())
     }
 
     /// Whether a sealed batch is not durable yet.
@@ -252,33 +260,43 @@ impl Persist {
         if self.is_busy() {
             return;
         }
-        self.waits_until = None;
         if state.is_mid_entry() {
             // The batch follows as soon as the whole entry is applied.
-            self.due = None;
+            self.schedule = None;
             return;
         }
         if !state.is_dirty() {
-            self.due = None;
+            self.schedule = None;
             self.wanted &= self.snapshots.is_forced();
             if !self.wanted {
                 return;
             }
         }
-        let interval = local.config.backend_batch_interval;
-        let due = *self.due.get_or_insert(local.now + interval);
         let writes_max = local.config.backend_batch_limit;
         let bytes_max = BATCH_BYTES.max(BATCH_BYTES_PER_WRITE.saturating_mul(writes_max as u64));
         let full =
             state.dirty_writes() >= writes_max || self.unflushed_bytes(state.counts().put_bytes) >= bytes_max;
-        if !full && !self.wanted {
-            // Another append is only likely within half an interval of the last one.
-            let last = journal.last_entries_at();
-            self.waits_until = Some(last.map_or(due, |at| (at.min(due) + interval / 2).max(due)));
+        if full || self.wanted {
+            return self.seal(state, journal, local.now, None);
         }
-        if due <= local.now || full || self.wanted {
-            self.seal(state, journal, local.now);
-            self.send_sealed(journal, local.now);
+        let schedule = self.schedule.get_or_insert_with(|| {
+            // The quota and the free space only count what is committed, so commits are not postponed near a limit.
+            let size = self.size.total.saturating_add(bytes_max.saturating_mul(GROWTH_PER_BYTE));
+            let has_room = self.gauge.level() == Level::Ample
+                && local.config.quota_bytes.is_none_or(|quota| size < quota);
+            let interval = local.config.backend_batch_interval;
+            Schedule::new(
+                local.now,
+                interval,
+                if has_room { local.config.backend_busy_interval } else { interval },
+            )
+        });
+        if let Some(at) = journal.last_entries_at() {
+            schedule.appended(at);
+        }
+        if schedule.due() <= local.now {
+            let waits_until = schedule.append_expected_until();
+            self.seal(state, journal, local.now, Some(waits_until));
         }
     }
 
@@ -292,47 +310,40 @@ impl Persist {
             return;
         }
         self.snapshots.placed(applied);
-        self.waits_until = None;
         if self.waiting.is_some() {
             let conf_state = state.cluster().conf_state();
             let meta = SnapshotMeta { index: applied, term: state.term(), conf_state };
             self.snapshots_due.push_back(SnapshotBase { meta, membership: state.membership() });
             return;
         }
-        self.seal(state, journal, local.now);
-        self.send_sealed(journal, local.now);
+        self.seal(state, journal, local.now, None);
     }
 
-    fn seal(&mut self, state: &mut State, journal: &mut Journal, now: Moment) {
-        self.due = None;
+    /// Seals a batch, and sends it if that is possible already.
+    fn seal(&mut self, state: &mut State, journal: &mut Journal, now: Moment, waits_until: Option<Moment>) {
+        self.schedule = None;
         self.wanted = false;
         let sealed = state.seal();
         self.last_batch = sealed.batch;
-        self.waiting = Some(Batch { sealed, put_bytes: state.counts().put_bytes });
-        if journal.durable_commit() < state.applied() && journal.is_idle() && self.waits_until.is_none() {
-            journal.sync_hard_state(now);
-        }
+        self.waiting = Some(Batch { sealed, put_bytes: state.counts().put_bytes, waits_until });
+        self.send_sealed(journal, now);
     }
 
     /// Sends the sealed batch to the backend once the backend is idle and a durable hard state covers the batch's
     /// index.
     fn send_sealed(&mut self, journal: &mut Journal, now: Moment) {
-        if self.running.is_some() {
-            return;
-        }
-        let durable =
-            if mutant::is_on(Mutant::DatabaseBeforeLog) { u64::MAX } else { journal.durable_commit() };
-        let Some(batch) = self.waiting.take_if(|batch| batch.sealed.index <= durable) else {
-            if self.waiting.is_some() {
-                self.waits_until.take_if(|until| *until <= now || self.wanted || !self.after.is_empty());
-                if self.waits_until.is_none() && journal.is_idle() {
-                    journal.sync_hard_state(now);
-                }
+        let Some(batch) = &mut self.waiting else { return };
+        let is_awaited = self.wanted || !self.after.is_empty() || !self.snapshots_due.is_empty();
+        batch.waits_until.take_if(|until| *until <= now || is_awaited);
+        if batch.sealed.index > journal.durable_commit() && !mutant::is_on(Mutant::DatabaseBeforeLog) {
+            if batch.waits_until.is_none() && journal.is_idle() {
+                journal.sync_hard_state(now);
             }
             return;
+        }
+        let Some(Batch { sealed, put_bytes, .. }) = self.waiting.take_if(|_| self.running.is_none()) else {
+            return;
         };
-        self.waits_until = None;
-        let Batch { sealed, put_bytes } = batch;
         let Sealed { writes, batch, index, term, conf_state, membership } = sealed;
         let meta = SnapshotMeta { index, term, conf_state };
         self.running = Some((SnapshotBase { meta, membership }, put_bytes));
@@ -370,8 +381,7 @@ impl Persist {
         self.base = SnapshotBase { meta: snapshot.meta.clone(), membership: snapshot.data.clone() };
         self.waiting = None;
         self.running = None;
-        self.due = None;
-        self.waits_until = None;
+        self.schedule = None;
         self.wanted = false;
         self.snapshots = RaftSnapshots::new(index);
         self.snapshots_due.clear();
@@ -464,14 +474,14 @@ impl Persist {
             // The leader's file will replace this one, so there is nothing to seal.
             return true;
         }
-        self.waits_until = None;
-        if !self.is_busy() {
-            if !state.is_dirty() || state.is_mid_entry() {
-                return false;
-            }
-            self.seal(state, journal, now);
+        if self.is_busy() {
+            self.want_commit();
+            self.send_sealed(journal, now);
+        } else if state.is_dirty() && !state.is_mid_entry() {
+            self.seal(state, journal, now, None);
+        } else {
+            return false;
         }
-        self.send_sealed(journal, now);
         true
     }
 

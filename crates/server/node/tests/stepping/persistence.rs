@@ -1,13 +1,21 @@
 //! When batches and raft snapshots are written, and what remains of the log.
 
-use std::{path::Path, pin::pin, sync::Arc};
+use std::{
+    path::Path,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+};
 
 use consensus::{Message, MessageKind};
 use node::{
     Caller, Config,
     stepping::{ManualClock, Part, Stepped},
 };
-use proto::etcdserverpb::{CompactionRequest, MemberAddRequest, PutRequest};
+use proto::etcdserverpb::{CompactionRequest, MemberAddRequest, PutRequest, SnapshotRequest};
+use telemetry::log::Level;
 use vfs::{CrashPlan, Disk, Fault, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
@@ -99,24 +107,105 @@ fn large_values_are_committed_before_the_interval_ends() {
     }
 }
 
+/// Makes a put every 20 ms, and returns the times of the commits in the first 1.2 s. The core only gets the turns that
+/// it asks for.
+fn commit_times(config: Config, puts: u64) -> Vec<u64> {
+    let disk = SimDisk::new();
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    let database = || disk.contents(Path::new("/data/member/snap/db")).unwrap();
+    let commits = |&ms: &u64| {
+        let before = database();
+        if world.member.next_wake().unwrap() <= world.time.now() {
+            world.settle();
+        }
+        if ms % 20 == 0 && ms / 20 < puts {
+            put_at_once(&mut world, 1, 1);
+        }
+        world.wait(10);
+        database() != before
+    };
+    (0..1200).step_by(10).filter(commits).collect()
+}
+
+#[test]
+fn commits_are_postponed_only_while_writes_keep_arriving() {
+    assert_eq!(commit_times(config(), 1), [100]);
+    assert_eq!(commit_times(config(), 12), [220 + 150]);
+    assert_eq!(commit_times(config(), 60), [500, 1000]);
+}
+
+/// The quota is compared with the size of the file, so late commits would let more writes through.
+#[test]
+fn commits_are_not_postponed_near_the_quota() {
+    assert_eq!(commit_times(Config { quota_bytes: Some(8 << 20), ..config() }, 12), [100, 200, 300]);
+}
+
 #[test]
 fn a_batch_waits_for_the_next_append_instead_of_syncing_the_log_itself() {
-    // The pause after the last of five puts, whether a sixth follows, and whether the batch is committed then.
-    for (pause, puts_again, is_committed) in [(20, false, false), (20, true, true), (50, false, true)] {
-        let disk = SimDisk::new();
-        let mut world = World::with(config(), FakePeers::default(), disk.clone());
+    assert_eq!(commit_times(config(), 26)[0], 500);
+    assert_eq!(commit_times(config(), 25), [480 + 50], "no append follows");
+}
+
+#[test]
+fn a_call_that_needs_the_database_ends_the_wait_of_a_batch() {
+    for (puts, pause) in [(2, 0), (25, 20)] {
+        let mut world = World::new();
         world.lead();
-        let database = || disk.contents(Path::new("/data/member/snap/db")).unwrap();
-        let before = database();
-        for wait in [0, 20, 20, 20, 20] {
-            world.wait(wait);
+        for _ in 0..puts {
+            world.wait(20);
             put_at_once(&mut world, 1, 1);
         }
         world.wait(pause);
         world.settle();
-        put_at_once(&mut world, usize::from(puts_again), 1);
-        assert_eq!(database() != before, is_committed, "{pause} ms, {puts_again}");
+        let port = world.member.handle().port();
+        let mut call = pin!(port.snapshot(Caller::default(), SnapshotRequest {}));
+        assert!(poll(&port, &mut call).is_none());
+        world.settle();
+        assert!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()), "after {puts} puts");
     }
+}
+
+#[test]
+fn only_its_own_worker_syncs_the_side_file() {
+    for (stalled, is_protected) in [(Part::Side, false), (Part::Segments, true)] {
+        let disk = SimDisk::new();
+        let mut world = World::on(disk.clone(), 0);
+        world.lead();
+        world.settle();
+        put_at_once(&mut world, 1, 1);
+        let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != stalled).collect();
+        for _ in 0..10 {
+            world.wait(100);
+            world.settle_parts(&others, &mut answer);
+        }
+        let (dir, side) = (Path::new("/data/member/wal"), Path::new("/data/member/mainstay/wal"));
+        let found = wal::read(&disk.crash(CrashPlan::LoseUnsynced), dir, Some(side)).unwrap();
+        assert_eq!(found.report.unprotected == 0, is_protected, "{stalled:?}");
+    }
+}
+
+#[test]
+fn a_side_file_that_cannot_be_written_is_reported_once() {
+    let warnings = Arc::new(AtomicU32::new(0));
+    let counted = Arc::clone(&warnings);
+    let sink: telemetry::scope::Sink = Arc::new(move |line| {
+        counted.fetch_add(u32::from(line.contains("side file")), Ordering::Relaxed);
+    });
+    telemetry::scope::within(Some(telemetry::scope::Scope::new(Some((Level::Warn, sink)))), || {
+        let disk = SimDisk::new();
+        let mut world = World::on(disk.clone(), 0);
+        world.lead();
+        world.settle();
+        assert_eq!(warnings.load(Ordering::Relaxed), 0);
+        // The rows follow the write and the sync of the log.
+        disk.fail_at(disk.io_count() + 2, Fault::Eio);
+        for _ in 0..20 {
+            put_at_once(&mut world, 1, 1);
+            world.wait(100);
+        }
+    });
+    assert_eq!(warnings.load(Ordering::Relaxed), 1);
 }
 
 /// New writes would wait behind all of the compaction's deletes, which can take minutes if their pages are
