@@ -1,6 +1,4 @@
-//! Upgrades and downgrades of members, clusters and files, and the time until a new cluster has a leader.
-
-use std::time::{Duration, Instant};
+//! Upgrades and downgrades of members, clusters and files.
 
 use node::{Caller, Config, Release};
 use proto::etcdserverpb::{DowngradeRequest, downgrade_request::DowngradeAction};
@@ -62,29 +60,4 @@ fn the_cluster_version_follows_upgrades_and_downgrades() {
     all_are(&members, "3.6.0", ("3.6.17", "3.6.0", ""));
     assert_eq!(get(&members[2].port, "k").as_deref(), Some("1"));
     members.iter_mut().for_each(|member| member.stop(&network));
-}
-
-/// The time until a new cluster has its first leader.
-fn first_leader(advance: bool) -> (Duration, Duration) {
-    let network = Network::default();
-    let config = |name: &str| Config {
-        election_ticks: 100,
-        initial_election_tick_advance: advance,
-        ..member_config(name, &NAMES)
-    };
-    let timeout = config("a").tick * config("a").election_ticks;
-    let begun = Instant::now();
-    let mut members = start_cluster_with(&network, &NAMES, config);
-    leader(&members);
-    let took = begun.elapsed();
-    members.iter_mut().for_each(|member| member.stop(&network));
-    (took, timeout)
-}
-
-#[test]
-fn the_first_election_may_come_before_its_timeout() {
-    let (took, timeout) = first_leader(true);
-    assert!(took < timeout, "{took:?} of {timeout:?}");
-    let (took, timeout) = first_leader(false);
-    assert!(took >= timeout, "{took:?} of {timeout:?}");
 }

@@ -181,6 +181,36 @@ fn a_leader_that_installs_a_database_hands_over_once() {
     assert!(matches!(asked[..], [only] if others.contains(&only)), "{asked:?}");
 }
 
+/// The member's own snapshot is older, and the log must not move backwards.
+#[test]
+fn a_leaders_snapshot_overtakes_a_snap_file_that_is_being_written() {
+    let (content, snapshot) = database();
+    let (index, term) = (snapshot.meta.index, snapshot.meta.term + 1);
+    let disk = SimDisk::new();
+    let mut world = World::with(Config { snapshot_count: 2, ..config() }, FakePeers::default(), disk.clone());
+    let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != Part::Segments).collect();
+    world.settle_parts(&others, &mut answer);
+    receive(&disk, index, &content);
+    let (from, to) = (world.peers.0.lock().unwrap().1[0].id.0, world.own());
+    let snapshot = Some(Box::new(snapshot));
+    let message = Message { kind: MessageKind::Snapshot, from, to, term, snapshot, ..Message::default() };
+    world.member.handle().peer_input(PeerInput::Messages(vec![message]));
+    world.settle_parts(&others, &mut answer);
+    let snap_files = || wal::snap::list(&disk, Path::new("/data/member/snap")).unwrap().len();
+    assert_eq!((world.member.figures().unwrap().applied, snap_files()), (index, 1));
+    world.settle();
+    assert_eq!(snap_files(), 2);
+    let found = wal::read(&disk, Path::new("/data/member/wal"), None).unwrap();
+    let mut recorded = Vec::new();
+    let collect = |located: wal::Located| {
+        if let wal::Record::Snapshot(record) = located.record {
+            recorded.push(record.index);
+        }
+    };
+    wal::scan(&disk, Path::new("/data/member/wal"), None, collect).unwrap();
+    assert_eq!((found.start.index, recorded), (index, vec![0, index]));
+}
+
 /// Other members read these metrics to decide whether there is room, and no write may follow for a long time.
 #[test]
 fn the_metrics_have_the_size_of_an_installed_database() {

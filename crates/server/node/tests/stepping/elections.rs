@@ -13,6 +13,24 @@ use vfs::SimDisk;
 
 use crate::stepping::{Delay, FakePeers, World, answer, config};
 
+#[test]
+fn the_first_election_may_come_before_its_timeout() {
+    for advance in [true, false] {
+        let wins_early = |seed| {
+            let config =
+                Config { seed, election_ticks: 100, initial_election_tick_advance: advance, ..config() };
+            let peers = FakePeers(Arc::default(), Some(Instant::now()), Delay::default());
+            let mut world = World::with(config, peers, SimDisk::new());
+            for _ in 0..100 {
+                world.settle();
+                world.wait(100);
+            }
+            world.leads()
+        };
+        assert_eq!([0, 1, 2].map(wins_early), [advance; 3]);
+    }
+}
+
 /// Regression test: a member won a term with the votes of both others before its own vote was durable. After
 /// a power loss it won the same term again, with other entries.
 #[test]
