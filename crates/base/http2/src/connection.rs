@@ -14,6 +14,7 @@ use crate::{
     hpack::Malformed,
     input::{Counts, Input},
     output::Output,
+    probes::Probes,
     reply::{Body, Reply},
     shared::{OUT_MAX, Shared},
 };
@@ -80,6 +81,7 @@ struct Reader<T> {
     /// Whether the mandatory first frame, SETTINGS, has arrived.
     has_settings: bool,
     leaving: Leaving,
+    probes: Probes,
 }
 
 #[derive(Debug)]
@@ -131,6 +133,7 @@ impl<T> Connection<T> {
             last_stream: 0,
             has_settings: false,
             leaving: Leaving::No,
+            probes: Probes::new(),
         };
         Connection { input: Input::default(), reader }
     }
@@ -199,6 +202,19 @@ impl<T> Connection<T> {
     /// Sends a ping, to find out whether the client is still there.
     pub fn ping(&mut self) {
         self.reader.shared.borrow_mut().output.frame(frame::PING, 0, 0, b"are you?");
+    }
+
+    /// Must be called before the output is written, because the answer to a client's bandwidth probe may wait for
+    /// later replies. Returns an id of the probe that still waits; the owner decides when it
+    /// [times out](Connection::time_out_probe).
+    pub fn answer_probe_if_due(&mut self) -> Option<u64> {
+        let shared = &mut *self.reader.shared.borrow_mut();
+        self.reader.probes.answer_if_due(&mut shared.output, shared.send_window_initial, shared.send_window)
+    }
+
+    /// Answers the waiting probe.
+    pub fn time_out_probe(&mut self) {
+        self.reader.probes.time_out(&mut self.reader.shared.borrow_mut().output);
     }
 
     /// Begins a graceful shutdown: requests in progress are served ([`Connection::is_over`]).
@@ -475,7 +491,7 @@ impl<T> Reader<T> {
             return Err(size("PING must have eight bytes"));
         }
         if !head.has(frame::ACK) {
-            self.shared.borrow_mut().output.frame(frame::PING, frame::ACK, 0, payload);
+            self.probes.ping(payload, &mut self.shared.borrow_mut().output);
         } else if self.leaving == Leaving::Announced && payload == LEAVING {
             self.leaving = Leaving::Final;
             self.say_goodbye(Code::NO_ERROR, "");

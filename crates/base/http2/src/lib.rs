@@ -24,6 +24,7 @@ pub mod hpack;
 mod input;
 mod numbers;
 mod output;
+mod probes;
 mod reply;
 mod shared;
 mod streams;

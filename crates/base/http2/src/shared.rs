@@ -27,9 +27,9 @@ pub(crate) struct Shared {
     blocks: Blocks,
     pub(crate) streams: Streams,
     /// Bytes that the client accepts, on all streams together.
-    send_window: i64,
+    pub(crate) send_window: i64,
     /// The initial window of a new stream.
-    send_window_initial: i64,
+    pub(crate) send_window_initial: i64,
     /// Longest payload of a frame to the client, in bytes.
     payload_max: usize,
     /// Bytes that the client may still send, on all streams together.

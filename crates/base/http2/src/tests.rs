@@ -1,5 +1,7 @@
 //! A connection and a client whose frames are written by hand.
 
+mod probes;
+
 use std::{
     future::Future,
     io::IoSlice,

@@ -16,6 +16,7 @@ use crate::{
     link::{Ended, Link},
     pause::Pause,
     ping_police::PingPolice,
+    probe_timer::ProbeTimer,
     thread::{Phase, Phases, Thread},
 };
 
@@ -54,6 +55,7 @@ pub(crate) struct Driver<T, S, F> {
     ping_police: Option<PingPolice>,
     frame_police: FramePolice,
     heartbeat: Heartbeat,
+    probe_timer: ProbeTimer,
     header_patience: HeaderPatience,
     phases: Phases,
     /// Set after a long read, to let other connections run.
@@ -84,6 +86,7 @@ where
             ping_police: counts_pings.then(|| PingPolice::new(keepalive.min_time)),
             frame_police,
             heartbeat: Heartbeat::new(keepalive),
+            probe_timer: ProbeTimer::default(),
             header_patience: HeaderPatience::default(),
             phases: Phases::new(thread.phase.clone()),
             thread,
@@ -129,6 +132,7 @@ where
         if self.frame_police.judge(self.link.totals(), Instant::now) {
             return Poll::Ready(Verdict::Flood);
         }
+        self.probe_timer.poll(cx, &mut self.link.frames, self.thread.now());
         if let Poll::Ready(Err(_)) = self.link.poll_drain(cx) {
             return Poll::Ready(Verdict::Closed);
         }

@@ -58,6 +58,7 @@ pub mod patience;
 mod pause;
 mod peer;
 mod ping_police;
+mod probe_timer;
 mod rare;
 mod replies;
 mod routes;

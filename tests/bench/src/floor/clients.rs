@@ -117,6 +117,7 @@ impl Client {
         if let Some((_, watch)) = &mut self.watch {
             watch.send();
         }
+        self.frames.answer_probe_if_due();
         let mut output = self.frames.output_mut();
         while !output.is_empty() {
             let mut slices = [IoSlice::new(&[]); 16];
