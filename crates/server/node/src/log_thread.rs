@@ -73,8 +73,6 @@ pub(crate) struct LogThread {
     preparer: SegmentPreparer,
     segments: Worker<SegmentJob>,
     pub(crate) side: Worker<SideJob>,
-    /// Whether the side file was abandoned at the last check.
-    side_has_failed: bool,
     /// A hard state that was not written yet because only its commit index is newer.
     held: Option<HardState>,
     /// Snapshots whose `.snap` file is being written, oldest first.
@@ -122,7 +120,6 @@ impl LogThread {
             wal,
             segments: Worker::default(),
             side: Worker::default(),
-            side_has_failed: false,
             held: None,
             unrecorded: Vec::new(),
             disk,
@@ -135,7 +132,7 @@ impl LogThread {
     pub(crate) fn start_workers(&mut self) -> std::io::Result<()> {
         let (keeper, _) = self.segments();
         self.segments.start("log-segments", keeper)?;
-        self.side.start("log-side", SideSyncer).inspect_err(|_| self.stop_workers())
+        self.side.start("log-side", SideSyncer::default()).inspect_err(|_| self.stop_workers())
     }
 
     /// Waits until these threads have done their jobs and exited.

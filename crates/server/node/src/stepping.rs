@@ -101,7 +101,7 @@ impl Stepped {
         }
         let (keeper, segment_jobs) = log.segments();
         let mut stepped = Stepped {
-            side: ManualWorker::new(SideSyncer, log.side.jobs()),
+            side: ManualWorker::new(SideSyncer::default(), log.side.jobs()),
             log: ManualWorker::new(log, parts.log.jobs()),
             segments: ManualWorker::new(keeper, segment_jobs),
             backend: ManualWorker::new(backend, parts.backend.jobs()),

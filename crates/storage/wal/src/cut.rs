@@ -16,7 +16,7 @@ use crate::{
     record::{Metadata, SnapshotRecord, encode_hard_state},
     side::{self, Row, SideWriter},
     side_sync::SideSync,
-    wal::{LiveSegment, Side, Wal, parent},
+    wal::{LiveSegment, Wal, parent},
 };
 
 impl Wal {
@@ -65,7 +65,7 @@ impl Wal {
             hard_state: None,
             last_index: 0,
             snapshots: vec![(0, 0)],
-            side: Side::Off,
+            side: None,
             side_sync: SideSync::default(),
             unsynced: false,
             poisoned: None,
@@ -141,10 +141,7 @@ impl Wal {
             }
             Ok(side)
         })();
-        self.side = match opened {
-            Ok(side) => Side::On(side),
-            Err(error) => Side::Failed(io::Error::to_string(&error)),
-        };
+        self.set_side(opened);
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{
     record::Record,
     side::{self, Row, SideWriter},
     side_sync::SideSync,
-    wal::{LiveSegment, Side, Wal, parent},
+    wal::{LiveSegment, Wal, parent},
     walk::{Located, Segment, Walked, walk},
 };
 
@@ -92,7 +92,7 @@ impl Wal {
             hard_state: (recovered.hard_state != Default::default()).then_some(recovered.hard_state),
             last_index: recovered.entries.last().map_or(recovered.start.index, |entry| entry.index),
             snapshots,
-            side: Side::Off,
+            side: None,
             side_sync: SideSync::default(),
             unsynced: false,
             poisoned: None,
@@ -123,10 +123,7 @@ impl Wal {
             self.disk.sync_dir(&dir)?;
             last.ok_or_else(|| io::Error::other("the last segment has no side file"))
         })();
-        self.side = match named {
-            Ok(side) => Side::On(side),
-            Err(error) => Side::Failed(io::Error::to_string(&error)),
-        };
+        self.set_side(named);
     }
 
     /// Removes side files of segments that were removed. Side files for segments after the last one must belong to

@@ -4,11 +4,7 @@ use std::{fmt, io, path::PathBuf, sync::Arc};
 
 use vfs::{Disk, File};
 
-use crate::{
-    limits::BUFFER_KEPT_BYTES,
-    side::SideWriter,
-    wal::{Side, Wal},
-};
+use crate::{limits::BUFFER_KEPT_BYTES, side::SideWriter, wal::Wal};
 
 /// The syncs that the side files need. They may run on any thread.
 #[derive(Default)]
@@ -17,19 +13,22 @@ pub struct SideSync {
     files: Vec<Arc<dyn File>>,
     /// Their directory, if a file in it is new.
     pub(crate) dir: Option<(Arc<dyn Disk>, PathBuf)>,
+    /// Why a side file was abandoned since the previous syncs.
+    failure: Option<io::Error>,
 }
 
 impl SideSync {
     /// Runs all syncs.
     ///
     /// # Errors
-    /// Returns the first failure. After a power loss, some records may then be unprotected, but none is lost.
+    /// Returns the first failure, which may be that of an earlier write. Some records may then be unprotected, but
+    /// none is lost.
     pub fn run(self) -> io::Result<()> {
         let mut result = self.dir.map_or(Ok(()), |(disk, dir)| disk.sync_dir(&dir));
         for file in self.files {
             result = result.and(file.sync_data());
         }
-        result
+        self.failure.map_or(result, Err)
     }
 }
 
@@ -49,19 +48,19 @@ impl Wal {
         std::mem::take(&mut self.side_sync)
     }
 
-    /// Runs these syncs on this thread. Errors are shown by [`Wal::side_error`].
+    /// Runs these syncs on this thread. The next [`SideSync`] reports a failure.
     pub fn sync_side(&mut self) {
-        if let Err(error) = self.take_side_sync().run() {
-            self.side = Side::Failed(error.to_string());
-        }
+        self.side_sync.failure = self.take_side_sync().run().err();
+    }
+
+    /// Continues with this side file, or without one after an error.
+    pub(crate) fn set_side(&mut self, side: io::Result<SideWriter>) {
+        self.side = side.map_err(|error| self.side_sync.failure = Some(error)).ok();
     }
 
     /// Adds the side file of the last segment to the next [`SideSync`].
     pub(crate) fn defer_side_sync(&mut self) {
-        if !self.unsynced && self.poisoned.is_none() {
-            self.with_side(SideWriter::flush);
-        }
-        if let Side::On(side) = &mut self.side {
+        if let Some(side) = &mut self.side {
             self.side_sync.files.extend(side.take_unsynced());
         }
     }

@@ -59,7 +59,8 @@ pub struct Wal {
     pub(crate) last_index: u64,
     /// The remaining snapshot records, each with the sequence number of its segment; oldest first.
     pub(crate) snapshots: Vec<(u64, u64)>,
-    pub(crate) side: Side,
+    /// The side file of the last segment. After an error there is none until the next segment.
+    pub(crate) side: Option<SideWriter>,
     pub(crate) side_sync: SideSync,
     pub(crate) preparer: SegmentPreparer,
     /// Whether something was written since the last sync.
@@ -75,15 +76,6 @@ pub(crate) struct LiveSegment {
     pub(crate) file: Option<Arc<dyn File>>,
     /// Size of the records in bytes. For the last segment, see [`Wal::end`].
     pub(crate) bytes: u64,
-}
-
-/// The side file of the last segment.
-pub(crate) enum Side {
-    /// There is none.
-    Off,
-    On(SideWriter),
-    /// Abandoned until the next segment, after this error. The log continues, but without the protection.
-    Failed(String),
 }
 
 impl Wal {
@@ -199,15 +191,6 @@ impl Wal {
         self.preparer.clone()
     }
 
-    /// Why new records are not added to the side file, if that has failed. It is retried with each new
-    /// segment.
-    pub fn side_error(&self) -> Option<&str> {
-        match &self.side {
-            Side::Failed(why) => Some(why),
-            Side::Off | Side::On(_) => None,
-        }
-    }
-
     /// Whether an earlier failure prevents writing.
     pub fn is_poisoned(&self) -> bool {
         self.poisoned.is_some()
@@ -286,7 +269,7 @@ impl Wal {
 
     /// Prepares the row in the side file for the record that starts at `start` in the buffer.
     pub(crate) fn name_record(&mut self, start: usize, kind: RecordKind, (index, term): (u64, u64)) {
-        if let Side::On(side) = &mut self.side {
+        if let Some(side) = &mut self.side {
             let frame = &self.encoder.buffer[start..];
             let (length, crc) = (frame.len() as u32, crc32c::crc32c(frame));
             side.push(&Row { offset: self.end + start as u64, kind, length, crc, index, term });
@@ -339,10 +322,10 @@ impl Wal {
 
     /// Runs an operation on the side file. If it fails, the side file is abandoned.
     pub(crate) fn with_side(&mut self, act: impl FnOnce(&mut SideWriter) -> std::io::Result<()>) {
-        if let Side::On(side) = &mut self.side
+        if let Some(side) = &mut self.side
             && let Err(error) = act(side)
         {
-            self.side = Side::Failed(error.to_string());
+            self.set_side(Err(error));
         }
     }
 

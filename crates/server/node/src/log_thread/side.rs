@@ -4,20 +4,7 @@
 use telemetry::log;
 use wal::SideSync;
 
-use super::LogThread;
 use crate::worker::JobHandler;
-
-impl LogThread {
-    /// Passes on the syncs that are due, and warns once if the side file cannot be written.
-    pub(super) fn begin_side_sync(&mut self) {
-        self.side.send(SideJob::Sync(self.wal.take_side_sync()));
-        let error = self.wal.side_error();
-        if let Some(error) = error.filter(|_| !self.side_has_failed) {
-            warn(error);
-        }
-        self.side_has_failed = error.is_some();
-    }
-}
 
 #[derive(Debug)]
 pub(crate) enum SideJob {
@@ -25,8 +12,11 @@ pub(crate) enum SideJob {
     Stop,
 }
 
-/// Runs the syncs.
-pub(crate) struct SideSyncer;
+/// Runs the syncs, and warns once for a series of failures.
+#[derive(Default)]
+pub(crate) struct SideSyncer {
+    is_failing: bool,
+}
 
 impl JobHandler for SideSyncer {
     type Job = SideJob;
@@ -34,15 +24,13 @@ impl JobHandler for SideSyncer {
     fn turn(&mut self, batch: &mut Vec<SideJob>) -> bool {
         for job in batch.drain(..) {
             let SideJob::Sync(sync) = job else { return false };
-            if let Err(error) = sync.run() {
-                warn(&error.to_string());
+            let error = sync.run().err();
+            if let Some(error) = error.as_ref().filter(|_| !self.is_failing) {
+                log!(Warn, "cannot write the WAL's side file, so damage to recent records may go undetected; check the disk",
+                    "error" => error.to_string());
             }
+            self.is_failing = error.is_some();
         }
         true
     }
-}
-
-fn warn(error: &str) {
-    log!(Warn, "cannot write the WAL's side file, so damage to recent records may go undetected; check the disk",
-        "error" => error.to_owned());
 }

@@ -50,7 +50,7 @@ impl LogThread {
             LogJob::LeaveOldKeys { data_key, below, may_retire } => {
                 self.leave_old_keys(data_key, below, may_retire).map_err(|e| e.to_string())?;
             }
-            LogJob::SyncSide => self.begin_side_sync(),
+            LogJob::SyncSide => self.side.send(super::SideJob::Sync(self.wal.take_side_sync())),
             LogJob::Stop => {
                 self.sync_all()?;
                 self.stop_workers();

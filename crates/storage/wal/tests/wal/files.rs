@@ -177,7 +177,7 @@ fn prepared_segments_contain_zeros_and_are_used() {
     assert!(!disk.exists(&wal_dir().join("0.tmp")).unwrap());
 }
 
-/// Writes wait for a cut. With six syncs, it took seconds on a busy disk.
+/// Writes wait for all syncs of a cut, and each can take long on a busy disk.
 #[test]
 fn a_cut_makes_three_syncs_and_leaves_the_side_files_for_later() {
     let (disk, options) = (disk(), options(600_000, true));
@@ -436,11 +436,14 @@ fn a_failing_side_file_only_removes_protection() {
     wal.append(&entries(1..=1, 1, 100), state(1, 0)).unwrap();
     disk.fail_at(disk.io_count() + 1, Fault::Eio);
     wal.sync().unwrap();
-    assert!(wal.side_error().is_some());
     for index in 2..=20 {
         wal.append(&[entry(index, 1, 300)], state(1, 0)).unwrap();
     }
-    assert_eq!(wal.side_error(), None, "tried again at a cut");
+    assert!(wal.take_side_sync().run().is_err(), "a cut does not hide the failure");
+    wal.sync().unwrap();
+    disk.fail_at(disk.io_count(), Fault::Eio);
+    assert!(wal.take_side_sync().run().is_err(), "the new segment has a side file, whose sync fails");
+    wal.take_side_sync().run().unwrap();
     wal.close().unwrap();
     let (_, recovered) = open(&disk, &options(2000, true)).unwrap();
     assert_eq!(recovered.entries.len(), 20);

@@ -125,7 +125,7 @@ proptest! {
                     wal.save_snapshot(record).unwrap();
                 }
                 Op::Sync => wal.sync().unwrap(),
-                Op::SyncSide => wal.sync_side(),
+                Op::SyncSide => wal.take_side_sync().run().unwrap(),
                 Op::Prepare => {
                     wal.preparer().prepare().unwrap();
                 }
@@ -146,8 +146,8 @@ proptest! {
                 }
             }
             prop_assert_eq!(wal.last_index(), naive.last);
-            prop_assert_eq!(wal.side_error(), None);
         }
+        wal.take_side_sync().run().unwrap();
     }
 }
 
