@@ -310,6 +310,12 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
+    /// The index up to which every member has acknowledged the log; `None` unless this node leads.
+    pub fn matched_by_all(&self) -> Option<u64> {
+        let Role::Leader(_) = self.raft.role else { return None };
+        self.raft.core.tracker().progress.values().map(|member| member.matched).min()
+    }
+
     /// The state of the node and, on a leader, of all members.
     pub fn status(&self) -> Status {
         let leads = matches!(self.raft.role, Role::Leader(_));

@@ -164,7 +164,7 @@ impl Core {
             messages.extract_if(.., |message| message.kind == MessageKind::Snapshot).collect();
         if !messages.is_empty() {
             events::explain_hand_over(&mut messages, &self.local);
-            self.persist.held_by_all.tell(&mut messages);
+            self.persist.held_by_all.tell(&self.raft, &mut messages);
             self.peers.send(messages);
         }
         for message in snapshots {

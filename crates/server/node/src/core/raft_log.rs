@@ -28,12 +28,14 @@ pub(super) struct HeldByAll(u64);
 impl HeldByAll {
     /// Recomputes the index from the members' progress. Has no effect on a follower.
     pub(super) fn count(&mut self, raft: &Raft) {
-        self.0 = raft.status().progress.values().map(|member| member.matched).min().unwrap_or(self.0);
+        self.0 = raft.matched_by_all().unwrap_or(self.0);
     }
 
-    pub(super) fn tell(self, messages: &mut [Message]) {
-        let heartbeats = messages.iter_mut().filter(|message| message.kind == MessageKind::Heartbeat);
-        heartbeats.for_each(|heartbeat| heartbeat.index = self.0);
+    pub(super) fn tell(&mut self, raft: &Raft, messages: &mut [Message]) {
+        for heartbeat in messages.iter_mut().filter(|message| message.kind == MessageKind::Heartbeat) {
+            self.count(raft);
+            heartbeat.index = self.0;
+        }
     }
 
     /// Reads the index from a heartbeat. If it is wrong, a member merely gets a database instead of entries.

@@ -13,10 +13,8 @@ use crate::stepping::{FakePeers, World, answer, config, poll};
 const CATCH_UP: u64 = 400;
 
 fn world() -> World {
-    // Entries are dropped after a commit, so the bounds below depend on its interval.
-    let backend_busy_interval = config().backend_batch_interval;
     World::with(
-        Config { snapshot_catchup_entries: CATCH_UP, backend_busy_interval, ..config() },
+        Config { snapshot_catchup_entries: CATCH_UP, ..config() },
         FakePeers::default(),
         SimDisk::new(),
     )
