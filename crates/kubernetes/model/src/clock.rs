@@ -43,42 +43,11 @@ impl Moment {
 
     /// Parses either form, with any offset from UTC.
     pub fn parse(text: &str) -> Option<Moment> {
-        let number = |from: usize, to: usize| {
-            let digits =
-                text.get(from..to).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
-            digits.parse::<i32>().ok()
-        };
-        let sign =
-            |at: usize, wanted: &str| text.get(at..=at).filter(|sign| wanted.contains(*sign)).map(drop);
-        let [month, day, hour, minute, second] =
-            [5, 8, 11, 14, 17].map(|at| u8::try_from(number(at, at + 2)?).ok());
-        // The date library would accept a leap second.
-        let second = second.filter(|second| *second < 60)?;
-        let local = UtcDateTime::new(number(0, 4)?, month?, day?, hour?, minute?, second, 0).ok()?;
-        sign(4, "-")?;
-        sign(7, "-")?;
-        sign(10, "Tt")?;
-        sign(13, ":")?;
-        sign(16, ":")?;
-        let mut rest = text.get(19..)?;
-        let mut nanos = 0;
-        if let Some(fraction) = rest.strip_prefix('.') {
-            let len = fraction.find(|c: char| !c.is_ascii_digit()).filter(|len| *len > 0)?;
-            let digits = format!("{:0<9}", &fraction[..len.min(9)]);
-            nanos = digits.parse().ok()?;
-            rest = &fraction[len..];
-        }
-        let offset = match rest.as_bytes() {
-            [b'Z' | b'z'] => 0,
-            [sign @ (b'+' | b'-'), _, _, b':', _, _] => {
-                let part = |from: usize| rest.get(from..from + 2)?.parse::<i64>().ok();
-                let seconds = part(1).filter(|hours| *hours < 24)? * 3600
-                    + part(4).filter(|minutes| *minutes < 60)? * 60;
-                if *sign == b'+' { seconds } else { -seconds }
-            }
-            _ => return None,
-        };
-        Some(Moment { seconds: local.unix_time() - offset, nanos })
+        let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
+        let nanos = time.timestamp_subsec_nanos();
+        // Unlike Go, the library accepts a leap second, a space for the T, and Unicode's minus sign.
+        let is_strict = nanos < 1_000_000_000 && text.bytes().all(|byte| byte.is_ascii_graphic());
+        is_strict.then_some(Moment { seconds: time.timestamp(), nanos })
     }
 }
 
@@ -118,6 +87,9 @@ mod tests {
             "2026-12-21T24:00:00Z",
             "2016-12-31T23:59:60Z",
             "2026-12-21T02:18:06+2:00",
+            "2026-12-21T02:18:06+-2:00",
+            "2026-12-21T02:18:06+24:00",
+            "2026-12-21T02:18:06\u{2212}02:00",
             "2026-12-21T02:18:0éZ",
             "+026-12-21T02:18:06Z",
         ] {

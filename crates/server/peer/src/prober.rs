@@ -121,26 +121,7 @@ fn answer(body: &Bytes) -> io::Result<SystemTime> {
 
 /// Parses a time such as `2006-01-02T15:04:05.999999999+07:00`.
 fn moment(text: &str) -> Option<SystemTime> {
-    let number = |range: std::ops::Range<usize>| -> Option<u64> {
-        let digits = text.get(range)?;
-        digits.bytes().all(|b| b.is_ascii_digit()).then(|| digits.parse().ok()).flatten()
-    };
-    let (year, month, day) = (number(0..4)?, number(5..7)?, number(8..10)?);
-    let seconds = (number(11..13)? * 60 + number(14..16)?) * 60 + number(17..19)?;
-    let rest = text.get(19..)?;
-    let zone_at = rest.find(['Z', '+', '-'])?;
-    let (fraction, zone) = rest.split_at(zone_at);
-    let nanos = fraction.bytes().skip(1).chain(std::iter::repeat(b'0')).take(9);
-    let nanos = nanos.fold(0, |sum, digit| sum * 10 + u64::from(digit.wrapping_sub(b'0').min(9)));
-    let day = tz::UtcDateTime::new(year as i32, month as u8, day as u8, 0, 0, 0, 0).ok()?;
-    let local = u64::try_from(day.unix_time()).ok()? + seconds;
-    let utc = if zone == "Z" {
-        local
-    } else {
-        let offset = zone.get(1..3)?.parse::<u64>().ok()? * 3600 + zone.get(4..6)?.parse::<u64>().ok()? * 60;
-        if zone.starts_with('+') { local.checked_sub(offset)? } else { local + offset }
-    };
-    Some(UNIX_EPOCH + Duration::new(utc, nanos as u32))
+    chrono::DateTime::parse_from_rfc3339(text).ok().map(SystemTime::from).filter(|time| *time >= UNIX_EPOCH)
 }
 
 #[cfg(test)]
