@@ -57,11 +57,15 @@ mod tests {
         // The timer starts for an earlier probe.
         timer.poll(&mut Context::from_waker(&task), &mut frames, begun - WAIT_MAX / 2);
         frames.receive(&PROBE.repeat(300)).unwrap();
-        poll_fn(|cx| {
+        let answered = poll_fn(|cx| {
             timer.poll(cx, &mut frames, Instant::now());
             if frames.answer_probe_if_due().is_some() { Poll::Pending } else { Poll::Ready(()) }
-        })
-        .await;
+        });
+        tokio::select! {
+            biased;
+            () = sleep_until(begun + 60 * WAIT_MAX) => panic!("the timer has not woken the task"),
+            () = answered => {}
+        }
         assert!(begun.elapsed() >= WAIT_MAX);
     }
 }
