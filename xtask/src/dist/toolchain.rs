@@ -54,11 +54,14 @@ impl Toolchain {
             format!("--remap-path-prefix={}=mainstay", root.display()),
             format!("--remap-path-prefix={home}=cargo"),
         ];
-        if self.arch == Arch::Arm64 {
+        flags.push(match self.arch {
+            // With full RELRO, rustc calls other crates through the global offset table. Direct calls are cheaper when
+            // the caches are cold. The linker still makes the table read-only, because it gets `-z now`.
+            Arch::Amd64 => "-Crelro-level=partial".to_owned(),
             // Static arm64 binaries have a fixed address anyway. This flag shrinks the global offset table, whose
             // size arm64.ld limits.
-            flags.push("-Crelocation-model=static".to_owned());
-        }
+            Arch::Arm64 => "-Crelocation-model=static".to_owned(),
+        });
         match guidance {
             Guidance::Record => flags.push("-Cprofile-generate".to_owned()),
             // The recorded counts do not apply to another target or Cargo profile, where symbol names differ.
@@ -89,7 +92,7 @@ impl Toolchain {
         // Generic functions often have the same code for several types. The linker keeps one copy of each.
         let mut arguments = vec!["-Wl,--icf=all".to_owned()];
         match self.arch {
-            Arch::Amd64 => {}
+            Arch::Amd64 => arguments.push("-Wl,-z,now".to_owned()),
             Arch::Arm64 => arguments.extend([
                 // GNU's linker cannot fold identical code. Rust's own linker is the default only for amd64.
                 format!("-B{}", libraries(Arch::of_host()?)?.with_file_name("bin/gcc-ld").display()),
