@@ -142,9 +142,11 @@ func TestRefusals(t *testing.T) {
 
 	refuses(t, harness.MustEtcd(t, "3.7"), dir, "")
 	refuses(t, harness.MustEtcd(t, "3.5"), dir, "")
-	if path := os.Getenv("MAINSTAY_RELEASED"); path != "" {
-		refuses(t, harness.Binary{Label: "released", Path: path, Prefix: []string{"server"}}, dir, "")
-		refuses(t, harness.Binary{Label: "released", Path: path, Prefix: []string{"server", "--replace-lost-member"}}, dir, "")
+	released := harness.Binary{Label: "released", Path: os.Getenv("MAINSTAY_RELEASED"), Prefix: []string{"server"}}
+	if released.Path != "" {
+		refuses(t, released, dir, "")
+		released.Prefix = append(released.Prefix, "--replace-lost-member")
+		refuses(t, released, dir, "")
 	}
 	secret := strings.TrimSpace(read(t, key.path))
 	copied := filepath.Join(t.TempDir(), "copied")
@@ -160,6 +162,12 @@ func TestRefusals(t *testing.T) {
 	run(t, "encryption", "disable", dir, key.flag())
 	refuses(t, ours(t, key.flag()), dir, "mainstay encryption enable")
 	fails(t, "is not encrypted", "etcdutl", "defrag", "--data-dir", dir, key.flag())
+	if released.Path != "" {
+		// This also shows that encryption was the reason for its refusals.
+		old := harness.Start(t, released, harness.Options{DataDir: dir})
+		holds(t, old, 20)
+		must(t, old.Stop())
+	}
 
 	must(t, os.Mkdir(filepath.Join(dir, "member.lost-1"), 0o700))
 	_, warnings, _ := attempt(t, nil, "encryption", "enable", dir, key.flag())
