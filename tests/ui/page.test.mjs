@@ -212,7 +212,7 @@ test('backups are told where the member keeps some', async () => {
   await page.getByRole('link', { name: 'Backups' }).click();
   await page.getByRole('heading', { name: 'The backup can be restored up to now' }).waitFor();
   assert.match(await page.locator('time').first().textContent(), /\d\d:\d\d:\d\d UTC$/);
-  await page.getByRole('row', { name: /equal to the cluster|whole/ }).waitFor();
+  await page.getByRole('row', { name: /equal to the cluster|intact/ }).waitFor();
   await page.getByText(`mainstay backup drill --to ${backups}`).waitFor();
   await done(page);
 });
