@@ -133,6 +133,8 @@ proptest! {
                     wal.purge(1, naive.state.commit).unwrap();
                 }
                 Op::Reopen => {
+                    // A failure of the side file would be dropped with the log.
+                    wal.take_side_sync().run().unwrap();
                     drop(wal);
                     let (again, recovered) = open(&disk, &options).unwrap();
                     prop_assert_eq!(&recovered.start, &naive.start);
