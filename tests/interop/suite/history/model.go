@@ -18,12 +18,31 @@ type state struct {
 	exact    bool
 }
 
+// search is a state of the search for an order.
+//
+// Deletes without a reply differ only in their start, so if any order explains the history, one that
+// has them in the order of their starts does too. Trying only that order avoids a search through all
+// their subsets: a cluster without a leader refuses dozens in a second.
+type search struct {
+	state
+	// deletes is the number of such deletes so far.
+	deletes int
+}
+
 // model returns the model of one key for porcupine.
 func model() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return state{} },
-		Step: func(s, input, _ any) (bool, any) {
-			return step(s.(state), input.(Op))
+		Init: func() any { return search{} },
+		Step: func(from, input, output any) (possible bool, next any) {
+			s := from.(search)
+			if position, ordered := output.(int); ordered {
+				if position != s.deletes {
+					return false, s
+				}
+				s.deletes++
+			}
+			possible, s.state = step(s.state, input.(Op))
+			return possible, s
 		},
 		DescribeOperation: func(input, _ any) string { return input.(Op).String() },
 		DescribeState:     func(s any) string { return fmt.Sprintf("%+v", s) },
@@ -106,18 +125,25 @@ func byKey(ops []Op) map[string][]Op {
 }
 
 // operations converts the calls for porcupine. Calls without a reply are treated as never returning.
+// The output of such a delete is its position among them; see [search].
 func operations(ops []Op) []porcupine.Operation {
 	var end int64
 	for _, op := range ops {
 		end = max(end, int64(op.Return)+1)
 	}
 	var all []porcupine.Operation
-	for _, op := range ops {
+	deletes := 0
+	for _, op := range slices.SortedFunc(slices.Values(ops), func(a, b Op) int { return int(a.Call - b.Call) }) {
 		back := int64(op.Return)
 		if !op.Known {
 			back = end
 		}
-		all = append(all, porcupine.Operation{ClientId: op.Client, Input: op, Call: int64(op.Call), Return: back})
+		var position any
+		if !op.Known && op.Kind == Delete {
+			position = deletes
+			deletes++
+		}
+		all = append(all, porcupine.Operation{ClientId: op.Client, Input: op, Output: position, Call: int64(op.Call), Return: back})
 	}
 	return all
 }

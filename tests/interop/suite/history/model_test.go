@@ -2,6 +2,7 @@ package history
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,7 @@ func lost(op Op) Op {
 // TestSelfJudgement checks that the checker accepts possible histories and rejects impossible ones.
 func TestSelfJudgement(t *testing.T) {
 	none := Seen{}
+	refused := slices.Repeat([]Op{at(lost(del(none, 0)), 2, 3)}, 100)
 	for _, c := range []struct {
 		name string
 		ops  []Op
@@ -87,6 +89,19 @@ func TestSelfJudgement(t *testing.T) {
 		{"an unknown delete took place", []Op{
 			at(put("a", none, 2), 0, 1), at(lost(del(none, 0)), 2, 3), at(get(none, 3), 4, 5), at(put("b", none, 4), 6, 7),
 		}, ""},
+		{"unknown deletes are recorded out of order", []Op{
+			at(put("a", none, 2), 0, 1), at(lost(del(none, 0)), 8, 9), at(lost(del(none, 0)), 2, 10), at(get(none, 3), 4, 5),
+			at(put("b", none, 4), 6, 7), at(get(none, 5), 11, 12),
+		}, ""},
+		{"an unknown delete took place twice", []Op{
+			at(put("a", none, 2), 0, 1), at(lost(del(none, 0)), 2, 3), at(put("b", none, 4), 4, 5), at(get(none, 5), 6, 7),
+		}, "not linearizable"},
+		{"many unknown deletes did not take place", append(refused,
+			at(lost(put("a", none, 0)), 0, 1), at(get(Seen{"a", 2}, 2), 4, 5),
+		), ""},
+		{"a stale read after many unknown deletes", append(refused,
+			at(put("a", none, 2), 4, 5), at(put("b", Seen{"a", 2}, 3), 6, 7), at(get(Seen{"a", 2}, 3), 8, 9),
+		), "not linearizable"},
 		{"an unknown write before its time", []Op{
 			at(put("b", none, 2), 0, 1), at(get(Seen{"a", 3}, 3), 2, 3), at(lost(put("a", none, 0)), 4, 5),
 		}, "not linearizable"},

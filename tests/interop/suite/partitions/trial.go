@@ -25,7 +25,7 @@ const (
 	serveWait = 10 * time.Second
 	// healWait is the maximum time from the end of a fault until every member acknowledges a write.
 	healWait = 15 * time.Second
-	// endWait is the maximum time for the final reads and the comparison of all members.
+	// endWait is the maximum time for the final reads, and for the comparison of all members.
 	endWait = 30 * time.Second
 )
 
@@ -78,9 +78,8 @@ func newTrial(c *harness.Cluster, r *history.Recorder) *trial {
 // end checks the recorded calls and compares the members.
 func (x *trial) end(t *testing.T) {
 	t.Helper()
-	ctx := harness.Context(t, endWait)
-	x.Check(ctx, t)
-	history.Agree(ctx, t, x.Cluster)
+	x.Check(harness.Context(t, endWait), t)
+	history.Agree(harness.Context(t, endWait), t, x.Cluster)
 }
 
 // leader returns the leader of a cluster without faults.
