@@ -20,6 +20,8 @@ use crate::flag;
 const SEPARATOR: &str = "===============================================\n";
 /// Bytes per line of a dump.
 const LINE_BYTES: usize = 16;
+/// The offset of the number of overflow pages in a page header.
+const OVERFLOW_AT: usize = 12;
 
 fn failed(error: BoltError) -> Failure {
     Failure::new(text_of(&error))
@@ -57,19 +59,30 @@ fn file(path: &str) -> Result<Pages, Failure> {
 }
 
 fn read(pages: &Pages, id: u64) -> Result<RawPage, Failure> {
-    match pages.page(id) {
-        Ok(Some(page)) => Ok(page),
-        Ok(None) => Err(Failure::new("EOF")),
-        Err(error) => Err(misnamed(pages, id).unwrap_or_else(|| failed(error))),
+    if let Some(failure) = header_error(pages, id) {
+        return Err(failure);
     }
+    pages.page(id).map_err(failed)?.ok_or_else(|| Failure::new("EOF"))
 }
 
-/// The error for a page whose header has a different page id. Usually the page is part of a multi-page node.
-fn misnamed(pages: &Pages, id: u64) -> Option<Failure> {
+/// Why bbolt refuses a page after reading its header.
+fn header_error(pages: &Pages, id: u64) -> Option<Failure> {
     let bytes = pages.bytes(id).ok()??;
     let named = u64::from_le_bytes(*bytes.first_chunk()?);
-    let text = || format!("error: invalid value due to unexpected Page id: {named} != {id}");
-    (named != id).then(|| Failure::new(text()))
+    if named != id {
+        // Usually the page is part of a multi-page node.
+        return Some(Failure::new(format!(
+            "error: invalid value due to unexpected Page id: {named} != {id}"
+        )));
+    }
+    // The count comes from meta page 0, so this also refuses a valid page if a later commit has added a large value.
+    let (overflow, count) =
+        (u32::from_le_bytes(*bytes.get(OVERFLOW_AT..)?.first_chunk()?), pages.page_count());
+    (u64::from(overflow) >= count.checked_sub(3)?).then(|| {
+        Failure::new(format!(
+            "error: invalid value, Page claims to have {overflow} overflow pages (>=hwm={count}). Interrupting to avoid risky OOM"
+        ))
+    })
 }
 
 pub(super) fn pages(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> {
