@@ -65,8 +65,12 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     load::blocking(async {
         let listener = TcpListener::bind(address(flag("--listen-client-urls")?)).await?;
         let leader = address(flag("--initial-cluster")?.split(',').next().unwrap_or_default());
-        let peers =
-            if number == 0 { accept(&leader, &tls).await? } else { dial(&leader, number, &tls).await? };
+        let peers = if number == 0 {
+            accept(&leader, &tls).await?
+        } else {
+            let outgoing = dial(&leader, number, &tls).await?;
+            vec![Peer { outgoing, incoming: dial(&leader, number, &tls).await? }]
+        };
         report_health(&address(flag("--listen-metrics-urls")?))?;
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -81,26 +85,35 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     })
 }
 
-/// The connections of the leader, in the order of its followers.
-async fn accept(address: &str, tls: &Tls) -> Result<Vec<Wire>> {
-    let listener = TcpListener::bind(address).await?;
-    let mut followers = Vec::new();
-    for _ in 0..FOLLOWERS {
-        let mut stream = tls.accept(listener.accept().await?.0).await?;
-        followers.push((stream.read_u8().await?, Wire::new(stream)));
-    }
-    followers.sort_by_key(|(number, _)| *number);
-    Ok(followers.into_iter().map(|(_, wire)| wire).collect())
+/// The connections to another process. In etcd's peer protocol, each one carries messages in one direction only,
+/// so TCP cannot add its acknowledgements to replies.
+struct Peer {
+    incoming: Wire,
+    outgoing: Wire,
 }
 
-/// The connection of a follower.
-async fn dial(leader: &str, number: u8, tls: &Tls) -> Result<Vec<Wire>> {
+/// The followers, in the order of their numbers.
+async fn accept(address: &str, tls: &Tls) -> Result<Vec<Peer>> {
+    let listener = TcpListener::bind(address).await?;
+    let mut wires = Vec::new();
+    for _ in 0..2 * FOLLOWERS {
+        let mut stream = tls.accept(listener.accept().await?.0).await?;
+        wires.push((stream.read_u8().await?, Wire::new(stream)));
+    }
+    // The sort is stable, and a follower first dials the connection on which it sends.
+    wires.sort_by_key(|(number, _)| *number);
+    let mut wires = wires.into_iter().map(|(_, wire)| wire);
+    Ok(std::iter::from_fn(|| Some(Peer { incoming: wires.next()?, outgoing: wires.next()? })).collect())
+}
+
+/// One connection of a follower.
+async fn dial(leader: &str, number: u8, tls: &Tls) -> Result<Wire> {
     for _ in 0..1000 {
         if let Ok(socket) = TcpStream::connect(leader).await {
             let mut stream = tls.connect(socket).await?;
             stream.write_u8(number).await?;
             stream.flush().await?;
-            return Ok(vec![Wire::new(stream)]);
+            return Ok(Wire::new(stream));
         }
         sleep(Duration::from_millis(10)).await;
     }
@@ -133,7 +146,7 @@ struct Log {
 
 struct Member {
     number: u8,
-    peers: Vec<Wire>,
+    peers: Vec<Peer>,
     files: Files,
     ticks: Interval,
     ticked: u64,
@@ -150,8 +163,8 @@ impl Member {
             }
         }
         for peer in 0..self.peers.len() {
-            self.peers[peer].read(cx)?;
-            while let Some((kind, number, data)) = next_message(&mut self.peers[peer]) {
+            self.peers[peer].incoming.read(cx)?;
+            while let Some((kind, number, data)) = next_message(&mut self.peers[peer].incoming) {
                 self.take(peer as u8 + 1, kind, number, &data);
             }
         }
@@ -221,13 +234,14 @@ impl Member {
     }
 
     fn flush(&mut self, cx: &mut Context<'_>) -> Result<()> {
-        self.peers.iter_mut().try_for_each(|peer| peer.write(cx))?;
+        self.peers.iter_mut().try_for_each(|peer| peer.outgoing.write(cx))?;
         self.client.take_if(|client| client.write(cx).is_err());
         Ok(())
     }
 }
 
-fn put_message(wire: &mut Wire, kind: u8, number: u64, data: &[u8]) {
+fn put_message(peer: &mut Peer, kind: u8, number: u64, data: &[u8]) {
+    let wire = &mut peer.outgoing;
     wire.output.put_u8(kind);
     wire.output.put_u64(number);
     wire.output.put_u32(data.len() as u32);
