@@ -12,7 +12,8 @@
 //! - more than 6 intermediate certificates, or one whose name and key also occur below it;
 //! - below the trusted certificate: X.509 version 1, a start before 1970, a path length above 255, an empty list
 //!   of purposes, or a critical policy extension;
-//! - name constraints that apply to malformed host names, or to names other than hosts and addresses.
+//! - name constraints that apply to malformed host names, to IPv4-mapped addresses, or to names other than hosts
+//!   and addresses.
 //!
 //! The search ends at the first valid path. Go searches for all, and refuses a chain that has too many.
 //!
@@ -206,14 +207,7 @@ impl Trust {
         if chain.iter().any(is_root) {
             return Err(CertificateError::UnknownIssuer.into());
         }
-        let is_constrained = |above: &Certificate<'_>| above.extension(der::NAME_CONSTRAINTS).is_some();
-        let top =
-            if is_constrained(&root) { Some(chain.len()) } else { chain.iter().rposition(is_constrained) };
-        if !chain[..top.unwrap_or(0)].iter().all(syntax::has_comparable_names) {
-            return Err(refusal(
-                "a CA in its chain has name constraints, and a name they apply to is malformed",
-            ));
-        }
+        check_constrained_names(&chain, &root)?;
         if !policy::allows(&chain) {
             return Err(refusal("its chain does not satisfy the certificate policies that it requires"));
         }
@@ -234,6 +228,23 @@ impl Trust {
         }
         Ok(())
     }
+}
+
+/// Refuses names that cannot be compared with the name constraints above them. `chain` begins with the leaf.
+fn check_constrained_names(chain: &[Certificate<'_>], root: &Certificate<'_>) -> Result<(), rustls::Error> {
+    let below = |constrains: fn(&Certificate<'_>) -> bool| {
+        let top = if constrains(root) { Some(chain.len()) } else { chain.iter().rposition(constrains) };
+        chain[..top.unwrap_or(0)].iter()
+    };
+    if !below(|ca| ca.extension(der::NAME_CONSTRAINTS).is_some()).all(syntax::has_comparable_names) {
+        return Err(refusal("a CA in its chain has name constraints, and a name they apply to is malformed"));
+    }
+    if below(syntax::constrains_addresses).any(syntax::has_mapped_address) {
+        return Err(refusal(
+            "a CA in its chain constrains IP addresses, and an address below it is IPv4-mapped; reissue the certificate with the plain IPv4 address",
+        ));
+    }
+    Ok(())
 }
 
 /// The byte that holds the CA flag, if the certificate is a CA.
@@ -384,6 +395,6 @@ pub(crate) fn decode(bytes: &[u8]) {
     let Some(certificate) = Certificate::parse(bytes) else { return };
     let _ = (may_sign(&certificate), path_length(&certificate), without_ca_flag(bytes, &certificate));
     let _ = (certificate.not_before(), certificate.not_after(), check_critical_extensions(&certificate));
-    let _ = syntax::has_comparable_names(&certificate);
+    let _ = (syntax::has_comparable_names(&certificate), syntax::has_mapped_address(&certificate));
     let _ = policy::allows(&[certificate.clone(), certificate]);
 }

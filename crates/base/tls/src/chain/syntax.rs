@@ -1,6 +1,9 @@
 //! Defects for which Go rejects a single certificate, although `webpki` accepts or ignores them.
 
-use std::{collections::BTreeSet, net::Ipv4Addr};
+use std::{
+    collections::BTreeSet,
+    net::{Ipv4Addr, Ipv6Addr},
+};
 
 use crate::der::{self, Certificate, DNS_NAME, EMAIL, Extension, INTEGER, IP_ADDRESS, URI};
 
@@ -83,6 +86,19 @@ pub(super) fn has_comparable_names(certificate: &Certificate<'_>) -> bool {
         }
     };
     certificate.items(der::ALTERNATIVE_NAMES).is_some_and(|names| names.into_iter().all(is_comparable))
+}
+
+/// Whether a CA permits or excludes IP addresses.
+pub(super) fn constrains_addresses(certificate: &Certificate<'_>) -> bool {
+    constraints(certificate).into_iter().flatten().any(|(tag, _)| tag == IP_ADDRESS)
+}
+
+/// Whether an alternative name is an address like `::ffff:192.0.2.7`. It names an IPv4 host, but `webpki` would
+/// compare it with the constraints for IPv6.
+pub(super) fn has_mapped_address(certificate: &Certificate<'_>) -> bool {
+    let is_mapped = |bytes: [u8; 16]| Ipv6Addr::from(bytes).to_ipv4_mapped().is_some();
+    let mut names = certificate.items(der::ALTERNATIVE_NAMES).into_iter().flatten();
+    names.any(|(tag, name)| tag == IP_ADDRESS && name.try_into().is_ok_and(is_mapped))
 }
 
 /// The host and the port of a URI; empty if it has none.

@@ -175,6 +175,29 @@ fn names_below_any_constraint_must_be_well_formed() {
 }
 
 #[test]
+fn a_mapped_address_does_not_escape_address_constraints() {
+    let only_ipv6: Change = |ca| {
+        let all = GeneralSubtree::IpAddress(CidrSubnet::from_v6_prefix([0; 16], 0));
+        ca.name_constraints =
+            Some(NameConstraints { permitted_subtrees: vec![all], excluded_subtrees: vec![] });
+    };
+    let no_ipv4: Change = |ca| {
+        let all = GeneralSubtree::IpAddress(CidrSubnet::from_v4_prefix([0; 4], 0));
+        ca.name_constraints =
+            Some(NameConstraints { permitted_subtrees: vec![], excluded_subtrees: vec![all] });
+    };
+    let [ipv6, mapped]: [Change; 2] = [
+        |leaf| leaf.subject_alt_names = vec![SanType::IpAddress("2001:db8::7".parse().unwrap())],
+        |leaf| leaf.subject_alt_names = vec![SanType::IpAddress("::ffff:192.0.2.7".parse().unwrap())],
+    ];
+    assert_eq!(verify(&chain(&[(LEAF, mapped)])), Ok(()));
+    for constraint in [(ROOT, only_ipv6), (BETWEEN, only_ipv6), (ROOT, no_ipv4)] {
+        assert_eq!(verify(&chain(&[constraint, (LEAF, ipv6)])), Ok(()));
+        assert_refused(&chain(&[constraint, (LEAF, mapped)]), "IPv4-mapped");
+    }
+}
+
+#[test]
 fn certificates_that_go_cannot_parse_are_refused() {
     let cases: [(Change, &str); 6] = [
         (|ca| (0..2).for_each(|_| extend(ca, 99, false, &[5, 0])), "an extension twice"),
