@@ -143,7 +143,8 @@ pub trait File: Send + Sync {
         self.write_all_at(&parts.concat(), offset)
     }
     /// Like [`File::write_all_at`], for large writes that are synced next and not read soon. Bypasses the page cache
-    /// where possible, so it may block on the disk. No other thread may use this handle meanwhile.
+    /// where that is possible and the disk is quick, so it may block on the disk. No other thread may use this handle
+    /// meanwhile.
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(buf, offset)
     }

@@ -3,16 +3,20 @@
 //! The lower crates reach files only through this module. Each `open` creates a new open file description,
 //! because both kinds of locks belong to the description: if two owners shared one, both could hold the same lock.
 
+mod pace;
+
 use std::{
     fs::{self, OpenOptions},
     io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::Path,
     sync::Arc,
+    time::Instant,
 };
 
 use rustix::{buffer::spare_capacity, io::Errno};
 
+use self::pace::Pace;
 use crate::{DirEntry, Disk, File, LockKind, OpenMode};
 
 /// Permissions of new files, before the umask (contract/semantics.md 14.1).
@@ -38,7 +42,7 @@ impl Disk for RealDisk {
             }
         }
         // The standard library sets O_CLOEXEC, so that child processes do not keep locks.
-        Ok(Arc::new(RealFile { file: options.open(path)? }))
+        Ok(Arc::new(RealFile { file: options.open(path)?, pace: Pace::default() }))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -100,6 +104,7 @@ fn or_current(dir: &Path) -> &Path {
 /// An open file description.
 struct RealFile {
     file: fs::File,
+    pace: Pace,
 }
 
 impl File for RealFile {
@@ -145,7 +150,13 @@ impl File for RealFile {
     }
 
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        os::file::write_uncached_at(&self.file, buf, offset)
+        if !self.pace.favours_direct(buf.len()) {
+            return self.write_all_at(buf, offset);
+        }
+        let begun = Instant::now();
+        os::file::write_uncached_at(&self.file, buf, offset)?;
+        self.pace.record_direct_write(begun.elapsed());
+        Ok(())
     }
 
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
@@ -161,7 +172,10 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        let begun = Instant::now();
+        self.file.sync_data()?;
+        self.pace.record_sync(begun.elapsed());
+        Ok(())
     }
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {

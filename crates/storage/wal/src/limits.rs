@@ -26,7 +26,7 @@ pub(crate) const ZEROS_WRITE_BYTES: u64 = 16 << 10;
 /// themselves, and save one or two blocks of metadata with each sync.
 pub(crate) const ZEROS_FOR_BATCHES_MAX: u64 = 8 << 10;
 
-/// Batches of at least this many bytes bypass the page cache. That takes one more trip to the disk,
+/// Batches of at least this many bytes may bypass the page cache. That takes one more trip to the disk,
 /// but a twentieth of the CPU time, and leaves the cache to the database.
 pub(crate) const UNCACHED_BYTES_MIN: u64 = 256 << 10;
 
