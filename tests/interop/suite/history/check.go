@@ -65,7 +65,7 @@ func checkKeys(ops []Op) []faulty {
 			what = fmt.Sprintf("no order was found within %s for the history of a key", checkWait)
 		}
 		explained := longest(info)
-		slices.SortFunc(calls, func(a, b Op) int { return int(a.Call - b.Call) })
+		slices.SortFunc(calls, byStart)
 		var lines []string
 		for _, op := range calls {
 			// Calls that ended long before the first unexplained one are omitted.
@@ -111,7 +111,7 @@ func checkRevisions(ops []Op) error {
 		}
 	}
 	replies := slices.Clone(calls)
-	slices.SortFunc(calls, func(a, b Op) int { return int(a.Call - b.Call) })
+	slices.SortFunc(calls, byStart)
 	slices.SortFunc(replies, func(a, b Op) int { return int(a.Return - b.Return) })
 	var faults []error
 	var newest Op

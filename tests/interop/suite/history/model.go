@@ -133,7 +133,7 @@ func operations(ops []Op) []porcupine.Operation {
 	}
 	var all []porcupine.Operation
 	deletes := 0
-	for _, op := range slices.SortedFunc(slices.Values(ops), func(a, b Op) int { return int(a.Call - b.Call) }) {
+	for _, op := range slices.SortedFunc(slices.Values(ops), byStart) {
 		back := int64(op.Return)
 		if !op.Known {
 			back = end

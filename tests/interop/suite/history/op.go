@@ -91,3 +91,6 @@ func (o Op) String() string {
 	}
 	return fmt.Sprintf("%s: found %s, revision %d", head, o.Before, o.Revision)
 }
+
+// byStart orders calls by the time at which they began.
+func byStart(a, b Op) int { return int(a.Call - b.Call) }
