@@ -26,7 +26,7 @@ var columns = []struct{ name, title, color string }{{"mainstay", "Mainstay", "#0
 var groups = []struct{ name, title string }{
 	{"table", "One member in trouble"},
 	{"kubernetes", "kube-apiserver with six writers, while leaders are killed"},
-	{"elections", "Elections without need"},
+	{"elections", "Unnecessary elections"},
 }
 
 // figures are measured values by name.

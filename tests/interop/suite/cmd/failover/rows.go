@@ -11,8 +11,8 @@ import (
 // The names of figures. Those that end with ", ms" are times.
 const (
 	writerWait  = "longest wait of a writer at the other members, ms"
-	readerWait  = "the same of a reader, ms"
-	failedPuts  = "their puts that fail"
+	readerWait  = "longest wait of a reader there, ms"
+	failedPuts  = "failed puts there"
 	ownMedian   = "put p50 of its own clients, ms"
 	otherMedian = "put p50 at the other members, ms"
 	firstError  = "until its writer and its reader get an error, ms"
@@ -38,7 +38,7 @@ var (
 
 var rows = []row{
 	{"kill", "table", "the leader's process is killed", ofLeader, medians(equipment{}, kill)},
-	{"kills", "table", "the same, many times", ofLeader, worstKill},
+	{"kills", "table", "the leader is killed repeatedly", ofLeader, worstKill},
 	{"sigstop", "table", "the leader is frozen by SIGSTOP", ofLeader, medians(equipment{}, freeze)},
 	{"sigterm", "table", "the leader stops by SIGTERM", ofLeader, medians(equipment{}, terminate)},
 	{"hang", "table", "the leader's disk hangs", ofLeader, medians(withDisks, hang)},
