@@ -82,6 +82,9 @@ impl World {
                 self.expect(trouble, &others, [write(), read()], bar, true)
             }
             SlowDisk => {
+                // An append that overtakes another is rejected. The leader then probes the follower, and sends no
+                // more appends before the slow sync or the next heartbeat. A working connection cannot cause that.
+                self.network.keep_order();
                 self.machines[anyone].slow_disk = (SLOW_SYNC, u64::MAX);
                 self.expect(trouble, &[anyone], [write(), read(), write(), write()], 5 * hop + MILLIS, true)
             }

@@ -181,6 +181,11 @@ impl Network {
         (self.loss, self.duplication, self.reordering, self.proposals_held) = (0, 0, 0, 0);
     }
 
+    /// From now on, messages keep their order, as on a TCP connection.
+    pub(crate) fn keep_order(&mut self) {
+        self.ordered = true;
+    }
+
     /// The arrival of each copy of a message that is sent now; none when it is lost. Proposals are never
     /// duplicated: a TCP transport drops messages whose delivery is uncertain, and raft relies on that, as it does in
     /// etcd.
