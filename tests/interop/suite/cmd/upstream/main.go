@@ -261,6 +261,13 @@ const network = "ip link set lo up && ip address add 192.0.2.1/24 dev lo && ip r
 // that has exited. This sometimes happens with etcd too.
 const leaks = "Unexpected goroutines running after all test(s)."
 
+// settings has environment variables for the members of single tests.
+var settings = map[string][]string{
+	// The test writes ten rows, kills the member, and corrupts those rows in its database. With our
+	// default interval they are still only in the log, so nothing would be corrupted.
+	"TestHTTPLivezReadyzHandler": {"ETCD_BACKEND_BATCH_INTERVAL=1ms"},
+}
+
 // run runs one test in its own network namespace.
 func (s suite) run(name, bin string) (string, time.Duration) {
 	start := time.Now()
@@ -271,6 +278,7 @@ func (s suite) run(name, bin string) (string, time.Duration) {
 		cmd.Args = slices.Insert(cmd.Args, 1, "--user", "--map-root-user")
 	}
 	cmd.Dir = s.dir
+	cmd.Env = append(cmd.Environ(), settings[name]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	output, err := cmd.CombinedOutput()
 	took := time.Since(start)
