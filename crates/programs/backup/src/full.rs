@@ -72,12 +72,28 @@ pub(crate) fn take(
         answer => answer,
     };
     let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;
+    // Without a quorum, the data of any member is better than none, and the seal marks it.
+    if !without_quorum {
+        check_current(revision, now.revision)?;
+    }
     let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, ..seal })?;
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     target.take(&full.object().to_string(), &draft.0)?;
     write_document(target, &Name::Seal(full.name), &full.seal)?;
     report(Event::Full { revision, bytes: full.seal.bytes, took: begun.elapsed() });
     Ok(full)
+}
+
+/// Refuses a snapshot that lacks revisions which the cluster had `reached` before the request. A proxy or a reconnect
+/// can lead to a partitioned member, whose old data would then be stored with the current time.
+pub(crate) fn check_current(revision: i64, reached: i64) -> Result<()> {
+    if revision >= reached {
+        return Ok(());
+    }
+    Err(Error::Missing(format!(
+        "the member that sent the snapshot is behind: it has revision {revision}, but the cluster has reached {reached}; \
+         try again, or connect to the members without a proxy"
+    )))
 }
 
 /// Compresses and encrypts a snapshot as the target is configured.

@@ -19,7 +19,7 @@ use crate::{
         stamp::Origin,
     },
     error::Result,
-    full::write_document,
+    full::{check_current, write_document},
     target::{Target, packing::hexadecimal},
 };
 pub use crate::{
@@ -62,18 +62,21 @@ pub fn inspector(target: &Target) -> Inspector {
     Inspector::new(target).without_limits()
 }
 
-/// Stores a database as a full backup. `file` contains its bytes.
+/// Stores a database as a full backup. `file` contains its bytes, and `reached` is the cluster's revision before the
+/// database was requested.
 ///
 /// # Errors
-/// If the database cannot be read, or the target cannot be written.
+/// If the database is stale or cannot be read, or the target cannot be written.
 pub fn store_full(
     target: &Target,
     (lineage, follows): (Lineage, Option<(i64, i64)>),
+    reached: i64,
     time: Time,
     db: &Db,
     file: &[u8],
 ) -> Result<Full> {
     let Extent { revision, compacted, .. } = Extent::of(db)?;
+    check_current(revision, reached)?;
     let name = FullName { lineage, revision, time };
     let sha256 = ring::digest::digest(&ring::digest::SHA256, file);
     let snapshot = [file, sha256.as_ref()].concat();

@@ -63,6 +63,10 @@ pub(super) struct Keeper {
     inspector: Inspector,
     /// See `Work::Full`.
     follows: Option<(i64, i64)>,
+    /// The cluster's revision in the last answer.
+    heard: i64,
+    /// The value of `heard` when the last snapshot was requested.
+    reached: i64,
     feed: Feed,
     /// The arguments for `writer`, which starts once the cluster is known to contain the history in the
     /// backup.
@@ -134,6 +138,8 @@ impl Keeper {
             looked: now,
             inspector: simulated::inspector(target),
             follows: None,
+            heard: revision,
+            reached: revision,
             feed: Feed::new(begin.next, told),
             begin: Some(begin),
             writer: None,
@@ -186,6 +192,7 @@ impl Keeper {
                     leases: Vec::new(),
                     users: None,
                 });
+                self.heard = answer.as_ref().map_or(self.heard, |answer| answer.revision);
                 writer.answered(answer, now).map_err(|_| Ended)?;
             }
         }
@@ -251,7 +258,8 @@ impl Keeper {
     /// Stores a member's database as a full backup. `None` when the member did not send one.
     fn store_full(&mut self, image: Option<Vec<u8>>, time: Time, now: u64) {
         let full = image.and_then(|file| {
-            simulated::store_full(&self.target, (self.lineage, self.follows), time, &open(&file), &file).ok()
+            let order = (self.lineage, self.follows);
+            simulated::store_full(&self.target, order, self.reached, time, &open(&file), &file).ok()
         });
         if let Some(writer) = &mut self.writer {
             writer.full(full, millis(self.born, now));
@@ -335,7 +343,7 @@ impl World {
             }
             Work::Full(follows) => {
                 if let Some(keeper) = self.backup_keeper() {
-                    keeper.follows = follows;
+                    (keeper.follows, keeper.reached) = (follows, keeper.heard);
                 }
                 self.ask_for_snapshot(place, time);
             }
