@@ -34,6 +34,12 @@ fn build() -> PathBuf {
     let profile_dir = test.ancestors().nth(2).expect("target/PROFILE/deps/TEST");
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--quiet", "--package", "mainstay", "--bin", "mainstay"]).current_dir(crate::root());
+    // These describe the test's package. Build scripts watch them, so their crates would be compiled again.
+    for (name, _) in env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
     if profile_dir.ends_with("release") {
         cargo.arg("--release");
     }
