@@ -39,8 +39,6 @@ pub struct Gap {
 pub enum GapKind {
     /// Not applicable, or impossible to cause or observe from outside.
     OutOfReach,
-    /// Applicable, but this part of the product does not exist yet.
-    LaterPart,
     /// Applicable, but without a test.
     Untested,
 }

@@ -104,7 +104,8 @@ impl Source {
     }
 
     fn local(&self) -> Result<&Local, WrapError> {
-        let what = "the key is from a file or a command: give --encryption-key-file or --encryption-key-command, too";
+        let what =
+            "this key came from a file or a command: add --encryption-key-file or --encryption-key-command";
         self.local.as_ref().ok_or_else(|| WrapError::WrongKey(what.to_owned()))
     }
 

@@ -85,7 +85,7 @@ fn gaps(table: &str) -> BTreeMap<&'static str, &'static Gap> {
 struct Figures {
     rows: usize,
     covered: usize,
-    by_kind: [usize; 3],
+    by_kind: [usize; 2],
     /// Rows that are covered only by tests of known gaps.
     faulty: usize,
 }
@@ -98,7 +98,7 @@ fn in_doubt(table: &str) -> Vec<&'static str> {
 
 fn figures(table: &str) -> Figures {
     let (covered, gaps) = (covered(table), gaps(table));
-    let mut figures = Figures { rows: 0, covered: 0, by_kind: [0; 3], faulty: 0 };
+    let mut figures = Figures { rows: 0, covered: 0, by_kind: [0; 2], faulty: 0 };
     let in_doubt = in_doubt(table);
     let mut neither = Vec::new();
     let keys: Vec<String> = table::rows(table).into_iter().map(|row| row.key).collect();
@@ -126,26 +126,20 @@ fn section() -> String {
     let mut text = String::from(
         "A row of `contract/` counts as covered when a named test of `tests/e2e` sends the request to a running server \
          and compares code, text or value.\n\n\
-         | table | rows | out of reach | within reach | covered | later parts | faulty | untested |\n\
-         |---|---|---|---|---|---|---|---|\n",
+         | table | rows | not testable | testable | covered | failing | untested |\n\
+         |---|---|---|---|---|---|---|\n",
     );
     for table in table::TABLES {
-        let Figures { rows, covered, by_kind: [elsewhere, later, untested], faulty } = figures(table);
+        let Figures { rows, covered, by_kind: [elsewhere, untested], faulty } = figures(table);
         let own = rows - elsewhere;
         let percent = 100.0 * covered as f64 / own as f64;
-        let today = 100.0 * covered as f64 / (own - later) as f64;
         text += &format!(
-            "| {table} | {rows} | {elsewhere} | {own} | {covered} ({percent:.0} %; {today:.0} % without later parts) | \
-             {later} | {faulty} | {untested} |\n"
+            "| {table} | {rows} | {elsewhere} | {own} | {covered} ({percent:.0} %) | {faulty} | {untested} |\n"
         );
     }
     for (kind, title) in [
-        (GapKind::LaterPart, "Rows that wait for later parts"),
         (GapKind::Untested, "Rows without a test"),
-        (
-            GapKind::OutOfReach,
-            "Rows out of reach: not applicable, or impossible to cause or observe from outside",
-        ),
+        (GapKind::OutOfReach, "These rows do not apply, or cannot be tested from outside the server"),
     ] {
         let gaps: Vec<_> = GAPS.iter().filter(|gap| gap.kind == kind && !gap.rows.is_empty()).collect();
         if gaps.is_empty() {
@@ -154,7 +148,7 @@ fn section() -> String {
         text += &format!("\n{title}:\n\n");
         for gap in gaps {
             let rows: Vec<String> = gap.rows.iter().map(|row| format!("`{row}`")).collect();
-            text += &format!("- {}, {}: {}.\n", gap.table, gap.reason, rows.join(", "));
+            text += &format!("- {} ({}): {}.\n", rows.join(", "), gap.table, gap.reason);
         }
     }
     text += "\nKnown defects of the product, each with a test that fails until it is fixed:";
@@ -172,9 +166,7 @@ fn section() -> String {
 fn every_row_has_a_test_or_a_reason() {
     for table in table::TABLES {
         let Figures { rows, covered, by_kind, faulty } = figures(table);
-        println!(
-            "{table}: {rows} rows, {covered} covered, {faulty} faulty, elsewhere/later/untested {by_kind:?}"
-        );
+        println!("{table}: {rows} rows, {covered} covered, {faulty} faulty, untestable/untested {by_kind:?}");
         for (row, tests) in self::covered(table) {
             println!("  {row}: {}", tests.join(", "));
         }

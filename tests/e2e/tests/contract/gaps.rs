@@ -29,13 +29,13 @@ pub(crate) const GAPS: &[Gap] = &[
     Gap {
         table: "errors",
         kind: OutOfReach,
-        reason: "clients know it, but no server sends it: the page for hashes has its own text",
+        reason: "defined for clients, but no server sends it; the hash endpoint uses another message",
         rows: &["ErrGRPCClusterIDMismatch"],
     },
     Gap {
         table: "errors",
         kind: OutOfReach,
-        reason: "finished before clients can connect, or needs a slow disk, which a test cannot cause from outside",
+        reason: "occurs only while clients cannot connect, or with a slow disk",
         rows: &[
             "ErrGRPCNotCapable",
             "ErrGRPCClusterVersionUnavailable",
@@ -84,7 +84,7 @@ pub(crate) const GAPS: &[Gap] = &[
     Gap {
         table: "flags",
         kind: OutOfReach,
-        reason: "uses the machine's name servers: `tests/interop/suite/discovery` has its own",
+        reason: "uses the machine's name servers; tested in `tests/interop/suite/discovery`",
         rows: &[
             "etcd gateway start --discovery-srv",
             "etcd gateway start --discovery-srv-name",

@@ -122,7 +122,7 @@ func TestKMS(t *testing.T) {
 	must(t, s.Stop())
 	options := harness.Options{DataDir: s.DataDir, WorkDir: t.TempDir()}
 	p.start(t)
-	refuses(t, ours(t, p.flag()), s.DataDir, "give --encryption-key-file")
+	refuses(t, ours(t, p.flag()), s.DataDir, "add --encryption-key-file")
 	s = harness.Start(t, ours(t, p.flag(), key.flag()), options)
 	reaches(t, s, func(now keyStatus) bool { return now.KeyID == "first" && now.Source == "kms" })
 	s.Kill()

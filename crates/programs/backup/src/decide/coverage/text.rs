@@ -108,7 +108,7 @@ impl Verdict {
             }
             Verdict::Late => "start the backup writer, or check its log to see why it stores nothing",
             Verdict::Incomplete | Verdict::Empty => {
-                "a running writer takes a new full backup by itself: read its log if this lasts, or start one"
+                "a running writer takes a new full backup by itself; if this persists, read its log, or start a writer"
             }
             Verdict::Foreign => "give each cluster a location of its own; after a restore, wait a minute",
             Verdict::Unknown => {
