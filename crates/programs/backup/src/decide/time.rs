@@ -83,7 +83,7 @@ fn parse_date(text: &str) -> Option<Time> {
     let offset = |text: &str| {
         let (hours, minutes) = text.split_once(':').or_else(|| text.split_at_checked(2))?;
         let (hours, minutes) = (digits(hours)?, if minutes.is_empty() { 0 } else { digits(minutes)? });
-        (hours < 24 && minutes < 60).then_some(hours * HOUR + minutes * MINUTE)
+        (hours < 24 && minutes < 60).then(|| hours * HOUR + minutes * MINUTE)
     };
     match zone.split_at_checked(1) {
         None | Some(("Z" | "z", "")) => Some(Time(local)),
@@ -110,7 +110,7 @@ pub(crate) fn parse_clock(text: &str) -> Option<u64> {
     };
     // Second 60, a leap second, counts as the first second of the next minute.
     (hours < 24 && minutes < 60 && seconds <= 60)
-        .then_some(hours * HOUR + minutes * MINUTE + seconds * SECOND + fraction)
+        .then(|| hours * HOUR + minutes * MINUTE + seconds * SECOND + fraction)
 }
 
 /// Formats whole seconds as in RFC 3339.
@@ -150,6 +150,8 @@ mod tests {
             "2001-02-29",
             "2001-13-01",
             "2001-01-01T25:00",
+            "2001-01-01T12:9999999999999999999",
+            "2001-01-01T12:00+9999999999999999999:00",
             "-5m ago",
             "12:00",
             "1 month ago",
