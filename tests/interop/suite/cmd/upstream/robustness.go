@@ -56,24 +56,44 @@ func runRobustness(rounds int) (failed int, err error) {
 	return failed, nil
 }
 
-// buildRobustness compiles the tests. They skip every scenario unless the server has failpoints
-// compiled into its Go code, so that requirement is disabled in the copy. The faults that remain come
-// from outside: kills, a lossy or broken network, replaced members and downgrades.
+// edit replaces a piece of text in our copy of the robustness tests.
+type edit struct{ file, from, to string }
+
+// edits change which faults are injected. The checks stay as they are.
+var edits = []edit{
+	// Every scenario would be skipped, because the server has no failpoints compiled in.
+	{"scenarios/scenarios.go", "WithGoFailEnabled(true)", "WithGoFailEnabled(false)"},
+	// This fault cuts only the connections to a member, and waits for it to fall behind. A follower
+	// does so only if its leader's window fills before it reconnects, and our window is too large.
+	{"failpoint/network.go", "return nil, Blackhole(",
+		"if tb.waitTillSnapshot { member = clus.Procs[clus.WaitLeader(t)] }; return nil, Blackhole("},
+}
+
+// apply makes the edit, unless an earlier run has made it.
+func (e edit) apply(dir string) error {
+	path := filepath.Join(dir, e.file)
+	text, err := os.ReadFile(path)
+	if err != nil || bytes.Contains(text, []byte(e.to)) {
+		return err
+	}
+	if !bytes.Contains(text, []byte(e.from)) {
+		return fmt.Errorf("%s does not contain %q: adapt the edit to this version", path, e.from)
+	}
+	return os.WriteFile(path, bytes.ReplaceAll(text, []byte(e.from), []byte(e.to)), 0o644)
+}
+
+// buildRobustness edits and compiles the tests.
 func buildRobustness() (suite, error) {
 	source, err := sources(*dir)
 	if err != nil {
 		return suite{}, err
 	}
-	scenarios := filepath.Join(source, "robustness/scenarios/scenarios.go")
-	text, err := os.ReadFile(scenarios)
-	if err != nil {
-		return suite{}, err
-	}
-	text = bytes.ReplaceAll(text, []byte("WithGoFailEnabled(true)"), []byte("WithGoFailEnabled(false)"))
-	if err := os.WriteFile(scenarios, text, 0o644); err != nil {
-		return suite{}, err
-	}
 	s := suite{name: "robustness", dir: filepath.Join(source, "robustness"), binary: filepath.Join(source, "robustness.test")}
+	for _, e := range edits {
+		if err := e.apply(s.dir); err != nil {
+			return s, err
+		}
+	}
 	_, err = modules.Output(source, "go", "test", "-mod=mod", "-c", "-o", s.binary, "./robustness")
 	return s, err
 }
