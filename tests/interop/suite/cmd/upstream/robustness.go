@@ -59,7 +59,7 @@ func runRobustness(rounds int) (failed int, err error) {
 // edit replaces a piece of text in our copy of the robustness tests.
 type edit struct{ file, from, to string }
 
-// edits change which faults are injected. The checks stay as they are.
+// edits are all our changes to the tests.
 var edits = []edit{
 	// Every scenario would be skipped, because the server has no failpoints compiled in.
 	{"scenarios/scenarios.go", "WithGoFailEnabled(true)", "WithGoFailEnabled(false)"},
@@ -67,6 +67,11 @@ var edits = []edit{
 	// does so only if its leader's window fills before it reconnects, and our window is too large.
 	{"failpoint/network.go", "return nil, Blackhole(",
 		"if tb.waitTillSnapshot { member = clus.Procs[clus.WaitLeader(t)] }; return nil, Blackhole("},
+	// Each founding member writes the first configuration changes itself. etcd 3.6 encodes their id
+	// of 0, which etcd 3.7 and Mainstay omit.
+	{"report/wal.go", "bytes.Equal(e1.GetData(), e2.GetData())",
+		`(bytes.Equal(e1.GetData(), e2.GetData()) || e1.GetTerm() == 1 && e1.GetType() == raftpb.EntryConfChange &&
+		strings.TrimPrefix(string(e1.GetData()), "\x08\x00") == strings.TrimPrefix(string(e2.GetData()), "\x08\x00"))`},
 }
 
 // apply makes the edit, unless an earlier run has made it.
