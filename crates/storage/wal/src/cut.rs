@@ -32,7 +32,33 @@ impl Wal {
         metadata: Metadata,
         options: WalOptions,
     ) -> Result<Wal, WalError> {
-        let name = SegmentName { sequence: 0, index: 0 };
+        Wal::create_at(disk, dir, 0, metadata, options)
+    }
+
+    /// Like [`Wal::create`], for segments that will replace those in `old_dir`. Their sequence numbers follow the old
+    /// ones after a gap, so that an old segment that reappears after a power loss is recognized as a leftover.
+    ///
+    /// # Errors
+    /// Like [`Wal::create`]; `NotFound` when there is no log in `old_dir`.
+    pub fn create_replacement(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        old_dir: &Path,
+        metadata: Metadata,
+        options: WalOptions,
+    ) -> Result<Wal, WalError> {
+        let sequence = list_segments(&*disk, old_dir)?.last().map_or(0, |last| last.sequence + 2);
+        Wal::create_at(disk, dir, sequence, metadata, options)
+    }
+
+    fn create_at(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        sequence: u64,
+        metadata: Metadata,
+        options: WalOptions,
+    ) -> Result<Wal, WalError> {
+        let name = SegmentName { sequence, index: 0 };
         // The last rename makes everything appear atomically: if the directory exists (it may be a mount point),
         // the segment is renamed; otherwise the whole directory is.
         let is_there = make_vacant(&*disk, dir)?;
@@ -64,7 +90,7 @@ impl Wal {
             encoder: Encoder::new(0),
             hard_state: None,
             last_index: 0,
-            snapshots: vec![(0, 0)],
+            snapshots: vec![(0, sequence)],
             side: None,
             side_sync: SideSync::default(),
             unsynced: false,
@@ -85,7 +111,7 @@ impl Wal {
     }
 
     fn write_first(&mut self, file: &dyn File, path: &Path) -> Result<(), WalError> {
-        self.encode_head(0)?;
+        self.encode_head(self.last_segment().name.sequence)?;
         self.encoder.content(0, RecordKind::Snapshot, [&SnapshotRecord::default().encode(), &[]]);
         file.write_all_at(&self.encoder.buffer, 0).doing("write", path)?;
         file.sync_data().doing("sync", path)?;

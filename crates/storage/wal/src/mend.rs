@@ -62,7 +62,7 @@ pub fn mend(disk: &dyn Disk, dir: &Path, side_dir: &Path, spare: Spare<'_>) -> R
     }
     let mut mended = 0;
     // The running checksum of a new log is 0.
-    let mut chain = segments.first().filter(|segment| segment.name.sequence == 0).map(|_| 0);
+    let mut chain = segments.first().filter(|segment| segment.name.index == 0).map(|_| 0);
     for segment in &segments {
         let (mending, heads) = Mending::new(disk, side_dir, segment, chain, &owners)?;
         let (records, end) = mending.run(&entries, spare.snapshots)?;

@@ -21,9 +21,9 @@ pub(crate) const CUT: &str = "cut.tmp";
 /// Ordered by sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName {
-    /// The position among all segments; the log's very first segment is 0.
+    /// The position among all segments. It starts at 0, unless the log has replaced another one.
     pub sequence: u64,
-    /// The last index before this segment, plus one.
+    /// The last index before this segment, plus one; 0 for the log's very first segment.
     pub index: u64,
 }
 

@@ -112,7 +112,7 @@ pub(super) fn remove_unfinished(config: &Config, disk: &dyn Disk) -> Result<(), 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Note {
     encrypts: bool,
-    /// Old and new segments have the same names, so only the note can tell them apart.
+    /// Whether the segments in the log's directory are new ones.
     is_old_log_removed: bool,
 }
 
@@ -221,7 +221,7 @@ fn copy_database(config: &Config, image: &Image, to: &Arc<dyn Disk>) -> Result<(
 fn copy_log(config: &Config, log: &Recovered, to: &Arc<dyn Disk>) -> Result<(), BootError> {
     let dir = config.wal_dir().join(STAGING);
     let options = WalOptions { side_dir: None, ..wal_options(config) };
-    let mut wal = Wal::create(Arc::clone(to), &dir, log.metadata, options)?;
+    let mut wal = Wal::create_replacement(Arc::clone(to), &dir, &config.wal_dir(), log.metadata, options)?;
     if log.hard_state != Default::default() {
         wal.append(&[], log.hard_state)?;
     }

@@ -203,6 +203,25 @@ fn a_conversion_loses_nothing_despite_a_power_loss_at_any_io() {
     }
 }
 
+/// A power loss can undo the removal of a segment if the sync of its directory has failed.
+#[test]
+fn a_segment_that_reappears_after_a_conversion_is_ignored() {
+    for encrypts in [true, false] {
+        let (old, revision) = loaded((!encrypts).then_some(1));
+        let converted = old.crash(CrashPlan::KeepUnsynced);
+        convert(&converted, encrypts).unwrap();
+        let mut segments = old.files();
+        segments.retain(|path| path.extension().is_some_and(|extension| extension == "wal"));
+        assert!(segments.len() > 2);
+        for path in segments.iter().rev() {
+            let disk = converted.crash(CrashPlan::KeepUnsynced);
+            vfs::replace_file(&disk, path, &old.contents(path).unwrap()).unwrap();
+            let (mut world, _) = start(&disk, encrypts.then_some(1)).unwrap();
+            assert_eq!(world.revision(), revision, "{path:?}");
+        }
+    }
+}
+
 #[test]
 fn a_directory_in_use_or_with_another_key_or_log_is_not_converted() {
     let (disk, _) = loaded(Some(1));

@@ -2,7 +2,7 @@
 
 use types::raft::Entry;
 use vfs::{CrashPlan, SimDisk};
-use wal::{Metadata, Record, RecordKind, Spare, WalError, WalOptions, mend, scan};
+use wal::{Metadata, Record, RecordKind, Spare, Wal, WalError, WalOptions, mend, scan};
 
 use crate::common::*;
 
@@ -153,6 +153,23 @@ fn the_head_of_a_single_segment_needs_the_ids_of_the_member() {
     let spare = Spare { metadata: &metadata, ..Spare::default() };
     assert_eq!(mend(&*opened(&disk), &wal_dir(), &side_dir(), spare).unwrap(), 2);
     assert_eq!(disk.contents(file).unwrap(), before);
+}
+
+#[test]
+fn the_first_head_of_a_replacement_log_is_restored() {
+    let disk = disk();
+    let old = create(&disk, &options(1 << 20, false));
+    let dir = wal_dir().join("new");
+    let new =
+        Wal::create_replacement(opened(&disk), &dir, &wal_dir(), old.metadata(), options(1 << 20, true));
+    new.unwrap().close().unwrap();
+    disk.make_durable();
+    let file = dir.join("0000000000000002-0000000000000000.wal");
+    let before = disk.contents(&file).unwrap();
+    disk.damage(&file, |bytes| bytes[..40].fill(0)).unwrap();
+    let spare = Spare { metadata: &[old.metadata()], ..Spare::default() };
+    assert_eq!(mend(&*opened(&disk), &dir, &side_dir(), spare).unwrap(), 2);
+    assert_eq!(disk.contents(&file).unwrap(), before);
 }
 
 #[test]
