@@ -35,6 +35,7 @@ impl World {
                 let machine = &mut self.machines[place];
                 let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
                 let id = machine.id.0;
+                self.raft.forget_ids_from(id, machine.unix_ms(self.now));
                 if let Some(figures) = figures {
                     let checked = self.raft.started(id, &figures);
                     self.judge(checked);

@@ -250,7 +250,7 @@ impl Machine {
         Ok(())
     }
 
-    fn unix_ms(&self, now: u64) -> u64 {
+    pub(crate) fn unix_ms(&self, now: u64) -> u64 {
         let since = (now / 1_000_000) as i64;
         (BEGIN_UNIX_MS + since + self.wall_off).max(0) as u64
     }
