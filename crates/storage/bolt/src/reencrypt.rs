@@ -1,9 +1,9 @@
 //! Re-encrypts a file with a new data key, a few pages with each commit.
 //!
 //! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file marks used
-//! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites free pages
-//! that are still encrypted with an old key, and waits at a page that a reader still holds. Every write uses the new
-//! key, so nothing behind the second pass has an old key. Progress is not stored: each block names its key.
+//! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites free pages,
+//! and waits at an old page that a reader still holds. Every write uses the new key, so nothing behind the second pass
+//! has an old key. Progress is not stored: each block names its key.
 
 use cipher::BLOCK_BYTES;
 use vfs::ZEROS;
@@ -48,6 +48,7 @@ pub(crate) struct Sweep {
     /// their first write, and a pass that followed the end of a growing file would never finish.
     end: PageId,
     is_second_pass: bool,
+    is_done: bool,
     next: PageId,
     /// Free pages that the next commit overwrites.
     to_erase: Vec<PageId>,
@@ -58,7 +59,8 @@ impl Db {
     /// and reports the progress to `Keys`. Does nothing for an unencrypted file.
     ///
     /// # Errors
-    /// `ReadOnly`, `Poisoned`; `Damaged`, `Corrupt` or `Io` when a page that must be rewritten cannot be read.
+    /// `ReadOnly`, `Poisoned`; `Damaged`, `Corrupt` or `Io` when a page that must be rewritten cannot be read;
+    /// `Io` when the final sync fails, which also poisons the database.
     pub fn reencrypt_step(&mut self, pages_max: u64) -> Result<Reencryption, BoltError> {
         self.check_writable()?;
         let store = std::sync::Arc::clone(&self.store);
@@ -73,6 +75,9 @@ impl Db {
             (self.sweep.is_second_pass, self.sweep.next) = (true, 0);
         }
         if self.sweep.next >= end && self.sweep.to_erase.is_empty() {
+            if !std::mem::replace(&mut self.sweep.is_done, true) {
+                self.sync_length()?;
+            }
             file.keys().report_database(1000);
             return Ok(Reencryption::Done { data_key });
         }
@@ -86,6 +91,15 @@ impl Db {
         };
         file.keys().report_database((before + share * self.sweep.next.min(end) / end) as u32);
         Ok(result)
+    }
+
+    /// Commits do not sync when they truncate the file, so a power loss could bring back pages with an old key.
+    /// The length is set again, because an earlier sync may have failed.
+    fn sync_length(&mut self) -> Result<(), BoltError> {
+        let file = &self.store.file;
+        let synced = file.resize(self.file_len).and_then(|()| file.sync_data());
+        self.poisoned |= synced.is_err();
+        synced.map_err(BoltError::io("syncing the length of the database"))
     }
 
     fn sweep_to(&mut self, end: PageId, pages_max: u64) -> Result<Reencryption, BoltError> {
@@ -144,7 +158,7 @@ impl Db {
             && self.foreign_freelist.is_none_or(|run| !(run.start..run.end()).contains(&page))
     }
 
-    /// The pages of `run` that have a block with an old key.
+    /// The pages of `run` that may have a block with an old key.
     fn old_pages(&self, run: Run) -> Result<Vec<PageId>, BoltError> {
         let Some(file) = self.store.file.encrypted() else { return Ok(Vec::new()) };
         let blocks = self.store.page_size / BLOCK_BYTES;
@@ -152,9 +166,12 @@ impl Db {
         let keys = keys.map_err(BoltError::io("reading the keys of pages"))?;
         let mut old = Vec::new();
         for (keys, page) in keys.chunks(blocks).zip(run.start..) {
-            // A used page without a readable key is loaded too: it is damaged, or the read has failed.
-            let is_old =
-                |key: &Option<u32>| key.map_or(self.is_in_tree(page), |key| key < self.sweep.data_key);
+            let is_old = |key: &Option<u32>| match key {
+                // After a failed sync, a free page can show the new key while the disk still has the old data.
+                Some(key) => *key < self.sweep.data_key || self.space.is_free(page),
+                // The page is damaged or was never written, or the read has failed.
+                None => page >= FIRST_DATA_PAGE,
+            };
             if keys.iter().any(is_old) {
                 old.push(page);
             }
@@ -191,7 +208,7 @@ impl Db {
         Ok(None)
     }
 
-    /// Overwrites free pages that have an old key. A commit calls this after it has allocated its own pages
+    /// Overwrites the free pages that the second pass has found. A commit calls this after it has allocated its own pages
     /// and recorded its start in the side file.
     pub(crate) fn erase_free_pages(&mut self) -> Result<(), BoltError> {
         let mut pages = std::mem::take(&mut self.sweep.to_erase);

@@ -148,6 +148,40 @@ fn a_new_key_replaces_the_old_one_despite_a_power_cut_at_any_io() {
     }
 }
 
+/// Rotates once for each position of a fault that `inject` plans, until the fault comes too late.
+fn no_old_key_survives(inject: impl Fn(&SimDisk, u64)) {
+    let keys = encrypt();
+    let (start, _) = sample(&opts());
+    keys.rotate(1).unwrap();
+    for at in 0.. {
+        let disk = start.crash(CrashPlan::KeepUnsynced);
+        let mut db = open(&disk, &opts());
+        inject(&disk, at);
+        let result = reencrypt(&mut db);
+        drop(db);
+        if disk.take_fired().is_empty() {
+            assert!(at > 10, "only {at} calls");
+            return;
+        }
+        let result = result.or_else(|_| reencrypt(&mut open(&disk, &opts())));
+        assert_eq!(result.unwrap(), bolt::Reencryption::Done { data_key: 2 }, "call {at}");
+        assert_eq!(data_keys(&disk.crash(CrashPlan::LoseUnsynced)), [2].into(), "call {at}");
+    }
+}
+
+#[test]
+fn no_old_key_survives_a_failed_sync() {
+    no_old_key_survives(|disk, at| disk.fail_at(disk.io_count() + at, Fault::SyncFails));
+}
+
+#[test]
+fn no_old_key_survives_a_misread_trailer() {
+    for block in [0, 5, 20] {
+        let bit = (block * STRIDE as u64 + 4096) * 8 + 1;
+        no_old_key_survives(|disk, at| disk.fail_read_at(disk.read_count() + at, Fault::ReadBitFlip { bit }));
+    }
+}
+
 #[test]
 fn a_reader_keeps_its_pages_and_delays_the_end() {
     for page_size in [4096, 16_384] {
