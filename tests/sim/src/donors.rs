@@ -104,8 +104,9 @@ impl World {
     pub(crate) fn repaired(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let repairs = machine.life.as_ref().map(|life| life.stepped.repairs()).unwrap_or_default();
+        let resumed = usize::from(std::mem::take(&mut machine.repair_interrupted));
         // A repair must not hide that a member damages its own files.
-        if (repairs.records > 0 || repairs.databases > 0) && !machine.was_hurt && !machine.may_fail {
+        if (repairs.records > 0 || repairs.databases > resumed) && !machine.was_hurt && !machine.may_fail {
             let what = format!("{} was repaired, although its disk has had no fault", machine.name);
             self.judge(violation(what));
         }

@@ -80,6 +80,9 @@ pub(crate) struct Machine {
     pub(crate) hurt: Option<Hurt>,
     /// Whether it was ever hurt. One repair may not have found all of the damage.
     pub(crate) was_hurt: bool,
+    /// A bad read made a start set the database aside, and another fault ended that start. The next one finishes
+    /// the repair.
+    pub(crate) repair_interrupted: bool,
     /// The damaged bytes, as long as they have not been overwritten.
     pub(crate) damages: Vec<Damage>,
     /// Whether it cannot start again, so that the operator replaces it.
@@ -194,6 +197,7 @@ impl Machine {
             filled: false,
             hurt: None,
             was_hurt: false,
+            repair_interrupted: false,
             damages: Vec::new(),
             broken: false,
             replaces_itself: false,
@@ -228,7 +232,11 @@ impl Machine {
         }
         self.endpoint = Endpoint::new(self.mixed);
         let (endpoint, disk) = (self.endpoint.clone(), Arc::clone(&self.opened));
-        let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)))?;
+        let database = config.snap_dir().join("db");
+        let may_set_aside = self.may_fail && self.disk.files().contains(&database);
+        let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)));
+        self.repair_interrupted |= may_set_aside && !self.disk.files().contains(&database);
+        let stepped = stepped?;
         self.id = stepped.handle().summary().member_id;
         let port = stepped.handle().port();
         let driven = port.clone();
