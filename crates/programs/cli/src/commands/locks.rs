@@ -262,8 +262,14 @@ mod tests {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
     }
 
+    /// A signal reaches all tests in this process, so only the test that sends SIGTERM may listen for it.
+    fn unsent_signal() -> unix::Signal {
+        signal(SignalKind::user_defined2()).unwrap()
+    }
+
     async fn hold(lost: impl Future<Output = ()>, terminate: bool) -> Option<Done> {
-        let mut terminated = signal(SignalKind::terminate()).unwrap();
+        let mut terminated =
+            if terminate { signal(SignalKind::terminate()).unwrap() } else { unsent_signal() };
         if terminate {
             kill_process(getpid(), Signal::TERM).unwrap();
         }
@@ -293,7 +299,7 @@ mod tests {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             };
-            execute(command, started, &mut signal(SignalKind::terminate()).unwrap()).await
+            execute(command, started, &mut unsent_signal()).await
         });
         assert!(done.is_none());
         let child: i32 = std::fs::read_to_string(&file).unwrap().trim().parse().unwrap();
