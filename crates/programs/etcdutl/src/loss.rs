@@ -160,7 +160,7 @@ impl Loss {
 /// Whether the server would start from a database received from a leader. This is the case if the member's own
 /// database is older than the start of the log.
 fn has_received(disk: &Arc<dyn Disk>, member: &node::Config, start: u64) -> Result<bool, Failure> {
-    member.has_received(disk, start).map_err(|error| Failure::new(error.to_string()))
+    Ok(member.received_database(disk, start).map_err(|error| Failure::new(error.to_string()))?.is_some())
 }
 
 /// Formats the lost keys of a bucket.

@@ -479,8 +479,7 @@ fn open_state(config: &Config, db: &Db) -> Result<State, BootError> {
 }
 
 /// Replaces the database by the one received for `index`, and opens it. The received file may contain later
-/// entries, because it may have been in use already: if syncing its new name failed, a power loss can restore
-/// the old name.
+/// entries, because it may have been in use already (see [`received::find`]).
 ///
 /// # Errors
 /// When the disk fails, or the file contains fewer entries.
@@ -537,12 +536,14 @@ fn resume(
         let founding = Founding::again(config, has_peers, recovered.metadata, given)?;
         return begin(wal, db, state, founding);
     }
-    let (db, state) = if start.index > applied && received::is_whole(config, disk, start.index)? {
+    let (db, state) = if start.index > applied
+        && let Some(index) = received::find(config, disk, start.index)?
+    {
         // The last run ended after a leader's snapshot was recorded in the log, but before its database was
         // installed.
         log!(Info, "recovering the database from a leader's snapshot", "snapshot-index" => start.index);
         drop((db, state));
-        take_received(config, disk, start.index)?
+        take_received(config, disk, index)?
     } else {
         (db, state)
     };

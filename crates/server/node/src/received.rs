@@ -5,6 +5,7 @@
 //! finds a log that begins after the database, and the received file that belongs to it.
 
 use std::{
+    collections::BTreeSet,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -50,18 +51,30 @@ pub(crate) fn is_received(name: &str) -> bool {
     name.ends_with(ENDING) || name.starts_with("tmp")
 }
 
-/// Whether there is an undamaged received database for `index`. A damaged one is left in place.
-pub(crate) fn is_whole(config: &Config, disk: &Arc<dyn Disk>, index: u64) -> Result<bool, PathError> {
-    let path = path_of(&config.snap_dir(), index);
-    if !disk.exists(&path).map_err(|source| PathError { path: path.clone(), source })? {
-        return Ok(false);
-    }
-    let checked = check_received(Arc::clone(disk), &path, index);
-    if let Err(what) = &checked {
+/// The index in the name of an undamaged received database for a log that begins at `start`. Damaged ones are left in
+/// place. The name may be older than the content: if syncing the rename over the database failed, a power loss can
+/// restore the old name after the member has used the file.
+pub(crate) fn find(config: &Config, disk: &Arc<dyn Disk>, start: u64) -> Result<Option<u64>, PathError> {
+    let dir = config.snap_dir();
+    for index in list(&dir, &**disk)?.into_iter().rev().filter(|index| *index <= start) {
+        let path = path_of(&dir, index);
+        let Err(what) = check_received(Arc::clone(disk), &path, start) else { return Ok(Some(index)) };
         log!(Warn, "a database received from a leader cannot be used",
-            "path" => path.display().to_string(), "error" => what.clone());
+            "path" => path.display().to_string(), "error" => what);
     }
-    Ok(checked.is_ok())
+    Ok(None)
+}
+
+/// The indexes in the names of the received databases.
+fn list(dir: &Path, disk: &dyn Disk) -> Result<BTreeSet<u64>, PathError> {
+    let entries = match disk.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(|source| PathError { path: dir.to_owned(), source })?,
+    };
+    Ok(entries
+        .iter()
+        .filter_map(|entry| u64::from_str_radix(entry.name.strip_suffix(ENDING)?, 16).ok())
+        .collect())
 }
 
 /// Removes the received database for `index`, if it still exists.
@@ -72,14 +85,7 @@ pub(crate) fn remove(dir: &Path, disk: &dyn Disk, index: u64) -> Result<(), Path
 
 /// Removes received databases below `index`, which are no longer needed.
 pub(crate) fn remove_below(dir: &Path, disk: &dyn Disk, index: u64) -> Result<(), PathError> {
-    let failed = |source| PathError { path: dir.to_owned(), source };
-    for entry in disk.list(dir).map_err(failed)? {
-        let number = entry.name.strip_suffix(ENDING).and_then(|stem| u64::from_str_radix(stem, 16).ok());
-        if number.is_some_and(|number| number < index) {
-            remove_if_there(disk, &dir.join(&entry.name)).map_err(failed)?;
-        }
-    }
-    Ok(())
+    list(dir, disk)?.range(..index).try_for_each(|older| remove(dir, disk, *older))
 }
 
 /// The log thread and the backend thread may remove the same file.

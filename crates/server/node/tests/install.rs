@@ -306,6 +306,16 @@ fn a_damaged_database_is_refused() {
 /// then, the file contained later entries too, and the member must accept that.
 #[test]
 fn a_database_that_lost_its_new_name_is_used_again() {
+    restart_with_the_old_name(0);
+}
+
+#[test]
+fn a_database_that_lost_its_new_name_is_used_after_later_snapshots() {
+    restart_with_the_old_name(30);
+}
+
+/// `age` is the number of entries between the index in the name and the start of the log.
+fn restart_with_the_old_name(age: u64) {
     const DB: &str = "/data/member/snap/db";
     let network = Network::default();
     let config = |name: &str| Config { snapshot_count: 30, ..member_config(name, &["a"]) };
@@ -320,13 +330,16 @@ fn a_database_that_lost_its_new_name_is_used_again() {
     members[0].stop(&network);
     let disk = &members[0].disk;
     let start = wal::read(disk, Path::new("/data/member/wal"), None).unwrap().start.index;
-    assert!(start > 0, "the log begins behind the older database");
-    let received = format!("/data/member/snap/{start:016x}.snap.db");
+    assert!(start > age, "the log begins behind the older database");
+    let received = format!("/data/member/snap/{:016x}.snap.db", start - age);
     disk.rename(Path::new(DB), Path::new(&received)).unwrap();
     disk.remove_file(&Path::new("/data/member/mainstay").join(bolt::SUMS_FILE_NAME)).unwrap();
     let file = disk.open(Path::new(DB), OpenMode::CreateNew).unwrap();
     file.write_all_at(&before, 0).unwrap();
     drop(file);
+    let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+    assert_eq!(config("a").received_database(&shared, start).unwrap(), Some(received.into()));
+    assert_eq!(config("a").received_database(&shared, start + 100).unwrap(), None, "it is too old");
     members[0].restart(&network);
     members[0].published();
     assert_eq!(own_revision(&members[0]), last);

@@ -74,7 +74,10 @@ impl Files {
                 let (database, state) = if goes_on <= state.applied() {
                     (own, state)
                 } else {
-                    let received = member.snap_dir().join(format!("{:016x}.snap.db", log.start.index));
+                    let received = member
+                        .received_database(&disk, log.start.index)
+                        .map_err(|error| Failure::new(error.to_string()))?
+                        .ok_or_else(|| Failure::new("the database from the leader can no longer be read"))?;
                     let state = state_in(&disk, &received)?;
                     (received, state)
                 };

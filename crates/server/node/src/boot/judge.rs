@@ -1,7 +1,10 @@
 //! Checks whether log and database belong together. Nothing is changed here. A refusal contains the reason, a
 //! remedy, and etcd's text for the case (contract/errors.tsv).
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use bolt::Db;
 use telemetry::log;
@@ -32,11 +35,11 @@ impl Config {
     ) -> Result<u64, BootError> {
         check_not_restored(self, &**disk, db.applied)?;
         let start = log.start.index;
-        if start <= db.applied || !self.has_received(disk, start)? {
+        let received = if start > db.applied { self.received_database(disk, start)? } else { None };
+        let Some(path) = received else {
             check_pair(self, &**disk, db, log)?;
             return Ok(db.applied);
-        }
-        let path = received::path_of(&self.snap_dir(), start);
+        };
         let options = bolt::Options { read_only: true, ..bolt::Options::default() };
         let db = Db::open(Arc::clone(disk), &path, options)
             .map_err(|source| BootError::Backend { path, source })?;
@@ -45,13 +48,13 @@ impl Config {
         Ok(state.applied())
     }
 
-    /// Whether there is a complete database from the leader for `index`. It is used at startup if the log begins at
+    /// The path of a complete database from the leader for `index`. It is used at startup if the log begins at
     /// `index` and the member's own database is older.
     ///
     /// # Errors
     /// `Directory` when the disk fails.
-    pub fn has_received(&self, disk: &Arc<dyn Disk>, index: u64) -> Result<bool, BootError> {
-        Ok(received::is_whole(self, disk, index)?)
+    pub fn received_database(&self, disk: &Arc<dyn Disk>, index: u64) -> Result<Option<PathBuf>, BootError> {
+        Ok(received::find(self, disk, index)?.map(|found| received::path_of(&self.snap_dir(), found)))
     }
 }
 

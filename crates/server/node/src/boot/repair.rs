@@ -183,10 +183,10 @@ impl Repair<'_> {
         let start = recovered.start.index;
         let request = self.request()?;
         let may_be_received = start > 0 && !request.urls.is_empty();
-        let index = if may_be_received && received::is_whole(self.config, self.disk, start)? {
+        let index = if may_be_received && let Some(index) = received::find(self.config, self.disk, start)? {
             // An earlier repair, or the installation of a leader's snapshot, was interrupted before its last
             // step.
-            start
+            index
         } else {
             self.fetch_database(&request, &mut wal, &recovered)?
         };
