@@ -77,23 +77,18 @@ fn list(dir: &Path, disk: &dyn Disk) -> Result<BTreeSet<u64>, PathError> {
         .collect())
 }
 
-/// Removes the received database for `index`, if it still exists.
+/// Removes the received database for `index`, if it still exists: the log thread and the backend thread may both try.
 pub(crate) fn remove(dir: &Path, disk: &dyn Disk, index: u64) -> Result<(), PathError> {
     let path = path_of(dir, index);
-    remove_if_there(disk, &path).map_err(|source| PathError { path, source })
+    match disk.remove_file(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result.map_err(|source| PathError { path, source }),
+    }
 }
 
 /// Removes received databases below `index`, which are no longer needed.
 pub(crate) fn remove_below(dir: &Path, disk: &dyn Disk, index: u64) -> Result<(), PathError> {
     list(dir, disk)?.range(..index).try_for_each(|older| remove(dir, disk, *older))
-}
-
-/// The log thread and the backend thread may remove the same file.
-fn remove_if_there(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    match disk.remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
-    }
 }
 
 fn remove_sums(config: &Config, disk: &dyn Disk) -> io::Result<()> {

@@ -87,7 +87,7 @@ fn judge_pair(
     let (Some(applied), Some(small)) = (db.applied, &db.small) else { return db.applied };
     let facts = DbFacts { applied, cluster: &small.cluster, storage: db.storage };
     match member.judge_pair(disk, facts, recovered) {
-        Ok(goes_on) => {
+        Ok((goes_on, _)) => {
             let learners = small.cluster.learners().count();
             if learners > member.learners_max {
                 remarks.blocks(format!(

@@ -67,19 +67,13 @@ impl Files {
         let pair =
             dbfile::read_log(&*disk, data_dir, &member.wal_dir()).map_err(BootError::from).and_then(|log| {
                 // The same check as at startup. It also finds the database that the server would use.
-                judge_pair(&disk, &member, &state, &log).map(|goes_on| (log, goes_on))
+                judge_pair(&disk, &member, &state, &log).map(|(_, received)| (log, received))
             });
         let error = match pair {
-            Ok((log, goes_on)) => {
-                let (database, state) = if goes_on <= state.applied() {
-                    (own, state)
-                } else {
-                    let received = member
-                        .received_database(&disk, log.start.index)
-                        .map_err(|error| Failure::new(error.to_string()))?
-                        .ok_or_else(|| Failure::new("the database from the leader can no longer be read"))?;
-                    let state = state_in(&disk, &received)?;
-                    (received, state)
+            Ok((log, received)) => {
+                let (state, database) = match received {
+                    Some(path) => (state_in(&disk, &path)?, path),
+                    None => (state, own),
                 };
                 return Ok((
                     Files { member, disk, _lock: lock, database, log, damage: String::new() },
@@ -253,7 +247,7 @@ fn judge_pair(
     member: &node::Config,
     state: &State,
     log: &Recovered,
-) -> Result<u64, BootError> {
+) -> Result<(u64, Option<PathBuf>), BootError> {
     let facts =
         DbFacts { applied: state.applied(), cluster: state.cluster(), storage: state.storage_version() };
     member.judge_pair(disk, facts, log)

@@ -182,7 +182,8 @@ fn build(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<()
     let db = open_locked_by_us(from, &config.db_path(), Some(config.side_dir()))?;
     let log = wal::read(&**from, &config.wal_dir(), Some(&config.wal_side_dir()))?;
     let state = open_state(config, &db)?;
-    if config.judge_pair(from, DbFacts::of(&state), &log)? != state.applied() {
+    let (_, received) = config.judge_pair(from, DbFacts::of(&state), &log)?;
+    if received.is_some() {
         return Err(BootError::Mismatch(format!(
             "{} was installing a database from its leader when it stopped. Nothing was changed; start the member once, stop it, and then convert it",
             config.data_dir.display()

@@ -23,7 +23,7 @@ impl Config {
     pub const RENEWAL_DIR: &str = "recover.tmp";
 
     /// Checks a database and its log. Returns the index up to which a starting server considers entries applied.
-    /// This is higher than the database's index if the server would switch to a database received from a leader.
+    /// If the server would switch to a database received from a leader, also returns the path of that file.
     ///
     /// # Errors
     /// Why a start would fail.
@@ -32,20 +32,20 @@ impl Config {
         disk: &Arc<dyn Disk>,
         db: DbFacts<'_>,
         log: &Recovered,
-    ) -> Result<u64, BootError> {
+    ) -> Result<(u64, Option<PathBuf>), BootError> {
         check_not_restored(self, &**disk, db.applied)?;
         let start = log.start.index;
         let received = if start > db.applied { self.received_database(disk, start)? } else { None };
         let Some(path) = received else {
             check_pair(self, &**disk, db, log)?;
-            return Ok(db.applied);
+            return Ok((db.applied, None));
         };
         let options = bolt::Options { read_only: true, ..bolt::Options::default() };
         let db = Db::open(Arc::clone(disk), &path, options)
-            .map_err(|source| BootError::Backend { path, source })?;
+            .map_err(|source| BootError::Backend { path: path.clone(), source })?;
         let state = open_state(self, &db)?;
         check_pair(self, &**disk, DbFacts::of(&state), log)?;
-        Ok(state.applied())
+        Ok((state.applied(), Some(path)))
     }
 
     /// The path of a complete database from the leader for `index`. It is used at startup if the log begins at
