@@ -4,6 +4,7 @@
 //! read and checked before a thread starts or a byte is changed. Entries that may have been acknowledged are
 //! never removed: an inconsistent directory is refused, with the reason and a remedy.
 
+mod checksums;
 mod convert;
 mod defragment;
 mod directories;
@@ -589,6 +590,7 @@ fn assemble(
     connect: impl FnOnce(NodeHandle) -> io::Result<Box<dyn Peers>>,
 ) -> Result<Ready, BootError> {
     let Opened { wal, mut db, mut state, metadata, start, hard_state, entries, joined } = opened;
+    checksums::store(&config, &*disk, &mut db, &mut state)?;
     defragment::defragment_if_due(&config, &mut db, &mut state)
         .map_err(|source| BootError::Backend { path: config.db_path(), source })?;
     let (member_id, cluster_id): (MemberId, ClusterId) = (metadata.node_id, metadata.cluster_id);
@@ -618,8 +620,9 @@ fn assemble(
     let install: Install = {
         let (config, disk) = (config.clone(), Arc::clone(&disk));
         Box::new(move |index| {
-            let (db, state) = take_received(&config, &disk, index).map_err(|e| e.to_string())?;
+            let (mut db, mut state) = take_received(&config, &disk, index).map_err(|e| e.to_string())?;
             if state.applied() == index {
+                checksums::store(&config, &*disk, &mut db, &mut state).map_err(|e| e.to_string())?;
                 return Ok((db, state));
             }
             // Raft continues after `index`, but a restart would continue from the stored state.

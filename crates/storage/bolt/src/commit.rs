@@ -24,7 +24,7 @@ use crate::{
     page::Page,
     page_file::page_versions,
     settle::settle,
-    side::CommitId,
+    side::{CommitId, SideFile},
     snapshot::Snapshot,
     spill::{NewPage, Spill, dirty_pages},
     sums::sum_of,
@@ -48,6 +48,20 @@ impl Db {
         let written = self.write_state();
         self.poisoned |= written.is_err();
         written
+    }
+
+    /// Like [`Db::commit`], but writes a new state even without changes.
+    ///
+    /// # Errors
+    /// As [`Db::commit`].
+    pub fn force_commit(&mut self) -> Result<CommitStats, BoltError> {
+        self.changed = true;
+        self.commit()
+    }
+
+    /// Whether the checksums were computed when the file was opened, and no commit has stored them yet.
+    pub fn has_unstored_checksums(&self) -> bool {
+        self.side.as_ref().is_some_and(SideFile::is_unwritten)
     }
 
     fn write_state(&mut self) -> Result<CommitStats, BoltError> {

@@ -254,6 +254,11 @@ impl SideFile {
         self.plain = plain;
     }
 
+    /// Whether no block has a valid slot.
+    pub(crate) fn is_unwritten(&self) -> bool {
+        self.blocks.iter().all(|block| block.both)
+    }
+
     /// The stamp for the meta page of commit `nonce`.
     pub(crate) fn stamp(&self, nonce: u64) -> Stamp {
         Stamp { store_id: self.store_id, nonce }

@@ -4,6 +4,7 @@ use std::{
     cell::{Cell, RefCell},
     path::{Path, PathBuf},
     pin::pin,
+    sync::Arc,
 };
 
 use consensus::{Message, MessageKind};
@@ -13,7 +14,7 @@ use types::{
     MemberId,
     raft::{ConfState, Snapshot, SnapshotMeta},
 };
-use vfs::{Disk, OpenMode, SimDisk};
+use vfs::{CrashPlan, Disk, OpenMode, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
@@ -113,10 +114,9 @@ fn receive(disk: &SimDisk, index: u64, content: &[u8]) -> PathBuf {
 
 /// A member that has received a database, and that database's index. The database is installed as soon as the
 /// backend worker runs.
-fn installing() -> (World, u64) {
+fn installing(disk: &SimDisk) -> (World, u64) {
     let (content, snapshot) = database();
     let (index, term) = (snapshot.meta.index, snapshot.meta.term + 1);
-    let disk = SimDisk::new();
     let mut world = World::on(disk.clone(), 0);
     let (from, to) = (world.follow(term), world.own());
     for _ in 0..4 {
@@ -124,11 +124,41 @@ fn installing() -> (World, u64) {
         world.wait(100);
         world.settle();
     }
-    receive(&disk, index, &content);
+    receive(disk, index, &content);
     let snapshot = Some(Box::new(snapshot));
     let message = Message { kind: MessageKind::Snapshot, from, to, term, snapshot, ..Message::default() };
     world.member.handle().peer_input(PeerInput::Messages(vec![message]));
     (world, index)
+}
+
+/// Whether a changed value is noticed after a power loss. The structure of the database stays valid.
+fn notices_damage(disk: &SimDisk) -> bool {
+    let (disk, path) = (disk.crash(CrashPlan::LoseUnsynced), Path::new("/data/member/snap/db"));
+    let content = disk.contents(path).unwrap();
+    for (offset, _) in content.windows(8).enumerate().filter(|(_, bytes)| *bytes == b"peerURLs") {
+        disk.flip_bit(path, offset as u64 * 8).unwrap();
+    }
+    let options = bolt::Options { side_dir: Some("/data/member/mainstay".into()), ..Default::default() };
+    !bolt::Db::open(Arc::new(disk), path, options).is_ok_and(|db| bolt::check(&db.snapshot()).is_empty())
+}
+
+#[test]
+fn a_database_has_checksums_before_the_first_write() {
+    let disk = SimDisk::new();
+    let (mut world, index) = installing(&disk);
+    world.settle();
+    assert_eq!(world.member.figures().unwrap().applied, index);
+    assert!(notices_damage(&disk), "after an installation");
+
+    let restored = disk.kill();
+    restored.remove_file(&Path::new("/data/member/mainstay").join(bolt::SUMS_FILE_NAME)).unwrap();
+    let full = restored.crash(CrashPlan::KeepUnsynced);
+    let _world = World::on(restored.clone(), 1);
+    assert!(notices_damage(&restored), "after a start");
+
+    full.set_capacity(Some(full.used()));
+    let _world = World::on(full.clone(), 1);
+    assert!(!notices_damage(&full), "a full disk defers the commit, and does not prevent the start");
 }
 
 /// Makes the member the leader before it has installed its database.
@@ -145,7 +175,7 @@ fn lead_early(world: &mut World, answer: &mut dyn FnMut(&Message) -> Option<Mess
 /// to a lagging member. That database ends before the leader's log begins, so a second transfer was needed.
 #[test]
 fn a_leader_sends_no_database_that_it_is_replacing() {
-    let (mut world, index) = installing();
+    let (mut world, index) = installing(&SimDisk::new());
     let to = world.own();
     let far = world.peers.0.lock().unwrap().1[1].id.0;
     let sent = RefCell::new(Vec::new());
@@ -171,7 +201,7 @@ fn a_leader_sends_no_database_that_it_is_replacing() {
 /// A leader that is still installing a database can neither renew leases nor answer its clients' writes.
 #[test]
 fn a_leader_that_installs_a_database_hands_over_once() {
-    let (mut world, _) = installing();
+    let (mut world, _) = installing(&SimDisk::new());
     let mut asked = Vec::new();
     lead_early(&mut world, &mut |message: &Message| {
         asked.extend((message.kind == MessageKind::TimeoutNow).then_some(message.to));
@@ -215,7 +245,7 @@ fn a_leaders_snapshot_overtakes_a_snap_file_that_is_being_written() {
 #[test]
 fn the_metrics_have_the_size_of_an_installed_database() {
     telemetry::scope::within(Some(telemetry::scope::Scope::new(None)), || {
-        let (mut world, index) = installing();
+        let (mut world, index) = installing(&SimDisk::new());
         let size = &telemetry::metrics().mvcc_db_total_size_in_bytes;
         size.set(0);
         world.settle();
