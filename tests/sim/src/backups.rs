@@ -129,9 +129,12 @@ impl World {
     }
 
     /// A randomly chosen running member, whatever its state.
+    ///
+    /// The end of a run has deadlines, so new calls then avoid removed members, just as the real client avoids members
+    /// without a leader. Otherwise each attempt at a full backup could get a stale database, which is refused.
     fn any_place(&mut self) -> Option<usize> {
-        let running = (0..self.machines.len()).filter(|place| self.machines[*place].life.is_some());
-        let running: Vec<usize> = running.collect();
+        let mut running = if self.settling { self.staying() } else { (0..self.machines.len()).collect() };
+        running.retain(|place| self.machines[*place].life.is_some());
         let backups = self.backups.as_mut()?;
         (!running.is_empty()).then(|| *backups.chance.pick(&running))
     }

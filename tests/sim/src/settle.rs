@@ -102,7 +102,7 @@ impl World {
     }
 
     /// Machines whose members are not being removed.
-    fn staying(&self) -> Vec<usize> {
+    pub(crate) fn staying(&self) -> Vec<usize> {
         let stays = |place: &usize| !self.machines[*place].leaving && !self.machines[*place].broken;
         (0..self.machines.len()).filter(stays).collect()
     }

@@ -498,6 +498,18 @@ mod tests {
     }
 
     #[test]
+    fn only_a_watch_that_stays_behind_is_reopened() {
+        for (revision, now, is_reopened) in
+            [(5, STALLED + 1, true), (5, STALLED, false), (4, STALLED + 1, false)]
+        {
+            let mut writer = writer();
+            writer.answered(answer(revision), now).unwrap();
+            let reopens = std::iter::from_fn(|| writer.take_work()).any(|work| matches!(work, Work::Reopen));
+            assert_eq!(reopens, is_reopened, "revision {revision} after {now} ms");
+        }
+    }
+
+    #[test]
     fn received_changes_are_stored_without_a_quorum() {
         let mut writer = writer();
         receive(&mut writer, 5, 1);
