@@ -59,9 +59,9 @@ impl Db {
         self.commit()
     }
 
-    /// Whether the checksums were computed when the file was opened, and no commit has stored them yet.
+    /// Whether some checksums were missing or damaged when the file was opened, and no commit has stored them since.
     pub fn has_unstored_checksums(&self) -> bool {
-        self.side.as_ref().is_some_and(SideFile::is_unwritten)
+        self.side.as_ref().is_some_and(SideFile::is_incomplete)
     }
 
     fn write_state(&mut self) -> Result<CommitStats, BoltError> {

@@ -254,9 +254,9 @@ impl SideFile {
         self.plain = plain;
     }
 
-    /// Whether no block has a valid slot.
-    pub(crate) fn is_unwritten(&self) -> bool {
-        self.blocks.iter().all(|block| block.both)
+    /// Whether any block is missing or unreadable.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.blocks.iter().any(|block| block.both)
     }
 
     /// The stamp for the meta page of commit `nonce`.

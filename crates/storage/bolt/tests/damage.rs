@@ -137,6 +137,26 @@ fn damage_of_the_side_file_only_removes_protection() {
 }
 
 #[test]
+fn one_damaged_block_of_checksums_needs_a_commit() {
+    let disk = disk();
+    let (mut db, mut model) = (open(&disk, &opts()), Model::new());
+    // A block has the checksums of 1,016 pages, so this needs a second block.
+    (0..1100).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 900)));
+    db.commit().unwrap();
+    drop(db);
+    assert!(!try_open(&disk).unwrap().has_unstored_checksums());
+
+    // The header and the first block have two slots of 4 KiB each.
+    disk.flip_bit(&side_path(), 4 * 4096 * 8).unwrap();
+    let mut db = try_open(&disk).unwrap();
+    assert!(db.has_unstored_checksums());
+    assert!(contents(&db.snapshot()) == model);
+    db.force_commit().unwrap();
+    drop(db);
+    assert!(!try_open(&disk).unwrap().has_unstored_checksums());
+}
+
+#[test]
 fn a_missing_side_file_is_created_again() {
     let (disk, [_, mut last]) = sample();
     disk.remove_file(&side_path()).unwrap();

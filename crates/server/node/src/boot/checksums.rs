@@ -1,4 +1,5 @@
-//! Stores the page checksums of a database that came from a leader, a restore or etcd.
+//! Stores the page checksums of a database that came from a leader, a restore or etcd, or whose side file is
+//! damaged.
 //!
 //! Any commit stores them, but an idle or isolated member may not commit for a long time. A restart would then compute
 //! them again, and accept pages that were damaged in the meantime.
