@@ -2,7 +2,7 @@
 
 use std::{fmt, path::Path, sync::Arc};
 
-use node::{Config, Donors, EntryName, RepairRequest, find_entries};
+use node::{Config, Donors, EntryName, RepairRequest, Repairs, find_entries};
 use types::raft::Entry;
 use vfs::{Disk, OpenMode};
 
@@ -104,9 +104,9 @@ impl World {
     pub(crate) fn repaired(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let repairs = machine.life.as_ref().map(|life| life.stepped.repairs()).unwrap_or_default();
-        let resumed = usize::from(std::mem::take(&mut machine.repair_interrupted));
+        let is_resumed = std::mem::take(&mut machine.repair_interrupted);
         // A repair must not hide that a member damages its own files.
-        if (repairs.records > 0 || repairs.databases > resumed) && !machine.was_hurt && !machine.may_fail {
+        if is_new_repair(repairs, is_resumed) && !machine.was_hurt && !machine.may_fail {
             let what = format!("{} was repaired, although its disk has had no fault", machine.name);
             self.judge(violation(what));
         }
@@ -117,6 +117,30 @@ impl World {
         if repairs.databases > 0 {
             self.machines[place].hurt = None;
             self.count("database repaired from others");
+        }
+    }
+}
+
+/// Whether a start has repaired more than the one database that an interrupted start had set aside.
+fn is_new_repair(repairs: Repairs, is_resumed: bool) -> bool {
+    repairs.records > 0 || repairs.databases > usize::from(is_resumed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_repair_explains_only_one_database() {
+        for (records, databases, is_resumed, is_new) in [
+            (0, 0, false, false),
+            (0, 1, true, false),
+            (0, 1, false, true),
+            (0, 2, true, true),
+            (1, 1, true, true),
+        ] {
+            let repairs = Repairs { records, databases };
+            assert_eq!(is_new_repair(repairs, is_resumed), is_new, "{repairs:?}, {is_resumed}");
         }
     }
 }

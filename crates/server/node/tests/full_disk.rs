@@ -312,10 +312,9 @@ fn a_member_starts_again_and_again_on_a_full_disk() {
 #[test]
 fn a_burst_without_room_in_the_backend_waits_in_the_log() {
     let mut rig = Rig::new();
-    for _ in 0..1000 {
-        // While the backend lags, the member overestimates the space that it needs, and may refuse a put.
-        rig.writes_come_back();
-    }
+    (0..250).for_each(|_| rig.put().unwrap());
+    // While the backend lags, the member overestimates the space that it needs. On a fuller disk, it may refuse a put.
+    (250..1000).for_each(|_| rig.writes_come_back());
     rig.hog();
     until("writes are refused", || rig.put() == Err(NO_SPACE));
     for _ in 0..3 {
