@@ -23,6 +23,7 @@ use std::{
     time::Duration,
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls::{ClientConnection, StreamOwned, pki_types::ServerName};
 use serde_json::{Value, json};
 use tls::ClientTls;
@@ -135,7 +136,7 @@ impl Api {
         let write = |field: &str, name: &str| {
             let data = text.lines().find_map(|line| line.trim().strip_prefix(&format!("{field}: "))).unwrap();
             let path = self.dir.path().join(name);
-            fs::write(&path, decode(data)).unwrap();
+            fs::write(&path, STANDARD.decode(data).unwrap()).unwrap();
             path
         };
         (write("client-certificate-data", "admin.crt"), write("client-key-data", "admin.key"))
@@ -241,18 +242,6 @@ fn program(dir: &Path) -> Command {
     command.args(["apiserver", "--secure-port=0"]).stdout(Stdio::piped()).current_dir(dir);
     command.arg(format!("--write-kubeconfig={}", dir.join("config").display()));
     command
-}
-
-/// A minimal base64 decoder.
-fn decode(text: &str) -> Vec<u8> {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let bits =
-        text.bytes().filter_map(|byte| LETTERS.iter().position(|letter| *letter == byte)).collect::<Vec<_>>();
-    let bytes = bits.chunks(4).flat_map(|part| {
-        let number = part.iter().fold(0, |number, bits| number << 6 | bits) << (6 * (4 - part.len()));
-        [(number >> 16) as u8, (number >> 8) as u8, number as u8].into_iter().take(part.len() - 1)
-    });
-    bytes.collect()
 }
 
 /// Waits until `look` returns a value.

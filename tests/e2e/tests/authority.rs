@@ -1,5 +1,6 @@
 //! Valid and invalid authorities, certificates and revocation lists.
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SanType, SerialNumber,
@@ -37,22 +38,8 @@ impl Identity {
 }
 
 pub(crate) fn armor(label: &str, der: &[u8]) -> String {
-    const TABLE: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = format!("-----BEGIN {label}-----\n");
-    let mut column = 0;
-    for three in der.chunks(3) {
-        let word =
-            three.iter().fold(0_u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - three.len()));
-        for n in 0..4 {
-            let letter = TABLE[(word >> (18 - 6 * n)) as usize & 63];
-            text.push(if n <= three.len() { char::from(letter) } else { '=' });
-        }
-        column += 1;
-        if column % 16 == 0 {
-            text.push('\n');
-        }
-    }
-    format!("{text}\n-----END {label}-----\n")
+    let lines: Vec<String> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }
 
 fn authority_params(name: &str) -> CertificateParams {

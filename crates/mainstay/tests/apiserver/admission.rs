@@ -1,11 +1,9 @@
 //! Tests admission and conversion webhooks.
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use crate::apiserver::{
-    Api, until,
-    webhook::{Webhook, encode},
-};
+use crate::apiserver::{Api, until, webhook::Webhook};
 
 const HOOKS: &str = "/apis/admissionregistration.k8s.io/v1";
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
@@ -20,7 +18,7 @@ fn answer(path: &str, question: &Value) -> Value {
         "/label" => {
             let patch =
                 json!([{"op": "add", "path": "/data/seen", "value": request["operation"]}]).to_string();
-            response["patch"] = encode(patch.as_bytes()).into();
+            response["patch"] = STANDARD.encode(patch).into();
             response["patchType"] = "JSONPatch".into();
             response["warnings"] = json!(["it was labelled"]);
         }

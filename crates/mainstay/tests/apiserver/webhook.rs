@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls::{ServerConfig, ServerConnection, StreamOwned, pki_types::PrivateKeyDer};
 use serde_json::Value;
 
@@ -46,7 +47,7 @@ impl Webhook {
 
     /// The `clientConfig` for a path.
     pub(crate) fn config(&self, path: &str) -> Value {
-        serde_json::json!({"url": format!("{}{path}", self.url), "caBundle": encode(self.ca.as_bytes())})
+        serde_json::json!({"url": format!("{}{path}", self.url), "caBundle": STANDARD.encode(&self.ca)})
     }
 }
 
@@ -86,19 +87,4 @@ fn serve(
         body.len()
     )?;
     stream.flush()
-}
-
-/// A minimal base64 encoder.
-pub(crate) fn encode(bytes: &[u8]) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::new();
-    for part in bytes.chunks(3) {
-        let number = part.iter().fold(0u32, |number, byte| number << 8 | u32::from(*byte));
-        let number = number << (8 * (3 - part.len()));
-        for at in 0..4 {
-            let letter = char::from(LETTERS[(number >> (18 - 6 * at)) as usize & 63]);
-            text.push(if at <= part.len() { letter } else { '=' });
-        }
-    }
-    text
 }
