@@ -127,7 +127,7 @@ impl World {
         }
     }
 
-    /// Makes the calls one after the other, at all these members.
+    /// Sends each call to all members in `places`, and waits for their answers before the next call.
     fn expect(
         &mut self,
         trouble: Trouble,
@@ -143,7 +143,7 @@ impl World {
         Ok(())
     }
 
-    /// The calls at these members must complete within `bar`, and be `served` or refused.
+    /// The calls at these members must complete within `bar`. They must succeed if `served` is set, and fail otherwise.
     fn expect_answers(&mut self, trouble: Trouble, places: &[usize], bar: u64, served: bool) -> Checked {
         let begun = self.now;
         while places.iter().any(|place| self.is_probed(*place)) {

@@ -36,7 +36,7 @@ pub struct KeyReport {
     pub rotation_percent: Option<u8>,
     /// When the schedule starts the next rotation, in seconds since 1970.
     pub next_rotation: Option<u64>,
-    /// `None` if the last check showed that the member could restart.
+    /// The problem that the last check of the key source found, if any.
     pub problem: Option<Problem>,
 }
 

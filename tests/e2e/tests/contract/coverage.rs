@@ -126,7 +126,7 @@ fn section() -> String {
     let mut text = String::from(
         "A row of `contract/` counts as covered when a named test of `tests/e2e` sends the request to a running server \
          and compares code, text or value.\n\n\
-         | table | rows | not testable | testable | covered | failing | untested |\n\
+         | table | rows | excluded (see below) | included | covered | failing | untested |\n\
          |---|---|---|---|---|---|---|\n",
     );
     for table in table::TABLES {
@@ -139,7 +139,10 @@ fn section() -> String {
     }
     for (kind, title) in [
         (GapKind::Untested, "Rows without a test"),
-        (GapKind::OutOfReach, "These rows do not apply, or cannot be tested from outside the server"),
+        (
+            GapKind::OutOfReach,
+            "The excluded rows do not apply, cannot be triggered by a client, or are tested elsewhere",
+        ),
     ] {
         let gaps: Vec<_> = GAPS.iter().filter(|gap| gap.kind == kind && !gap.rows.is_empty()).collect();
         if gaps.is_empty() {

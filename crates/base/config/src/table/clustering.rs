@@ -14,13 +14,13 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "initial-cluster",
         Kind::Text,
         "default=http://localhost:2380",
-        "Members of a new cluster as NAME=URL,NAME=URL; follows --name and --initial-advertise-peer-urls when not set.",
+        "Members of a new cluster as NAME=URL,NAME=URL; by default derived from --name and --initial-advertise-peer-urls.",
     ),
     Flag::new(
         "initial-cluster-state",
         Kind::Choice(&["new", "existing"]),
         "new",
-        "new creates a cluster, existing joins one. Ignored once the member has data.",
+        "Either new, to create a cluster, or existing, to join one. Ignored once the member has data.",
     ),
     Flag::new(
         "initial-cluster-token",
@@ -100,7 +100,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "join",
         Kind::Set,
         "",
-        "Join the running cluster with these members (HOST:PORT or URLs, separated by commas). This member becomes a voter once it has caught up. Its name and addresses are chosen automatically unless set. In etcd, an operator must do this.",
+        "Join the running cluster with these members (HOST:PORT or URLs, separated by commas). This member becomes a voter once it has caught up. Its name and addresses are chosen automatically unless set. Not available in etcd.",
     ),
     Flag::new(
         "replace-lost-member",

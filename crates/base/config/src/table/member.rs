@@ -85,7 +85,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "quota-backend-bytes",
         Kind::Signed,
         "0",
-        "Maximum size of the backend file, in bytes; 0 for 2 GiB, negative for no limit. Larger files refuse writes.",
+        "Maximum size of the backend file, in bytes; 0 for 2 GiB, negative for no limit. Above it, writes are refused.",
     ),
     Flag::new(
         "backend-bbolt-freelist-type",
@@ -104,7 +104,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-limit",
         Kind::Signed,
         "0",
-        "Number of operations that cause an immediate backend commit; 0 for 10000. Large key values trigger it earlier.",
+        "Number of operations that cause an immediate backend commit; 0 for 10000. Large values trigger it earlier.",
     ),
     Flag::new(
         "max-txn-ops",

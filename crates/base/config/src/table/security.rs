@@ -12,7 +12,7 @@ pub(super) const SECURITY: &[Flag] = &[
     ),
     Flag::new("cert-file", Kind::Text, "", "Server certificate for clients (PEM).")
         .at("client-transport-security.cert-file"),
-    Flag::new("key-file", Kind::Text, "", "Its key (PEM).").at("client-transport-security.key-file"),
+    Flag::new("key-file", Kind::Text, "", "The key for --cert-file.").at("client-transport-security.key-file"),
     Flag::new(
         "client-cert-auth",
         Kind::Bool,
@@ -43,7 +43,7 @@ pub(super) const SECURITY: &[Flag] = &[
         .at("client-transport-security.auto-tls"),
     Flag::new("peer-cert-file", Kind::Text, "", "Server certificate for other members (PEM).")
         .at("peer-transport-security.cert-file"),
-    Flag::new("peer-key-file", Kind::Text, "", "Its key (PEM).").at("peer-transport-security.key-file"),
+    Flag::new("peer-key-file", Kind::Text, "", "The key for --peer-cert-file.").at("peer-transport-security.key-file"),
     Flag::new("peer-client-cert-auth", Kind::Bool, "false", "Require certificates from other members.")
         .at("peer-transport-security.client-cert-auth"),
     Flag::new("peer-client-cert-file", Kind::Text, "", "Certificate for connections to other members.")

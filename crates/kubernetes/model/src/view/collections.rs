@@ -88,7 +88,7 @@ impl<'a, T: View<'a>> List<'a, T> {
         self.0.json().as_array().map_or(0, Vec::len)
     }
 
-    /// An element. It is absent past the end.
+    /// The element at an index. It is absent if the index is past the end.
     pub fn get(self, index: usize) -> T {
         T::wrap(self.0.element(index))
     }

@@ -120,7 +120,7 @@ impl Core {
             }
             Request::MemberList(list) => self.read_after_barrier(reply_to, caller, Read::MemberList(list)),
             Request::Credentials(user) => self.read_after_barrier(reply_to, caller, Read::Credentials(user)),
-            // Checked when the range began, and again if permissions have changed since.
+            // Permissions were checked when the range began. Check again if they have changed since.
             Request::RangeRows(id) => {
                 let answer = self.large_reads.ranges.next_rows(id, &self.state, self.local.now);
                 self.outbox.reply(reply_to, answer);
@@ -262,7 +262,7 @@ impl Core {
         self.apply_queue.wait(reply_to, committed, self.local.now, then);
     }
 
-    /// Raises the NOSPACE alarm if this member's database has reached the quota, even through other members' proposals.
+    /// Raises the NOSPACE alarm if this member's database has reached the quota, whichever member proposed the writes.
     pub(super) fn check_quota(&mut self) {
         if self.local.config.quota_bytes.is_some_and(|quota| self.persist.size().total >= quota) {
             self.raise_no_space();
