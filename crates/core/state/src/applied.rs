@@ -8,7 +8,7 @@ use proto::{etcdserverpb as pb, mvccpb::KeyValue, raftpb};
 
 use crate::{
     Failure, Rejection, State,
-    unread::{Gappy, Unread},
+    unread::{PartialReply, Unread},
 };
 
 /// The result of an entry.
@@ -38,11 +38,11 @@ impl Applied {
         match &mut self.outcome {
             Ok(Reply::Put(reply)) => {
                 let mut prev_kv = reply.prev_kv.take().map(|kv| *kv);
-                state.fill(unread, Gappy::Put(&mut prev_kv))?;
+                state.fill(unread, PartialReply::Put(&mut prev_kv))?;
                 reply.prev_kv = prev_kv.map(Box::new);
             }
-            Ok(Reply::DeleteRange(reply)) => state.fill(unread, Gappy::DeleteRange(reply))?,
-            Ok(Reply::Txn(reply)) => state.fill(unread, Gappy::Txn(reply))?,
+            Ok(Reply::DeleteRange(reply)) => state.fill(unread, PartialReply::DeleteRange(reply))?,
+            Ok(Reply::Txn(reply)) => state.fill(unread, PartialReply::Txn(reply))?,
             _ => {}
         }
         Ok(self)

@@ -13,9 +13,9 @@ use crate::{
     compare::{ValueCheck, holds_in_memory, holds_without_keys},
     job::{Job, Step, Task},
     rejection::Failure,
+    row_options::RowOptions,
     txn::{header, respond},
     unread::Unread,
-    wish::Wish,
 };
 
 /// An element of the selected branches, in the order of execution.
@@ -180,9 +180,11 @@ impl Comparing {
                 ..0 => *at,
                 wanted => wanted.into(),
             };
-            let wish = Wish::of(&request);
+            let options = RowOptions::of(&request);
             let walk = Walk::new(KeyRange::new(request.key, request.range_end), at, pin.clone());
-            reply.responses.push(respond(Response::ResponseRange(unread.list_later(wish, walk, revision))));
+            reply
+                .responses
+                .push(respond(Response::ResponseRange(unread.list_later(options, walk, revision))));
         }
         Ok((reply, unread))
     }

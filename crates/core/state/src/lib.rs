@@ -30,12 +30,12 @@ mod open;
 mod partial;
 mod read;
 mod rejection;
+mod row_options;
 mod seal;
 mod sort;
 mod txn;
 mod unread;
 mod users;
-mod wish;
 
 use std::collections::VecDeque;
 
@@ -59,7 +59,7 @@ pub use read::RangeRows;
 pub use rejection::{Failure, Rejection};
 pub use seal::{Mark, Sealed};
 pub use txn::{ReadOnly, is_read_only, is_serializable};
-pub use unread::{Gappy, Unread};
+pub use unread::{PartialReply, Unread};
 
 /// The replicated state.
 pub struct State {
@@ -145,10 +145,10 @@ impl State {
         request: &proto::etcdserverpb::RangeRequest,
     ) -> Result<RangeAnswer, Failure> {
         self.counts.ranges += 1;
-        let wish = wish::Wish::of(request);
+        let options = row_options::RowOptions::of(request);
         let range = types::KeyRange::new(request.key.clone(), request.range_end.clone());
-        let listing = self.store.first_rows(&range, request.revision, wish.rows_max(), wish.keys())?;
-        Ok(wish.answer(&self.store, listing.rows, listing.count, self.store.revision()))
+        let listing = self.store.first_rows(&range, request.revision, options.rows_max(), options.keys())?;
+        Ok(options.answer(&self.store, listing.rows, listing.count, self.store.revision()))
     }
 
     /// Sets how much work is done at a time.

@@ -10,8 +10,8 @@ use crate::{
     Limits, RangeAnswer, RangeRows, State,
     job::{Job, Step, Task},
     rejection::Failure,
+    row_options::RowOptions,
     sort::{Sorted, Sorter},
-    wish::Wish,
 };
 
 /// Approximate size of a slice in bytes. Small enough that even a slow client requests the next slice regularly.
@@ -28,7 +28,7 @@ pub enum Ranged {
 
 /// An incomplete list. It prevents the compaction of its revision.
 pub struct Listing {
-    wish: Wish,
+    options: RowOptions,
     /// The whole range, for sending its rows.
     all: Walk,
     /// The keys that were not visited yet.
@@ -60,7 +60,7 @@ enum Plan {
 /// lifetime.
 #[derive(Debug)]
 pub struct RangeRest {
-    wish: Wish,
+    options: RowOptions,
     walk: Walk,
     /// The remaining rows of a sorted list; `None` if the rows come from `walk`.
     sorted: Option<Sorted>,
@@ -74,27 +74,27 @@ pub struct RangeRest {
 
 impl Listing {
     /// A list of the keys of `walk`, for a reply with `revision` in its header.
-    pub(crate) fn new(wish: Wish, walk: Walk, revision: i64) -> Box<Listing> {
-        let plan = if wish.is_count_only() || wish.is_plain() {
+    pub(crate) fn new(options: RowOptions, walk: Walk, revision: i64) -> Box<Listing> {
+        let plan = if options.is_count_only() || options.is_plain() {
             Plan::Count
-        } else if wish.leaves_order() {
+        } else if options.leaves_order() {
             Plan::Measure
         } else {
             Plan::Sort(None)
         };
         let (all, totals) = (walk.clone(), Totals::default());
-        Box::new(Listing { wish, all, walk, plan, totals, passed: 0, revision, is_alone: false })
+        Box::new(Listing { options, all, walk, plan, totals, passed: 0, revision, is_alone: false })
     }
 
     fn wants_rows(&self) -> bool {
-        !matches!(self.plan, Plan::Count) && self.passed < self.wish.passing_max()
+        !matches!(self.plan, Plan::Count) && self.passed < self.options.passing_max()
     }
 
     /// Counts the next keys, when the reply needs only their totals.
     fn count(&mut self, store: &Store, limits: &Limits) -> Result<(), Failure> {
         let Totals { count, framed_bytes } = store.count_on(&mut self.walk, limits.slice_looks())?;
         self.totals.count += count;
-        if self.wish.is_plain() {
+        if self.options.is_plain() {
             self.totals.framed_bytes += framed_bytes;
         }
         Ok(())
@@ -102,27 +102,27 @@ impl Listing {
 
     /// Lists the next keys. Returns the job that sorts them.
     fn list(&mut self, state: &State) -> Result<Option<Job>, Failure> {
-        let (wish, limits) = (self.wish, &state.limits);
-        let missing = wish.passing_max() - self.passed;
-        let wanted = if wish.has_filters() { limits.slice_rows } else { limits.slice_rows.min(missing) };
-        let mut rows = state.store.walk_on(&mut self.walk, wanted, limits.slice_looks(), wish.keys())?;
+        let (options, limits) = (self.options, &state.limits);
+        let missing = options.passing_max() - self.passed;
+        let wanted = if options.has_filters() { limits.slice_rows } else { limits.slice_rows.min(missing) };
+        let mut rows = state.store.walk_on(&mut self.walk, wanted, limits.slice_looks(), options.keys())?;
         self.totals.count += rows.len() as u64;
-        wish.filter(&mut rows);
+        options.filter(&mut rows);
         rows.truncate(missing);
-        let room = wish.limit().saturating_sub(self.passed);
+        let room = options.limit().saturating_sub(self.passed);
         self.passed += rows.len();
         let is_last = self.walk.is_done() || !self.wants_rows();
         match &mut self.plan {
             Plan::Count => {}
             Plan::Measure => {
                 self.totals.framed_bytes +=
-                    rows.iter().take(room).map(|row| wish.framed_len(row, 0)).sum::<u64>();
+                    rows.iter().take(room).map(|row| options.framed_len(row, 0)).sum::<u64>();
             }
             Plan::Keep(kept) => kept.extend(rows),
             Plan::Sort(sorter) => {
-                let new = || Sorter::new(wish, state.budget.charge(limits.sorted_bytes));
+                let new = || Sorter::new(options, state.budget.charge(limits.sorted_bytes));
                 let mut sorter = sorter.take().map_or_else(new, |sorter| *sorter);
-                let values = wish.sorts_by_value().then(|| state.store.detach(&rows));
+                let values = options.sorts_by_value().then(|| state.store.detach(&rows));
                 sorter.add(rows, values, is_last);
                 return Ok(Some(Job::new(Task::Sort(sorter))));
             }
@@ -131,26 +131,26 @@ impl Listing {
     }
 
     fn answer(&mut self, state: &State) -> Result<RangeAnswer, Failure> {
-        let Listing { wish, totals, passed, revision, .. } = *self;
+        let Listing { options, totals, passed, revision, .. } = *self;
         let sorted = match &mut self.plan {
             Plan::Keep(kept) => {
-                return Ok(wish.answer(&state.store, std::mem::take(kept), totals.count, revision));
+                return Ok(options.answer(&state.store, std::mem::take(kept), totals.count, revision));
             }
             Plan::Sort(sorter) => sorter.take().map(|sorter| sorter.finish()),
             Plan::Count | Plan::Measure => None,
         };
         let framed_bytes = sorted.as_ref().map_or(totals.framed_bytes, |sorted| sorted.framed_bytes);
-        let len = if wish.is_plain() { totals.count } else { passed.min(wish.limit()) as u64 };
+        let len = if options.is_plain() { totals.count } else { passed.min(options.limit()) as u64 };
         let row_bytes = (framed_bytes / len.max(1)).max(1);
         let slice_rows = ((SLICE_BYTES / row_bytes) as usize).clamp(1, state.limits.slice_rows);
-        let (walk, rows_left) = (self.all.clone(), wish.limit());
-        let mut rest = Box::new(RangeRest { wish, walk, sorted, rows_left, slice_rows, framed_bytes });
+        let (walk, rows_left) = (self.all.clone(), options.limit());
+        let mut rest = Box::new(RangeRest { options, walk, sorted, rows_left, slice_rows, framed_bytes });
         let rows =
             if self.is_alone && framed_bytes > 0 { state.next_rows(&mut rest)? } else { RangeRows::none() };
         let rest = (rest.framed_bytes > 0).then_some(rest);
         Ok(RangeAnswer {
             rows,
-            more: passed > wish.limit(),
+            more: passed > options.limit(),
             count: totals.count.cast_signed(),
             revision,
             rest,
@@ -166,11 +166,11 @@ impl State {
     /// Like [`State::range`].
     pub fn begin_range(&mut self, request: &RangeRequest) -> Result<Ranged, Failure> {
         self.counts.ranges += 1;
-        let wish = Wish::of(request);
-        if request.range_end.is_empty() && wish.is_plain() {
+        let options = RowOptions::of(request);
+        if request.range_end.is_empty() && options.is_plain() {
             return self.get(request);
         }
-        self.begin_list(request, wish)
+        self.begin_list(request, options)
     }
 
     /// The reply with the pair of one key, which needs no list.
@@ -185,19 +185,20 @@ impl State {
         }))
     }
 
-    fn begin_list(&self, request: &RangeRequest, wish: Wish) -> Result<Ranged, Failure> {
+    fn begin_list(&self, request: &RangeRequest, options: RowOptions) -> Result<Ranged, Failure> {
         let State { store, limits, .. } = self;
         let range = KeyRange::new(request.key.clone(), request.range_end.clone());
         let at = store.check_read(request.revision)?;
         // For a plain list, the key index can tell cheaply whether it exceeds one slice.
-        let is_long = wish.is_plain()
+        let is_long = options.is_plain()
             && store.totals_in_part(&range, at, limits.slice_looks())?.0.count > limits.slice_rows as u64;
-        if !is_long && let Some(answer) = short_answer(store, &range, at, wish, limits.slice_rows)? {
+        if !is_long && let Some(answer) = short_answer(store, &range, at, options, limits.slice_rows)? {
             return Ok(Ranged::Answer(answer));
         }
-        let mut listing = Listing::new(wish, Walk::new(range, at.into(), store.hold(at)), store.revision());
+        let mut listing =
+            Listing::new(options, Walk::new(range, at.into(), store.hold(at)), store.revision());
         listing.is_alone = true;
-        if matches!(listing.plan, Plan::Measure) && wish.limit() <= limits.slice_rows {
+        if matches!(listing.plan, Plan::Measure) && options.limit() <= limits.slice_rows {
             listing.plan = Plan::Keep(Vec::new());
         }
         if is_long && let Step::Done(answer) = self.list_on(&mut listing, None)? {
@@ -231,22 +232,22 @@ impl State {
     /// # Errors
     /// Like [`State::range`].
     pub fn next_rows(&self, rest: &mut RangeRest) -> Result<RangeRows, Failure> {
-        let RangeRest { wish, walk, sorted, rows_left, slice_rows, framed_bytes } = rest;
+        let RangeRest { options, walk, sorted, rows_left, slice_rows, framed_bytes } = rest;
         let looks = self.limits.slice_looks();
         let (rows, is_last) = if let Some(Sorted { rows: left, .. }) = sorted {
             let next = left.drain(left.len().saturating_sub(*slice_rows)..).rev();
             let (rows, leases): (Vec<RowRef>, Vec<i64>) =
                 next.map(|chosen| (chosen.row, chosen.lease)).unzip();
-            (wish.rows(&self.store, &rows, |position| leases[position]), left.is_empty())
-        } else if wish.sends_stored_rows() && !wish.has_filters() {
+            (options.rows(&self.store, &rows, |position| leases[position]), left.is_empty())
+        } else if options.sends_stored_rows() && !options.has_filters() {
             let rows = self.store.walk_rows(walk, (*slice_rows).min(*rows_left), looks)?;
             (RangeRows::stored(rows), walk.is_done())
         } else {
-            let wanted = if wish.has_filters() { self.limits.slice_rows } else { *slice_rows };
-            let mut rows = self.store.walk_on(walk, wanted, looks, wish.keys())?;
-            wish.filter(&mut rows);
+            let wanted = if options.has_filters() { self.limits.slice_rows } else { *slice_rows };
+            let mut rows = self.store.walk_on(walk, wanted, looks, options.keys())?;
+            options.filter(&mut rows);
             rows.truncate(*rows_left);
-            (wish.rows(&self.store, &rows, |_| 0), walk.is_done())
+            (options.rows(&self.store, &rows, |_| 0), walk.is_done())
         };
         *rows_left = rows_left.saturating_sub(rows.len());
         *framed_bytes = framed_bytes.saturating_sub(rows.framed_bytes());
@@ -263,22 +264,23 @@ pub(crate) fn short_answer(
     store: &Store,
     range: &KeyRange,
     at: i64,
-    wish: Wish,
+    options: RowOptions,
     max_looks: usize,
 ) -> Result<Option<RangeAnswer>, Failure> {
-    let (rows, count) = if wish.is_count_only() {
+    let (rows, count) = if options.is_count_only() {
         let (totals, None) = store.totals_in_part(range, at, max_looks)? else { return Ok(None) };
         (Vec::new(), totals.count)
-    } else if wish.sorts_by_value() {
+    } else if options.sorts_by_value() {
         return Ok(None);
     } else if range.is_single() {
-        let listing = store.first_rows(range, at, 0, wish.keys())?;
+        let listing = store.first_rows(range, at, 0, options.keys())?;
         (listing.rows, listing.count)
     } else {
-        let Some(listing) = store.range_in_part(range, at, wish.rows_max(), wish.keys(), max_looks)? else {
+        let Some(listing) = store.range_in_part(range, at, options.rows_max(), options.keys(), max_looks)?
+        else {
             return Ok(None);
         };
         (listing.rows, listing.count)
     };
-    Ok(Some(wish.answer(store, rows, count, store.revision())))
+    Ok(Some(options.answer(store, rows, count, store.revision())))
 }

@@ -6,7 +6,7 @@ use std::{cmp::Ordering, collections::BinaryHeap, vec::IntoIter};
 use bytes::Bytes;
 use mvcc::{RowRef, Rows};
 
-use crate::{job::STEP_BYTES, limits::Charge, read::fields, rejection::Failure, wish::Wish};
+use crate::{job::STEP_BYTES, limits::Charge, read::fields, rejection::Failure, row_options::RowOptions};
 
 /// Memory of a row while it is sorted, besides its key and its value.
 const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Chosen>();
@@ -31,16 +31,16 @@ pub(crate) struct Sorted {
 
 /// An incremental sort; see the module documentation.
 pub(crate) struct Sorter {
-    wish: Wish,
+    options: RowOptions,
     /// The rows that sort first so far, as a max-heap.
     best: BinaryHeap<Candidate>,
     /// The memory that these rows use, in bytes.
     bytes: usize,
-    /// Number of rows so far.
+    /// Number of rows seen so far.
     seen: u64,
     /// The rows that are not in `best` yet.
     slice: IntoIter<RowRef>,
-    /// The whole slice, if its values are needed.
+    /// The rows of `slice` with their values, if the sort needs them.
     values: Option<Rows>,
     is_last_slice: bool,
     sorted: Sorted,
@@ -48,7 +48,7 @@ pub(crate) struct Sorter {
 
 /// Rows that come earlier in the reply compare as smaller.
 struct Candidate {
-    /// [`Wish::rank`], or the lease if the rows are sorted by value.
+    /// [`RowOptions::rank`], or the lease if the rows are sorted by value.
     number: i64,
     value: Bytes,
     order: Order,
@@ -90,9 +90,9 @@ impl PartialEq for Candidate {
 impl Eq for Candidate {}
 
 impl Sorter {
-    pub(crate) fn new(wish: Wish, charge: Charge) -> Sorter {
+    pub(crate) fn new(options: RowOptions, charge: Charge) -> Sorter {
         Sorter {
-            wish,
+            options,
             best: BinaryHeap::new(),
             bytes: 0,
             seen: 0,
@@ -132,7 +132,7 @@ impl Sorter {
     }
 
     fn cost(&self, row: &RowRef) -> usize {
-        ROW_BYTES + row.key.len() + if self.wish.sorts_by_value() { row.row_len as usize } else { 0 }
+        ROW_BYTES + row.key.len() + if self.options.sorts_by_value() { row.row_len as usize } else { 0 }
     }
 
     fn consider(&mut self, row: RowRef) -> Result<(), Failure> {
@@ -144,13 +144,13 @@ impl Sorter {
             Some(values) => {
                 let stored = values.fetch_next_to(values.len() - self.slice.len() - 1)?;
                 let kv = fields(&stored)?;
-                let order = if self.wish.is_descending() { Order::ValueDescending } else { Order::Value };
+                let order = if self.options.is_descending() { Order::ValueDescending } else { Order::Value };
                 (kv.lease, stored.slice_ref(kv.value), order)
             }
-            None => (self.wish.rank(&row, position), Bytes::new(), Order::Rank),
+            None => (self.options.rank(&row, position), Bytes::new(), Order::Rank),
         };
         let mut candidate = Candidate { number, value, order, position, row };
-        if self.best.len() < self.wish.limit() {
+        if self.best.len() < self.options.limit() {
             self.best.push(candidate);
             return Ok(());
         }
@@ -174,7 +174,7 @@ impl Sorter {
         };
         let lease = if order == Order::Rank { 0 } else { number };
         let kept = size_of::<Chosen>() + row.key.len();
-        sorted.framed_bytes += self.wish.framed_len(&row, lease);
+        sorted.framed_bytes += self.options.framed_len(&row, lease);
         self.bytes -= self.cost(&row) - kept;
         self.sorted.rows.push(Chosen { row, lease });
         true

@@ -19,8 +19,8 @@ use crate::{
     limits::RANGE_COST,
     listing::{Listing, short_answer},
     rejection::Failure,
+    row_options::RowOptions,
     txn::header,
-    wish::Wish,
 };
 
 /// This many bytes of a row cost as much time as one additional row.
@@ -61,7 +61,7 @@ impl fmt::Debug for Unread {
 }
 
 /// A reply with missing rows.
-pub enum Gappy<'a> {
+pub enum PartialReply<'a> {
     /// To a put: only the previous pair.
     Put(&'a mut Option<KeyValue>),
     /// To a deletion.
@@ -124,7 +124,7 @@ impl Unread {
     ///
     /// # Panics
     /// Panics unless [`Unread::is_small`], or if `reply` belongs to another request.
-    pub fn fill(self, reply: Gappy<'_>) -> Result<(), Failure> {
+    pub fn fill(self, reply: PartialReply<'_>) -> Result<(), Failure> {
         let read = |(operation, answer): (u32, RangeAnswer)| Ok((operation, answer.into_response()?));
         fill(reply, self.into_answers().map(read).collect::<Result<_, Failure>>()?);
         Ok(())
@@ -132,13 +132,13 @@ impl Unread {
 
     /// The pairs that an operation is about to replace or delete. Empty if reading them is deferred.
     pub(crate) fn previous(&mut self, view: View<'_>, range: KeyRange) -> Result<Vec<KeyValue>, Failure> {
-        Ok(self.read(view, range, 0, Wish::PLAIN)?.kvs)
+        Ok(self.read(view, range, 0, RowOptions::PLAIN)?.kvs)
     }
 
     /// Executes a range. The reply has only its header if reading the rows is deferred.
     pub(crate) fn range(&mut self, view: View<'_>, request: &RangeRequest) -> Result<RangeResponse, Failure> {
         let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-        self.read(view, range, request.revision, Wish::of(request))
+        self.read(view, range, request.revision, RowOptions::of(request))
     }
 
     fn read(
@@ -146,12 +146,12 @@ impl Unread {
         view: View<'_>,
         range: KeyRange,
         revision: i64,
-        wish: Wish,
+        options: RowOptions,
     ) -> Result<RangeResponse, Failure> {
         let View { store, at, limits } = view;
         let has_time = (self.spent as usize) < limits.slice_rows;
         let short = if has_time || range.is_single() {
-            short_answer(store, &range, revision, wish, limits.inline_looks())?
+            short_answer(store, &range, revision, options, limits.inline_looks())?
         } else {
             None
         };
@@ -159,7 +159,7 @@ impl Unread {
         let Some(mut answer) = short else {
             let at = if revision > 0 { store.check_read(revision)?.into() } else { at };
             let walk = Walk::new(range, at, store.hold(at.revision()));
-            return Ok(self.list_later(wish, walk, store.revision()));
+            return Ok(self.list_later(options, walk, store.revision()));
         };
         let len = answer.rows.len();
         let cost = len as u64 + answer.rows.framed_bytes() / BYTES_PER_ROW;
@@ -173,8 +173,8 @@ impl Unread {
     }
 
     /// Defers reading a whole range. Returns its reply without rows.
-    pub(crate) fn list_later(&mut self, wish: Wish, walk: Walk, revision: i64) -> RangeResponse {
-        self.lack(Gap::Listing(Listing::new(wish, walk, revision)), revision)
+    pub(crate) fn list_later(&mut self, options: RowOptions, walk: Walk, revision: i64) -> RangeResponse {
+        self.lack(Gap::Listing(Listing::new(options, walk, revision)), revision)
     }
 
     /// Counts an operation whose reply lacks no rows.
@@ -219,7 +219,7 @@ impl State {
     ///
     /// # Errors
     /// Like [`State::range`].
-    pub fn fill(&self, mut unread: Unread, reply: Gappy<'_>) -> Result<(), Failure> {
+    pub fn fill(&self, mut unread: Unread, reply: PartialReply<'_>) -> Result<(), Failure> {
         run_steps(|finished| self.list_unread(&mut unread, finished))?;
         let read = |(operation, answer)| Ok((operation, self.whole_response(answer)?));
         fill(reply, unread.into_answers().map(read).collect::<Result<_, Failure>>()?);
@@ -227,20 +227,20 @@ impl State {
     }
 }
 
-fn fill(reply: Gappy<'_>, read: Vec<(u32, RangeResponse)>) {
+fn fill(reply: PartialReply<'_>, read: Vec<(u32, RangeResponse)>) {
     let mut read = read.into_iter().peekable();
     match reply {
-        Gappy::Put(prev_kv) => {
+        PartialReply::Put(prev_kv) => {
             if let Some((_, mut rows)) = read.next() {
                 *prev_kv = rows.kvs.pop();
             }
         }
-        Gappy::DeleteRange(deletion) => {
+        PartialReply::DeleteRange(deletion) => {
             if let Some((_, rows)) = read.next() {
                 deletion.prev_kvs = rows.kvs;
             }
         }
-        Gappy::Txn(txn) => fill_txn(txn, &mut 0, &mut read),
+        PartialReply::Txn(txn) => fill_txn(txn, &mut 0, &mut read),
     }
     assert!(read.next().is_none(), "each gap has an operation");
 }

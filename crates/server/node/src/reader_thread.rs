@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use mvcc::{HashAll, HashJob, History, MvccError, Rows};
 use proto::etcdserverpb::LeaseTimeToLiveResponse;
-use state::{Gappy, Job, Unread};
+use state::{Job, PartialReply, Unread};
 use telemetry::metrics;
 use watch::{HistoryQuery, JobId};
 
@@ -114,7 +114,7 @@ impl JobHandler for Reader {
                 }
                 ReadJob::Discard(garbage) => drop(garbage),
                 ReadJob::Fill { reply_to, mut reply, unread } => {
-                    let result = text(unread.fill(gappy(&mut reply))).map(|()| reply);
+                    let result = text(unread.fill(partial(&mut reply))).map(|()| reply);
                     self.report(ReadDone::Answer { reply_to, result });
                 }
             }
@@ -183,11 +183,11 @@ fn copy_keys(keys: &BTreeSet<lease::Key>) -> Vec<Bytes> {
     keys.iter().map(|key| all.split_to(key.len())).collect()
 }
 
-fn gappy(reply: &mut Reply) -> Gappy<'_> {
+fn partial(reply: &mut Reply) -> PartialReply<'_> {
     match reply {
-        Reply::Put(reply) => Gappy::Put(&mut reply.prev_kv),
-        Reply::DeleteRange(reply) => Gappy::DeleteRange(reply),
-        Reply::Txn(reply) => Gappy::Txn(reply),
+        Reply::Put(reply) => PartialReply::Put(&mut reply.prev_kv),
+        Reply::DeleteRange(reply) => PartialReply::DeleteRange(reply),
+        Reply::Txn(reply) => PartialReply::Txn(reply),
         other => unreachable!("{other:?} never lacks rows"),
     }
 }

@@ -6,7 +6,7 @@ use crate::{format::PageId, page::Page};
 
 /// Number of slots, a power of two. With pages of 4 KiB, they keep at most 4 MiB in memory, most of which is
 /// also in the cache.
-const PLACES: usize = 1024;
+const SLOTS: usize = 1024;
 
 /// Branches by page number. Every search passes through the same few branches, and finds them here without a
 /// lock and without changing a reference count. They are kept as long as the state exists. If two branches
@@ -14,28 +14,28 @@ const PLACES: usize = 1024;
 #[derive(Default)]
 pub(crate) struct Branches {
     /// Allocated when the first branch is added, because many states are never read, and small trees have no branches.
-    places: OnceLock<Box<[Place]>>,
+    slots: OnceLock<Box<[Slot]>>,
 }
 
-type Place = OnceLock<(PageId, Arc<Page>)>;
+type Slot = OnceLock<(PageId, Arc<Page>)>;
 
 impl Branches {
     pub(crate) fn find(&self, id: PageId) -> Option<&Page> {
-        let (kept, page) = self.places.get()?[place_of(id)].get()?;
+        let (kept, page) = self.slots.get()?[slot_of(id)].get()?;
         (*kept == id).then_some(&**page)
     }
 
     /// Adds a branch, unless its slot is taken.
     pub(crate) fn keep(&self, page: Arc<Page>) {
-        let places = self.places.get_or_init(|| std::iter::repeat_with(Place::new).take(PLACES).collect());
+        let slots = self.slots.get_or_init(|| std::iter::repeat_with(Slot::new).take(SLOTS).collect());
         // Fails if the slot is taken.
-        let _ = places[place_of(page.id())].set((page.id(), page));
+        let _ = slots[slot_of(page.id())].set((page.id(), page));
     }
 }
 
-fn place_of(id: PageId) -> usize {
+fn slot_of(id: PageId) -> usize {
     // Fibonacci hashing, because branches are often at regular intervals in the file.
-    (id.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - PLACES.ilog2())) as usize
+    (id.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - SLOTS.ilog2())) as usize
 }
 
 #[cfg(test)]
@@ -57,7 +57,7 @@ mod tests {
         assert!(branches.find(7).is_none());
         (2..5_000).for_each(|id| branches.keep(branch(id)));
         let found: Vec<PageId> = (0..9_000).filter(|id| branches.find(*id).is_some()).collect();
-        assert!((PLACES / 2..=PLACES).contains(&found.len()), "{}", found.len());
+        assert!((SLOTS / 2..=SLOTS).contains(&found.len()), "{}", found.len());
         assert!(found.iter().all(|id| branches.find(*id).unwrap().id() == *id));
     }
 }

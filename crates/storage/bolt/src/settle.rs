@@ -108,8 +108,8 @@ impl Settler<'_> {
             let left = if index > 0 { index - 1 } else { index };
             let merged = match need {
                 Need::None => false,
-                Need::Wish => self.merge_if_fits(edges, left).unwrap_or(false),
-                Need::Must => {
+                Need::Optional => self.merge_if_fits(edges, left).unwrap_or(false),
+                Need::Required => {
                     self.merge(edges, left)?;
                     true
                 }
@@ -122,8 +122,8 @@ impl Settler<'_> {
 
     fn need(&self, child: &Child) -> Need {
         match child {
-            Child::Dirty(node) if !node.is_leaf() && node.count() < BRANCH_CHILDREN_MIN => Need::Must,
-            Child::Dirty(node) if node.shrunk && node.size * SMALL_PART < self.page_size => Need::Wish,
+            Child::Dirty(node) if !node.is_leaf() && node.count() < BRANCH_CHILDREN_MIN => Need::Required,
+            Child::Dirty(node) if node.shrunk && node.size * SMALL_PART < self.page_size => Need::Optional,
             _ => Need::None,
         }
     }
@@ -177,9 +177,9 @@ impl Settler<'_> {
 enum Need {
     None,
     /// Merging is useful, but not necessary.
-    Wish,
+    Optional,
     /// Merging is necessary, because bbolt cannot work with the node otherwise.
-    Must,
+    Required,
 }
 
 /// Splits changed children that are larger than their page.

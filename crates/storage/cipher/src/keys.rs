@@ -75,7 +75,7 @@ pub fn stored_status(disk: &dyn Disk, member_dir: &Path) -> Result<Option<Status
 /// The data keys of one directory. Shared by all threads.
 pub struct Keys {
     /// `None` for keys that are never stored.
-    home: Option<Home>,
+    location: Option<RingLocation>,
     random: Arc<dyn Randomness>,
     /// Never held during a call to the disk or the key source.
     held: RwLock<Held>,
@@ -85,7 +85,7 @@ pub struct Keys {
     wrapping: Mutex<()>,
 }
 
-struct Home {
+struct RingLocation {
     disk: Arc<dyn Disk>,
     member_dir: PathBuf,
     wrapper: Arc<dyn KeyWrapper>,
@@ -111,8 +111,8 @@ impl Keys {
     ) -> Result<Option<Arc<Keys>>, KeyError> {
         let Some((ring, _)) = KeyRing::read(&*disk, member_dir)? else { return Ok(None) };
         let held = Held::unwrap(ring, &*source.wrapper)?;
-        let home = Home { disk, member_dir: member_dir.to_owned(), wrapper: source.wrapper };
-        Ok(Some(Keys::new(Some(home), source.random, held)))
+        let location = RingLocation { disk, member_dir: member_dir.to_owned(), wrapper: source.wrapper };
+        Ok(Some(Keys::new(Some(location), source.random, held)))
     }
 
     /// Creates keys for a new directory, in memory. `now` is in seconds since 1970. They must be saved before
@@ -128,8 +128,8 @@ impl Keys {
     ) -> Result<Arc<Keys>, KeyError> {
         let mut held = Held::generate(&*source.random, now).map_err(KeyError::io(member_dir))?;
         held.ring.keys[0].wrapped = wrap(&*source.wrapper, &held.unwrapped[&1])?;
-        let home = Home { disk, member_dir: member_dir.to_owned(), wrapper: source.wrapper };
-        Ok(Keys::new(Some(home), source.random, held))
+        let location = RingLocation { disk, member_dir: member_dir.to_owned(), wrapper: source.wrapper };
+        Ok(Keys::new(Some(location), source.random, held))
     }
 
     /// Keys that exist only in memory.
@@ -141,9 +141,9 @@ impl Keys {
         Ok(Keys::new(None, random, held))
     }
 
-    fn new(home: Option<Home>, random: Arc<dyn Randomness>, held: Held) -> Arc<Keys> {
+    fn new(location: Option<RingLocation>, random: Arc<dyn Randomness>, held: Held) -> Arc<Keys> {
         let held = RwLock::new(held);
-        Arc::new(Keys { home, random, held, writing: Mutex::default(), wrapping: Mutex::default() })
+        Arc::new(Keys { location, random, held, writing: Mutex::default(), wrapping: Mutex::default() })
     }
 
     /// Writes the ring durably into `member_dir`, which is being built.
@@ -153,7 +153,7 @@ impl Keys {
     pub fn save_in(&self, member_dir: &Path) -> Result<(), KeyError> {
         let _writing = lock(&self.writing);
         let ring = self.held().ring.clone();
-        ring.write(&*self.home()?.disk, member_dir)
+        ring.write(&*self.location()?.disk, member_dir)
     }
 
     /// Brings the ring in memory and both copies on disk into sync. Called at startup with the directory
@@ -163,19 +163,19 @@ impl Keys {
     /// # Errors
     /// Like [`Keys::load`].
     pub fn synchronize(&self, disk: &dyn Disk) -> Result<(), KeyError> {
-        let Some(home) = &self.home else { return Ok(()) };
+        let Some(location) = &self.location else { return Ok(()) };
         let _writing = lock(&self.writing);
         let own = self.held().ring.clone();
-        match KeyRing::read(disk, &home.member_dir)? {
+        match KeyRing::read(disk, &location.member_dir)? {
             Some((stored, true)) if stored == own => return Ok(()),
             Some((stored, _)) if stored.id != own.id || stored.generation > own.generation => {
-                let adopted = Held::unwrap(stored, &*home.wrapper)?;
+                let adopted = Held::unwrap(stored, &*location.wrapper)?;
                 *self.held_mut() = adopted;
             }
             Some(_) | None => {}
         }
         let ring = self.held().ring.clone();
-        ring.write(disk, &home.member_dir)
+        ring.write(disk, &location.member_dir)
     }
 
     /// Begins a rotation: adds a data key, with which everything is encrypted from now on. All data keys are
@@ -186,10 +186,10 @@ impl Keys {
     /// `WrongKey`, `Unavailable`: nothing has changed. `Io`: the next start may need the old or the new
     /// key-encryption key.
     pub fn rotate(&self, now: u64) -> Result<(), KeyError> {
-        let home = self.home()?;
+        let location = self.location()?;
         let _wrapping = lock(&self.wrapping);
-        let key: KeyBytes = draw(&*self.random).map_err(KeyError::io(&home.member_dir))?;
-        let wrapped = wrap(&*home.wrapper, &key)?;
+        let key: KeyBytes = draw(&*self.random).map_err(KeyError::io(&location.member_dir))?;
+        let wrapped = wrap(&*location.wrapper, &key)?;
         let rewrapped = self.wrap_all()?;
         self.change(Some(key), |ring| {
             replace_wrapped(ring, rewrapped);
@@ -267,7 +267,7 @@ impl Keys {
     }
 
     fn wrap_all(&self) -> Result<BTreeMap<u32, WrappedKey>, KeyError> {
-        let wrapper = &*self.home()?.wrapper;
+        let wrapper = &*self.location()?.wrapper;
         let keys: Vec<(u32, KeyBytes)> = {
             let held = self.held();
             held.ring.keys.iter().map(|key| (key.number, held.unwrapped[&key.number])).collect()
@@ -277,12 +277,12 @@ impl Keys {
 
     /// Changes the ring on disk, and then in memory. `added` is the newest key after the change.
     fn change(&self, added: Option<KeyBytes>, edit: impl FnOnce(&mut KeyRing)) -> Result<(), KeyError> {
-        let home = self.home()?;
+        let location = self.location()?;
         let _writing = lock(&self.writing);
         let mut ring = self.held().ring.clone();
         edit(&mut ring);
         ring.generation += 1;
-        ring.write(&*home.disk, &home.member_dir)?;
+        ring.write(&*location.disk, &location.member_dir)?;
         let mut held = self.held_mut();
         if let Some(key) = added {
             held.unwrapped.insert(ring.newest().number, key);
@@ -292,9 +292,9 @@ impl Keys {
         Ok(())
     }
 
-    fn home(&self) -> Result<&Home, KeyError> {
+    fn location(&self) -> Result<&RingLocation, KeyError> {
         let source = || io::Error::other("they cannot be stored");
-        self.home.as_ref().ok_or_else(|| KeyError::Io { path: "temporary keys".into(), source: source() })
+        self.location.as_ref().ok_or_else(|| KeyError::Io { path: "temporary keys".into(), source: source() })
     }
 
     fn held(&self) -> RwLockReadGuard<'_, Held> {

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use proto::etcdserverpb::{self as pb, InternalRaftRequest, compare::TargetUnion, request_op::Request};
-use state::{Failure, Gappy, Limits, ReadOnly, Reply, Step};
+use state::{Failure, Limits, PartialReply, ReadOnly, Reply, Step};
 
 use crate::support::{Machine, compact, compare_value, delete, grant, put, put_with, revoke, single, txn};
 
@@ -147,7 +147,7 @@ fn read(
             }
         },
     };
-    machine.state.fill(unread, Gappy::Txn(&mut reply)).map_err(text)?;
+    machine.state.fill(unread, PartialReply::Txn(&mut reply)).map_err(text)?;
     Ok(reply)
 }
 

@@ -33,20 +33,20 @@ pub(super) struct Fresh {
     /// Total size of the new rows and the rows that they replaced.
     bytes: usize,
     /// The last encoded events. Different groups often watch the same events.
-    encoded: Option<(Places, bool, Bytes)>,
+    encoded: Option<(EventIndexes, bool, Bytes)>,
 }
 
 /// The indexes of a batch and of an event.
-type Place = (u32, u32);
+type EventIndex = (u32, u32);
 
 /// Stored inline, because most groups have only a few events at a time.
-type Places = SmallVec<[Place; 4]>;
+type EventIndexes = SmallVec<[EventIndex; 4]>;
 
 /// An event for the synced watchers of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Hit {
     group: GroupId,
-    place: Place,
+    event_index: EventIndex,
 }
 
 /// The events for watchers with the same range and options.
@@ -101,11 +101,11 @@ impl Hub {
         self.head = main;
         self.gathering.count(bytes);
         let Fresh { batches, replaced, hits, bytes: gathered, .. } = &mut self.fresh;
-        let (place, before) = (batches.len() as u32, hits.len());
+        let (batch_index, before) = (batches.len() as u32, hits.len());
         for (number, event) in (0..).zip(&batch.events) {
             self.registry.index.matches(event.key(), |group, watchers| {
                 if !watchers.synced.is_empty() {
-                    hits.push(Hit { group, place: (place, number) });
+                    hits.push(Hit { group, event_index: (batch_index, number) });
                 }
             });
         }
@@ -164,7 +164,7 @@ impl Hub {
         let mut fallen: Vec<(Slot, i64, Wait)> = Vec::new();
         for &slot in &self.registry.index.group(hits[0].group).synced {
             let watcher = &mut self.registry.watchers[slot];
-            let start = hits.partition_point(|hit| fresh.main(hit.place) < watcher.next_rev);
+            let start = hits.partition_point(|hit| fresh.main(hit.event_index) < watcher.next_rev);
             if start == hits.len() {
                 continue;
             }
@@ -214,11 +214,11 @@ impl Hub {
 
 impl Fresh {
     /// The revision of an event.
-    fn main(&self, (batch, _): Place) -> i64 {
+    fn main(&self, (batch, _): EventIndex) -> i64 {
         self.batches[batch as usize].main
     }
 
-    fn event(&mut self, (batch, event): Place) -> &mut Event {
+    fn event(&mut self, (batch, event): EventIndex) -> &mut Event {
         &mut self.batches[batch as usize].events[event as usize]
     }
 
@@ -231,8 +231,9 @@ impl Fresh {
         outbox: &Outbox,
         rows: &impl PrevRows,
     ) -> Result<GroupEvents, MvccError> {
-        let places = hits.iter().map(|hit| hit.place);
-        let wanted: Places = places.filter(|place| options.wants(self.event(*place).kind)).collect();
+        let event_indexes = hits.iter().map(|hit| hit.event_index);
+        let wanted: EventIndexes =
+            event_indexes.filter(|event_index| options.wants(self.event(*event_index).kind)).collect();
         let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else {
             return Ok(GroupEvents::None);
         };
@@ -252,7 +253,7 @@ impl Fresh {
         Ok(GroupEvents::Events { first, last, header, body, count })
     }
 
-    fn encode(&self, wanted: &[Place], with_prev: bool) -> Bytes {
+    fn encode(&self, wanted: &[EventIndex], with_prev: bool) -> Bytes {
         let events = || {
             wanted.iter().map(|(batch, event)| {
                 let batch = &self.batches[*batch as usize];
@@ -269,34 +270,39 @@ impl Fresh {
     /// revision. Returns whether all are read.
     fn read_prev_rows(
         &mut self,
-        wanted: &[Place],
+        wanted: &[EventIndex],
         compacted: i64,
         limits: &Limits,
         rows: &impl PrevRows,
     ) -> Result<bool, MvccError> {
         let mut found = Vec::new();
-        for &place in wanted {
-            found.extend(self.find_prev_row(place, compacted, rows).map(|row| (place, row)));
+        for &event_index in wanted {
+            found.extend(self.find_prev_row(event_index, compacted, rows).map(|row| (event_index, row)));
         }
         if self.batches.len() == 1 && !limits.are_few(found.iter().map(|(_, row)| row)) {
             return Ok(false);
         }
         // Try every row even after a miss, so that the disk reads the uncached rows in parallel.
         let mut has_all = true;
-        for (place, row) in found {
+        for (event_index, row) in found {
             let prev = Prev::fetch(&row, rows)?;
             has_all &= prev != Prev::Unknown;
-            self.event(place).prev = prev;
+            self.event(event_index).prev = prev;
         }
         Ok(has_all)
     }
 
     /// The pair before the revision. This is the pair that the change replaced, unless that pair belongs to the same
     /// revision.
-    fn find_prev_row(&mut self, place: Place, compacted: i64, rows: &impl PrevRows) -> Option<RowRef> {
-        let main = self.main(place);
-        let replaced = self.replaced[place.0 as usize][place.1 as usize].clone();
-        let event = self.event(place);
+    fn find_prev_row(
+        &mut self,
+        event_index: EventIndex,
+        compacted: i64,
+        rows: &impl PrevRows,
+    ) -> Option<RowRef> {
+        let main = self.main(event_index);
+        let replaced = self.replaced[event_index.0 as usize][event_index.1 as usize].clone();
+        let event = self.event(event_index);
         match replaced {
             Some(row) if row.rev.main < main && event.prev == Prev::Unknown => Some(row),
             _ => event.find_prev(main, compacted, rows),

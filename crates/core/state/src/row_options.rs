@@ -11,7 +11,7 @@ use crate::{RangeAnswer, RangeRows};
 
 /// The options of a request that affect its rows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wish {
+pub(crate) struct RowOptions {
     form: Form,
     /// `usize::MAX` for no limit.
     limit: usize,
@@ -32,9 +32,9 @@ enum Form {
     CountOnly,
 }
 
-impl Wish {
+impl RowOptions {
     /// All rows as they are stored, in key order.
-    pub(crate) const PLAIN: Wish = Wish {
+    pub(crate) const PLAIN: RowOptions = RowOptions {
         form: Form::Whole,
         limit: usize::MAX,
         order: SortOrder::None,
@@ -42,13 +42,13 @@ impl Wish {
         bounds: [0; 4],
     };
 
-    pub(crate) fn of(request: &RangeRequest) -> Wish {
+    pub(crate) fn of(request: &RangeRequest) -> RowOptions {
         let form = match (request.count_only, request.keys_only) {
             (true, _) => Form::CountOnly,
             (false, true) => Form::KeyOnly,
             (false, false) => Form::Whole,
         };
-        Wish {
+        RowOptions {
             form,
             limit: usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX),
             order: request.sort_order(),
@@ -74,7 +74,7 @@ impl Wish {
         if in_order && !self.has_filters() { self.limit.saturating_add(1) } else { usize::MAX }
     }
 
-    /// Like [`Wish::rows_max`], but counts only the rows that pass the filters.
+    /// Like [`RowOptions::rows_max`], but counts only the rows that pass the filters.
     pub(crate) fn passing_max(self) -> usize {
         if self.leaves_order() { self.limit.saturating_add(1) } else { self.rows_max() }
     }
