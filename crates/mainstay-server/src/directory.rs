@@ -13,11 +13,11 @@ const PRIVATE: u32 = 0o700;
 
 /// Logs warnings for the operator.
 pub(crate) fn look(config: &Config) {
-    for odd in odd_entries(config) {
-        match odd {
-            Odd::InDataDir(name) => log!(Warn, "found invalid file under data directory",
+    for unknown in unknown_entries(config) {
+        match unknown {
+            UnknownEntry::InDataDir(name) => log!(Warn, "found invalid file under data directory",
                 "filename" => name, "data-dir" => config.data_dir.display().to_string()),
-            Odd::InWalDir(name) => log!(Warn, "ignored file in WAL directory",
+            UnknownEntry::InWalDir(name) => log!(Warn, "ignored file in WAL directory",
                 "path" => name, "dir" => config.wal_dir().display().to_string()),
         }
     }
@@ -33,13 +33,13 @@ pub(crate) fn look(config: &Config) {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Odd {
+enum UnknownEntry {
     InDataDir(String),
     InWalDir(String),
 }
 
 /// Entries that belong neither to etcd nor to Mainstay.
-fn odd_entries(config: &Config) -> Vec<Odd> {
+fn unknown_entries(config: &Config) -> Vec<UnknownEntry> {
     let of_member = |name: &String| {
         name == "member"
             || name == "fixtures"
@@ -51,7 +51,7 @@ fn odd_entries(config: &Config) -> Vec<Odd> {
         |name: &String| name.ends_with(".wal") || name.ends_with(".tmp") || name.starts_with("lost-");
     let in_data_dir = names(&config.data_dir).into_iter().filter(|name| !of_member(name));
     let in_wal_dir = names(&config.wal_dir()).into_iter().filter(|name| !of_log(name));
-    in_data_dir.map(Odd::InDataDir).chain(in_wal_dir.map(Odd::InWalDir)).collect()
+    in_data_dir.map(UnknownEntry::InDataDir).chain(in_wal_dir.map(UnknownEntry::InWalDir)).collect()
 }
 
 /// The names in order. Empty if the directory is unreadable, which startup reports later.
@@ -82,10 +82,10 @@ mod tests {
         for name in [".keep", "member/wal/0.tmp", "member/wal/0-0.wal", "member/wal/0-0.wal.bak"] {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        let odd = odd_entries(&Config::new("m", dir.path()));
-        let expected = [".keep", "member.bak"].map(|name| Odd::InDataDir(name.into()));
-        let in_wal = ["0-0.wal.bak", "lost+found"].map(|name| Odd::InWalDir(name.into()));
-        assert_eq!(odd, expected.into_iter().chain(in_wal).collect::<Vec<_>>());
+        let unknown = unknown_entries(&Config::new("m", dir.path()));
+        let expected = [".keep", "member.bak"].map(|name| UnknownEntry::InDataDir(name.into()));
+        let in_wal = ["0-0.wal.bak", "lost+found"].map(|name| UnknownEntry::InWalDir(name.into()));
+        assert_eq!(unknown, expected.into_iter().chain(in_wal).collect::<Vec<_>>());
     }
 
     #[test]

@@ -256,7 +256,7 @@ impl Space {
 
     /// Frees space for a write that found the disk full, or waits a little. Returns `false` when the write
     /// must fail.
-    fn make_room<'a>(&'a self, draws: Draws, waiting: &mut Option<WaitingWrite<'a>>) -> bool {
+    fn make_room<'a>(&'a self, share: ReserveShare, waiting: &mut Option<WaitingWrite<'a>>) -> bool {
         if mutant::is_on(Mutant::FullDiskStops) {
             return false;
         }
@@ -269,7 +269,7 @@ impl Space {
             // measurement shows.
             self.set_level(&mut state, Level::Tight, 0);
         }
-        if self.give_back(&mut state, draws) {
+        if self.give_back(&mut state, share) {
             let next = self.marks.next(state.level, 0, state.held, state.owed);
             self.set_level(&mut state, next, 0);
             return true;
@@ -287,11 +287,11 @@ impl Space {
     }
 
     /// Shortens the reserve by one slice.
-    fn give_back(&self, state: &mut State, draws: Draws) -> bool {
-        let slice = match draws {
-            Draws::Nothing => 0,
-            Draws::Some => self.marks.slice(state.held, false),
-            Draws::All => self.marks.slice(state.held, true),
+    fn give_back(&self, state: &mut State, share: ReserveShare) -> bool {
+        let slice = match share {
+            ReserveShare::Nothing => 0,
+            ReserveShare::Some => self.marks.slice(state.held, false),
+            ReserveShare::All => self.marks.slice(state.held, true),
         };
         let Some(file) = state.reserve.as_ref().filter(|_| slice > 0) else { return false };
         let left = state.held - slice;
@@ -333,7 +333,7 @@ impl Space {
 
 /// The part of the reserve that a file may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Draws {
+enum ReserveShare {
     /// The flags place the file on another disk.
     Nothing,
     /// Everything except the last part.

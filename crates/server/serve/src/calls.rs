@@ -129,7 +129,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
 
     fn add_place(&mut self) -> usize {
         let number = self.places.len();
-        let waker = Waker::from(Arc::new(Bell { number, woken: Arc::clone(&self.woken) }));
+        let waker = Waker::from(Arc::new(SlotWaker { number, woken: Arc::clone(&self.woken) }));
         self.places.push(Slot { worker: None, is_busy: false, waker, alarm: None });
         number
     }
@@ -206,12 +206,12 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
 }
 
 /// Wakes the call in one slot.
-struct Bell {
+struct SlotWaker {
     number: usize,
     woken: Arc<Woken>,
 }
 
-impl Wake for Bell {
+impl Wake for SlotWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }

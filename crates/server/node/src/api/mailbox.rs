@@ -15,14 +15,14 @@ pub(crate) struct Mailbox<T> {
 
 #[derive(Debug)]
 struct Inner<T> {
-    letters: Vec<T>,
+    deliveries: Vec<T>,
     waker: Option<Waker>,
     closed: bool,
 }
 
 impl<T> Default for Mailbox<T> {
     fn default() -> Self {
-        Mailbox { inner: Mutex::new(Inner { letters: Vec::new(), waker: None, closed: false }) }
+        Mailbox { inner: Mutex::new(Inner { deliveries: Vec::new(), waker: None, closed: false }) }
     }
 }
 
@@ -31,13 +31,13 @@ impl<T> Mailbox<T> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Delivers `letters` with a single wake-up, and leaves the vector empty.
-    pub(crate) fn deliver(&self, letters: &mut Vec<T>) {
-        if letters.is_empty() {
+    /// Adds `deliveries` with a single wake-up, and leaves the vector empty.
+    pub(crate) fn deliver(&self, deliveries: &mut Vec<T>) {
+        if deliveries.is_empty() {
             return;
         }
         let mut inner = self.lock();
-        move_all(letters, &mut inner.letters);
+        move_all(deliveries, &mut inner.deliveries);
         let waker = inner.waker.take();
         drop(inner);
         if let Some(waker) = waker {
@@ -49,7 +49,7 @@ impl<T> Mailbox<T> {
     /// is closed and empty.
     pub(crate) fn collect(&self, into: &mut Vec<T>, waker: &Waker) -> bool {
         let mut inner = self.lock();
-        move_all(&mut inner.letters, into);
+        move_all(&mut inner.deliveries, into);
         if into.is_empty() {
             match &mut inner.waker {
                 Some(known) => known.clone_from(waker),
@@ -60,7 +60,7 @@ impl<T> Mailbox<T> {
         true
     }
 
-    /// Closes the mailbox: no more letters will arrive.
+    /// Closes the mailbox: nothing more will be delivered.
     pub(crate) fn close(&self) {
         let mut inner = self.lock();
         inner.closed = true;

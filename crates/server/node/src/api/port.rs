@@ -26,7 +26,7 @@ use crate::{
 
 /// A message from the core to a mailbox.
 #[derive(Debug)]
-pub(crate) enum Letter {
+pub(crate) enum Delivery {
     /// The answer to a call.
     Reply(SlotId, Answer),
     /// The next response on a watch stream.
@@ -44,7 +44,7 @@ pub(crate) struct SlotId {
 }
 
 /// The mailbox for answers to a port.
-pub(crate) type ReplyBox = Arc<Mailbox<Letter>>;
+pub(crate) type ReplyBox = Arc<Mailbox<Delivery>>;
 
 /// Identifies a port of the member. Calls carry this number instead of the mailbox; otherwise the network thread
 /// and the core would both update the mailbox's reference count on every call.
@@ -95,11 +95,11 @@ impl Slots {
         SlotId { index, generation: slot.generation }
     }
 
-    /// Prefetches data for upcoming `letters` into the CPU cache: first the slot, and later the slot's waker.
-    fn prefetch(&self, letters: &[Letter]) {
-        let slot = |ahead: usize| match letters.get(ahead)? {
-            Letter::Reply(id, _) => self.slots.get(id.index as usize),
-            Letter::Watch(..) | Letter::FanOut(_) => None,
+    /// Prefetches data for upcoming `deliveries` into the CPU cache: first the slot, and later the slot's waker.
+    fn prefetch(&self, deliveries: &[Delivery]) {
+        let slot = |ahead: usize| match deliveries.get(ahead)? {
+            Delivery::Reply(id, _) => self.slots.get(id.index as usize),
+            Delivery::Watch(..) | Delivery::FanOut(_) => None,
         };
         slot(2 * LETTERS_AHEAD).into_iter().for_each(prefetch::value);
         if let Some(Slot { state: SlotState::Waiting(Some(waker)), .. }) = slot(LETTERS_AHEAD) {
@@ -151,7 +151,7 @@ impl SlotState {
 pub(super) struct Shared {
     pub(super) id: PortId,
     inbox: Arc<Inbox<Input>>,
-    mailbox: Arc<Mailbox<Letter>>,
+    mailbox: Arc<Mailbox<Delivery>>,
     slots: RefCell<Slots>,
     pub(super) streams: RefCell<WatchStreams>,
     pub(super) buffers: RefCell<Buffers>,
@@ -272,12 +272,17 @@ impl Port {
     }
 
     async fn exchange(&self, if_asleep: IfAsleep) {
-        let mut letters = Vec::new();
-        poll_fn(|context| self.turn(context, &mut letters, if_asleep)).await;
+        let mut deliveries = Vec::new();
+        poll_fn(|context| self.turn(context, &mut deliveries, if_asleep)).await;
         self.shared.stop();
     }
 
-    fn turn(&self, context: &mut Context<'_>, letters: &mut Vec<Letter>, if_asleep: IfAsleep) -> Poll<()> {
+    fn turn(
+        &self,
+        context: &mut Context<'_>,
+        deliveries: &mut Vec<Delivery>,
+        if_asleep: IfAsleep,
+    ) -> Poll<()> {
         let shared = &self.shared;
         let if_asleep = if shared.urgent.take() { if_asleep } else { IfAsleep::Leave };
         if !shared.inbox.send_all(&mut shared.outgoing.borrow_mut(), if_asleep) {
@@ -285,17 +290,17 @@ impl Port {
         }
         shared.await_inputs(context.waker());
         loop {
-            if !shared.mailbox.collect(letters, context.waker()) {
+            if !shared.mailbox.collect(deliveries, context.waker()) {
                 return Poll::Ready(());
             }
-            if letters.is_empty() {
+            if deliveries.is_empty() {
                 return Poll::Pending;
             }
-            let mut letters = letters.drain(..);
-            while let Some(letter) = letters.next() {
-                shared.slots.borrow().prefetch(letters.as_slice());
-                let waker = match letter {
-                    Letter::Reply(slot, answer) => {
+            let mut deliveries = deliveries.drain(..);
+            while let Some(delivery) = deliveries.next() {
+                shared.slots.borrow().prefetch(deliveries.as_slice());
+                let waker = match delivery {
+                    Delivery::Reply(slot, answer) => {
                         let mut slots = shared.slots.borrow_mut();
                         if slots.waits(slot) {
                             slots.fill(slot, answer)
@@ -304,8 +309,8 @@ impl Port {
                             None
                         }
                     }
-                    Letter::Watch(stream, frame) => shared.streams.borrow_mut().receive(stream, frame),
-                    Letter::FanOut(events) => {
+                    Delivery::Watch(stream, frame) => shared.streams.borrow_mut().receive(stream, frame),
+                    Delivery::FanOut(events) => {
                         let receive = |(stream, frame)| shared.streams.borrow_mut().receive(stream, frame);
                         events.frames().filter_map(receive).for_each(Waker::wake);
                         None

@@ -65,8 +65,8 @@ impl Config {
 /// `Mismatch`; `Directory` when the disk fails.
 pub(super) fn check_not_half_renewed(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     let member = config.data_dir.join("member");
-    let workshop = config.data_dir.join(Config::RENEWAL_DIR);
-    let new = workshop.join("new/member");
+    let staging = config.data_dir.join(Config::RENEWAL_DIR);
+    let new = staging.join("new/member");
     let exists = |path: &Path| {
         disk.exists(path).map_err(|source| BootError::Directory { path: path.to_owned(), source })
     };
@@ -78,7 +78,7 @@ pub(super) fn check_not_half_renewed(config: &Config, disk: &dyn Disk) -> Result
         member.display(),
         new.display(),
         member.display(),
-        workshop.display()
+        staging.display()
     )))
 }
 

@@ -3,7 +3,7 @@
 use crate::api::{
     Error,
     call::Reply,
-    port::{Letter, PortId, ReplyBox, ReplyTo},
+    port::{Delivery, PortId, ReplyBox, ReplyTo},
     watch::{StreamId, WatchFrame},
 };
 
@@ -17,39 +17,39 @@ pub(super) struct Outbox {
 struct OpenPort {
     id: PortId,
     mailbox: ReplyBox,
-    letters: Vec<Letter>,
+    deliveries: Vec<Delivery>,
 }
 
 impl Outbox {
     /// Registers a port. Must be called before any call from that port is handled.
     pub(super) fn register(&mut self, id: PortId, mailbox: ReplyBox) {
-        self.ports.push(OpenPort { id, mailbox, letters: Vec::new() });
+        self.ports.push(OpenPort { id, mailbox, deliveries: Vec::new() });
     }
 
     /// Answers a call.
     pub(super) fn reply(&mut self, to: ReplyTo, answer: Result<Reply, Error>) {
-        self.letters(to.port).push(Letter::Reply(to.slot, answer));
+        self.deliveries(to.port).push(Delivery::Reply(to.slot, answer));
     }
 
     /// Sends on a watch stream.
     pub(super) fn watch(&mut self, port: PortId, stream: StreamId, frame: WatchFrame) {
-        self.letters(port).push(Letter::Watch(stream, frame));
+        self.deliveries(port).push(Delivery::Watch(stream, frame));
     }
 
     /// Sends the same events on several watch streams of a port.
     pub(super) fn fan_out(&mut self, port: PortId, events: watch::FanOut) {
-        self.letters(port).push(Letter::FanOut(events));
+        self.deliveries(port).push(Delivery::FanOut(events));
     }
 
-    fn letters(&mut self, port: PortId) -> &mut Vec<Letter> {
+    fn deliveries(&mut self, port: PortId) -> &mut Vec<Delivery> {
         let open = self.ports.iter_mut().find(|open| open.id == port);
-        &mut open.expect("ports are registered before they are used").letters
+        &mut open.expect("ports are registered before they are used").deliveries
     }
 
     /// Delivers everything, with one wake-up per network thread.
     pub(super) fn flush(&mut self) {
         for open in &mut self.ports {
-            open.mailbox.deliver(&mut open.letters);
+            open.mailbox.deliver(&mut open.deliveries);
         }
     }
 

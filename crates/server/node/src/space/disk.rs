@@ -4,7 +4,7 @@ use std::{any::Any, io, path::Path, sync::Arc};
 
 use vfs::{DirEntry, Disk, File, LockKind, OpenMode, is_full};
 
-use super::{Draws, Space};
+use super::{ReserveShare, Space};
 
 /// Wraps a disk: writes first use the reserve, then wait.
 pub(crate) struct RoomyDisk(Arc<Space>);
@@ -18,12 +18,12 @@ impl RoomyDisk {
 impl Space {
     /// Retries `act` while it fails for lack of space, as long as waiting makes sense. A write to a full disk
     /// may have stored a part of its data; the next attempt stores the same bytes in the same place.
-    fn with_room<T>(&self, draws: Draws, mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    fn with_room<T>(&self, share: ReserveShare, mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut waiting = None;
         loop {
             match act() {
                 Err(error) if is_full(&error) => {
-                    if !self.make_room(draws, &mut waiting) {
+                    if !self.make_room(share, &mut waiting) {
                         return Err(error);
                     }
                 }
@@ -32,22 +32,22 @@ impl Space {
         }
     }
 
-    fn draws(&self, path: &Path) -> Draws {
+    fn share(&self, path: &Path) -> ReserveShare {
         if !path.starts_with(&self.data_dir) {
-            Draws::Nothing
+            ReserveShare::Nothing
         } else if self.log_dirs.iter().any(|dir| path.starts_with(dir)) && path != self.db_path {
-            Draws::All
+            ReserveShare::All
         } else {
-            Draws::Some
+            ReserveShare::Some
         }
     }
 }
 
 impl Disk for RoomyDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let (space, draws) = (&self.0, self.0.draws(path));
-        let file = space.with_room(draws, || space.disk.open(path, mode))?;
-        Ok(Arc::new(RoomyFile { file, space: Arc::clone(space), draws }))
+        let (space, share) = (&self.0, self.0.share(path));
+        let file = space.with_room(share, || space.disk.open(path, mode))?;
+        Ok(Arc::new(RoomyFile { file, space: Arc::clone(space), share }))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -59,11 +59,11 @@ impl Disk for RoomyDisk {
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        self.0.with_room(self.0.draws(dir), || self.0.disk.create_dir_all(dir))
+        self.0.with_room(self.0.share(dir), || self.0.disk.create_dir_all(dir))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.0.with_room(self.0.draws(to), || self.0.disk.rename(from, to))
+        self.0.with_room(self.0.share(to), || self.0.disk.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -90,7 +90,7 @@ impl Disk for RoomyDisk {
 struct RoomyFile {
     file: Arc<dyn File>,
     space: Arc<Space>,
-    draws: Draws,
+    share: ReserveShare,
 }
 
 impl File for RoomyFile {
@@ -99,11 +99,11 @@ impl File for RoomyFile {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.space.with_room(self.draws, || self.file.write_all_at(buf, offset))
+        self.space.with_room(self.share, || self.file.write_all_at(buf, offset))
     }
 
     fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
-        self.space.with_room(self.draws, || self.file.write_parts_at(parts, offset))
+        self.space.with_room(self.share, || self.file.write_parts_at(parts, offset))
     }
 
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
@@ -111,7 +111,7 @@ impl File for RoomyFile {
             // With syncs disabled, no write should wait for the disk.
             return self.write_all_at(buf, offset);
         }
-        self.space.with_room(self.draws, || self.file.write_uncached_at(buf, offset))
+        self.space.with_room(self.share, || self.file.write_uncached_at(buf, offset))
     }
 
     fn write_if_room_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
@@ -127,7 +127,7 @@ impl File for RoomyFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.space.with_room(self.draws, || self.file.set_len(len))
+        self.space.with_room(self.share, || self.file.set_len(len))
     }
 
     /// Not retried after a failure, because the data that it should make durable may already be lost.
