@@ -153,22 +153,22 @@ async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
 
 /// Applies changes to CRDs, RBAC roles and flow schemas until the connection to the store is lost.
 async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
-    // For each element of `Concerned`, the revision up to which changes have been applied.
+    // For each element of `Affected`, the revision up to which changes have been applied.
     let mut applied = [position; 3];
     loop {
         match changes.next().await {
             Ok(events) => {
                 let revision = events.last().map_or(position, |event| event.revision);
-                let mut concerned = concerns(engine, &events);
+                let mut affected = concerns(engine, &events);
                 // A refresh reads the newest state, which can include many of the changes that follow.
                 let now = engine.store.cache.any().revision();
-                for (is_concerned, applied) in concerned.iter_mut().zip(&mut applied) {
-                    *is_concerned &= revision > *applied;
-                    if *is_concerned {
+                for (is_affected, applied) in affected.iter_mut().zip(&mut applied) {
+                    *is_affected &= revision > *applied;
+                    if *is_affected {
                         *applied = now;
                     }
                 }
-                refresh(engine, concerned);
+                refresh(engine, affected);
                 engine.readiness.enforce(revision);
                 if events.iter().any(|event| event.object.is_none()) {
                     tidy_quotas(engine);
@@ -196,9 +196,9 @@ fn tidy_quotas(engine: &Engine) {
 }
 
 /// Three flags: whether a change affects CRDs or API services, RBAC, and flow control.
-type Concerned = [bool; 3];
+type Affected = [bool; 3];
 
-fn concerns(engine: &Engine, events: &[Arc<Event>]) -> Concerned {
+fn concerns(engine: &Engine, events: &[Arc<Event>]) -> Affected {
     let catalog = engine.registry.catalog();
     let prefix = |group: &str, plural: &str| {
         let resource = catalog.resource(group, "v1", plural)?;
@@ -277,7 +277,7 @@ fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
     known
 }
 
-fn refresh(engine: &Engine, [definitions, rights, flows]: Concerned) {
+fn refresh(engine: &Engine, [definitions, rights, flows]: Affected) {
     let catalog = engine.registry.catalog();
     if definitions
         && let Some(resource) = catalog.resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")

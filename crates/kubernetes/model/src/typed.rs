@@ -13,7 +13,7 @@ use self::errors::{Step, path_of};
 use crate::{
     clock::Moment,
     json, quantity,
-    types::{Instead, Kind, TYPES, TypeId},
+    types::{Kind, ShortForm, TYPES, TypeId},
 };
 
 /// The paths of unknown fields.
@@ -139,20 +139,22 @@ impl Reader<'_> {
                     .ok_or_else(|| errors::quantity(&text).to_owned())
             }
             (Kind::Time | Kind::MicroTime, Value::String(text)) => time(&text, *kind == Kind::MicroTime),
-            (Kind::SchemaOr(instead), value) => self.schema_or(*instead, value),
+            (Kind::SchemaOr(form), value) => self.schema_or(*form, value),
             (kind, value) => Err(self.mismatch(&value, kind)),
         }
     }
 
-    fn schema_or(&mut self, instead: Instead, value: Value) -> Result<Value, String> {
+    fn schema_or(&mut self, form: ShortForm, value: Value) -> Result<Value, String> {
         let schema =
             TYPES.named("apiextensions.v1.JSONSchemaProps").map(Kind::Struct).unwrap_or(Kind::Embedded);
         let known_before = self.unknown.len();
-        let read = match (instead, value) {
+        let read = match (form, value) {
             (_, value @ Value::Object(_)) => self.value(&schema, value),
-            (Instead::Bool, value @ Value::Bool(_)) => Ok(value),
-            (Instead::Schemas, value @ Value::Array(_)) => self.value(&Kind::List(Box::new(schema)), value),
-            (Instead::Texts, value @ Value::Array(_)) => self.value(&Kind::List(Box::new(Kind::Text)), value),
+            (ShortForm::Bool, value @ Value::Bool(_)) => Ok(value),
+            (ShortForm::Schemas, value @ Value::Array(_)) => self.value(&Kind::List(Box::new(schema)), value),
+            (ShortForm::Texts, value @ Value::Array(_)) => {
+                self.value(&Kind::List(Box::new(Kind::Text)), value)
+            }
             (_, value) => Err(self.mismatch(&value, &schema)),
         };
         // Kubernetes drops unknown fields in these places silently, even if it is told to be strict.

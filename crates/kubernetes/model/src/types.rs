@@ -35,7 +35,7 @@ pub enum Kind {
     /// Arbitrary JSON, which is encoded as bytes in protobuf.
     Embedded,
     /// A schema, or a simpler value instead.
-    SchemaOr(Instead),
+    SchemaOr(ShortForm),
     Struct(TypeId),
     List(Box<Kind>),
     Map(Box<Kind>),
@@ -53,7 +53,7 @@ impl Kind {
 
 /// The simpler value that can replace a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Instead {
+pub enum ShortForm {
     Bool,
     Schemas,
     Texts,
@@ -380,9 +380,9 @@ fn special(name: &str) -> Option<Kind> {
         "meta.v1.Time" => Kind::Time,
         "meta.v1.MicroTime" => Kind::MicroTime,
         "runtime.RawExtension" | "meta.v1.FieldsV1" | "apiextensions.v1.JSON" | "interface" => Kind::Embedded,
-        "apiextensions.v1.JSONSchemaPropsOrBool" => Kind::SchemaOr(Instead::Bool),
-        "apiextensions.v1.JSONSchemaPropsOrArray" => Kind::SchemaOr(Instead::Schemas),
-        "apiextensions.v1.JSONSchemaPropsOrStringArray" => Kind::SchemaOr(Instead::Texts),
+        "apiextensions.v1.JSONSchemaPropsOrBool" => Kind::SchemaOr(ShortForm::Bool),
+        "apiextensions.v1.JSONSchemaPropsOrArray" => Kind::SchemaOr(ShortForm::Schemas),
+        "apiextensions.v1.JSONSchemaPropsOrStringArray" => Kind::SchemaOr(ShortForm::Texts),
         _ => return None,
     })
 }

@@ -45,19 +45,19 @@ impl Stage {
 
 /// How a request is recorded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Treatment {
+pub(super) struct AuditConfig {
     pub(super) level: Level,
     pub(super) omits_managed_fields: bool,
     omitted_stages: [bool; STAGES.len()],
 }
 
-impl Treatment {
+impl AuditConfig {
     pub(super) fn logs(self, stage: Stage) -> bool {
         self.level > Level::None && !self.omitted_stages[stage as usize]
     }
 
     /// Applies `omitStages` and `omitManagedFields` of the policy or of a rule.
-    fn with_omissions(mut self, holder: &Value) -> Result<Treatment, String> {
+    fn with_omissions(mut self, holder: &Value) -> Result<AuditConfig, String> {
         for stage in strings(holder, "omitStages")? {
             let known = STAGES.iter().position(|known| *known == stage);
             let wrong = || format!("omitStages contains {stage:?}; valid stages are {}", STAGES.join(", "));
@@ -80,7 +80,7 @@ pub(super) struct Policy {
 /// A rule of the policy. An empty list matches everything.
 #[derive(Debug)]
 struct Rule {
-    treatment: Treatment,
+    config: AuditConfig,
     users: Vec<String>,
     groups: Vec<String>,
     verbs: Vec<String>,
@@ -110,7 +110,7 @@ impl Policy {
             &policy,
             &["kind", "apiVersion", "metadata", "rules", "omitStages", "omitManagedFields"],
         );
-        let usual = Treatment::default().with_omissions(&policy)?;
+        let usual = AuditConfig::default().with_omissions(&policy)?;
         let rules = policy["rules"].as_array().filter(|rules| !rules.is_empty()).ok_or("it has no rules")?;
         let rules = rules
             .iter()
@@ -120,8 +120,8 @@ impl Policy {
     }
 
     /// A request without a matching rule is not recorded.
-    pub(super) fn treatment(&self, user: &User, target: &Target) -> Treatment {
-        self.rules.iter().find(|rule| rule.fits(user, target)).map(|rule| rule.treatment).unwrap_or_default()
+    pub(super) fn config(&self, user: &User, target: &Target) -> AuditConfig {
+        self.rules.iter().find(|rule| rule.fits(user, target)).map(|rule| rule.config).unwrap_or_default()
     }
 }
 
@@ -149,7 +149,7 @@ fn strings(holder: &Value, name: &str) -> Result<Vec<String>, String> {
 }
 
 impl Rule {
-    fn read(rule: &Value, usual: Treatment) -> Result<Rule, String> {
+    fn read(rule: &Value, usual: AuditConfig) -> Result<Rule, String> {
         let known = [
             "level",
             "users",
@@ -177,7 +177,7 @@ impl Rule {
         };
         let resources = resources.iter().map(Resources::read).collect::<Result<_, _>>();
         let rule = Rule {
-            treatment: Treatment { level, ..usual.with_omissions(rule)? },
+            config: AuditConfig { level, ..usual.with_omissions(rule)? },
             users: strings(rule, "users")?,
             groups: strings(rule, "userGroups")?,
             verbs: strings(rule, "verbs")?,

@@ -21,7 +21,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     Audit,
-    policy::{Level, Stage, Treatment},
+    policy::{AuditConfig, Level, Stage},
 };
 use crate::authorization::Decision;
 
@@ -52,7 +52,7 @@ struct Request {
 
 #[derive(Debug)]
 struct State {
-    treatment: Treatment,
+    config: AuditConfig,
     /// `None` until the request is authenticated.
     user: Option<Value>,
     impersonated: Option<Value>,
@@ -79,7 +79,7 @@ impl Record {
         });
         let state = Mutex::new(State {
             // If authentication fails, the policy applies to a user without a name.
-            treatment: audit.policy.treatment(&User::default(), target),
+            config: audit.policy.config(&User::default(), target),
             user: None,
             impersonated: None,
             name: None,
@@ -107,8 +107,8 @@ impl Record {
     /// `InternalError` in strict mode, if the line cannot be written.
     pub fn authenticated(&self, user: &User) -> Result<()> {
         let mut state = self.state();
-        (state.treatment, state.user) =
-            (self.0.audit.policy.treatment(user, &self.0.target), Some(user_info(user)));
+        (state.config, state.user) =
+            (self.0.audit.policy.config(user, &self.0.target), Some(user_info(user)));
         match self.0.log(&state, Stage::RequestReceived) || !self.0.audit.strict {
             true => Ok(()),
             false => Err(Status::internal("failed to store audit event")),
@@ -130,7 +130,7 @@ impl Record {
     /// Adds an annotation. The first value for a key wins.
     pub fn annotate(&self, key: &str, value: &str) {
         let mut state = self.state();
-        if state.treatment.level > Level::None {
+        if state.config.level > Level::None {
             state.annotations.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
@@ -144,16 +144,16 @@ impl Record {
 
     /// Records the request body, if the policy selects it.
     pub fn sent(&self, body: impl FnOnce() -> Value) {
-        let treatment = self.state().treatment;
-        if treatment.level >= Level::Request {
-            let text = shown(Cow::Owned(body()), treatment);
+        let config = self.state().config;
+        if config.level >= Level::Request {
+            let text = shown(Cow::Owned(body()), config);
             self.state().sent = Some(text);
         }
     }
 
     /// Whether the policy selects the response body.
     pub fn wants_answer(&self) -> bool {
-        self.state().treatment.level >= Level::RequestResponse
+        self.state().config.level >= Level::RequestResponse
     }
 
     /// Records the response body, if the policy selects it.
@@ -165,8 +165,8 @@ impl Record {
 
     /// A body, an item of a list or a row of a table, as the log shows it.
     pub fn text_of(&self, part: &Value) -> String {
-        let treatment = self.state().treatment;
-        shown(Cow::Borrowed(part), treatment)
+        let config = self.state().config;
+        shown(Cow::Borrowed(part), config)
     }
 
     /// Records a response body that the policy selects, and whose parts come from [`Record::text_of`].
@@ -186,7 +186,7 @@ impl Record {
         let mut state = self.state();
         state.status = json!({"metadata": {}, "status": "Failure", "reason": status.reason});
         // An error message can quote the body, so omit it unless bodies are logged or authentication failed.
-        if state.treatment.level >= Level::Request || state.user.is_none() {
+        if state.config.level >= Level::Request || state.user.is_none() {
             state.status["message"] = status.message.as_str().into();
         }
     }
@@ -217,11 +217,11 @@ impl Drop for Request {
 impl Request {
     /// Writes the line of a stage, if the policy selects it. Returns false if that has failed.
     fn log(&self, state: &State, stage: Stage) -> bool {
-        if !state.treatment.logs(stage) {
+        if !state.config.logs(stage) {
             return true;
         }
         let mut event = self.common.clone();
-        event["level"] = state.treatment.level.name().into();
+        event["level"] = state.config.level.name().into();
         event["stage"] = stage.name().into();
         event["stageTimestamp"] = Moment::now().micro_text().into();
         event["user"] = state.user.clone().unwrap_or_else(|| json!({}));
@@ -251,13 +251,13 @@ impl Request {
 }
 
 /// Serializes a body without the fields that the policy omits. The body can be an object, a list, a table, or a row.
-fn shown(mut body: Cow<'_, Value>, treatment: Treatment) -> String {
+fn shown(mut body: Cow<'_, Value>, config: AuditConfig) -> String {
     fn omit(object: &mut Value) {
         if object.is_object() {
             PartialObjectMetadataMut::of(object).metadata().managed_fields().clear();
         }
     }
-    if treatment.omits_managed_fields {
+    if config.omits_managed_fields {
         let body = body.to_mut();
         match body.get("cells").is_some() && body.get("kind").is_none() {
             true => body.get_mut("object").into_iter().for_each(omit),

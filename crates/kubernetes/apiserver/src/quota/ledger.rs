@@ -15,7 +15,7 @@ use serde_json::Value;
 
 /// The totals of all resources, by their key prefixes.
 #[derive(Debug, Default)]
-pub(super) struct Ledger(Mutex<BTreeMap<String, Arc<Mutex<Book>>>>);
+pub(super) struct Ledger(Mutex<BTreeMap<String, Arc<Mutex<ResourceUsage>>>>);
 
 /// The parameters of a request for a total.
 pub(super) struct Question<'a> {
@@ -40,7 +40,7 @@ pub(super) struct Total {
 
 /// The totals of one resource. Invariant: they match `objects`.
 #[derive(Debug, Default)]
-struct Book {
+struct ResourceUsage {
     objects: Objects,
     quotas: Objects,
     /// Keyed by namespace, and then by the key of the quota.
@@ -62,18 +62,18 @@ struct Account {
 impl Ledger {
     /// The first call for a quota is slow, so this must not be called on a network thread.
     pub(super) fn total(&self, question: Question<'_>) -> Total {
-        let book = Arc::clone(
+        let resource_usage = Arc::clone(
             self.0
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .entry(question.prefix.to_owned())
                 .or_default(),
         );
-        let mut kept = book.lock().unwrap_or_else(PoisonError::into_inner);
-        // The `Book` is taken out of the mutex, so that it starts empty again after a panic.
-        let mut book = std::mem::take(&mut *kept);
-        let total = book.total(question, Moment::now().seconds);
-        *kept = book;
+        let mut kept = resource_usage.lock().unwrap_or_else(PoisonError::into_inner);
+        // The `ResourceUsage` is taken out of the mutex, so that it starts empty again after a panic.
+        let mut resource_usage = std::mem::take(&mut *kept);
+        let total = resource_usage.total(question, Moment::now().seconds);
+        *kept = resource_usage;
         total
     }
 
@@ -83,7 +83,7 @@ impl Ledger {
     }
 }
 
-impl Book {
+impl ResourceUsage {
     fn total(&mut self, question: Question<'_>, now: i64) -> Total {
         self.advance(&question, now);
         let Question { resource, prefix, objects, quotas, namespace, quota: (key, quota) } = question;
@@ -194,13 +194,17 @@ mod tests {
     struct Fixture {
         store: Store,
         pods: Arc<Resource>,
-        book: Book,
+        resource_usage: ResourceUsage,
     }
 
     impl Fixture {
         async fn new() -> Fixture {
             let pods = Arc::clone(Catalog::built_in().resource("", "v1", "pods").unwrap());
-            Fixture { store: Store::in_memory(Options::default()).await, pods, book: Book::default() }
+            Fixture {
+                store: Store::in_memory(Options::default()).await,
+                pods,
+                resource_usage: ResourceUsage::default(),
+            }
         }
 
         fn pod(&self, metadata: &Value, spec: &Value) -> kube_storage::Value {
@@ -225,7 +229,7 @@ mod tests {
                 namespace: "n",
                 quota: (QUOTA.as_bytes(), quota),
             };
-            let total = self.book.total(question, now);
+            let total = self.resource_usage.total(question, now);
             (total.usage.get("pods").map_or(0, |pods| pods / ONE), total.unreadable)
         }
     }

@@ -56,13 +56,13 @@ pub(super) fn result<'s>(function: &str, args: &[Type<'s>]) -> Option<Type<'s>> 
             _ => &[""],
         };
         for &chosen in choices {
-            let mut letters = Letters { a: Type::Open, b: Type::Open, chosen };
+            let mut bindings = TypeBindings { a: Type::Open, b: Type::Open, chosen };
             if wanted
                 .iter()
                 .zip(args)
-                .all(|(wanted, arg)| wanted.split('|').any(|one| letters.fits(one, arg)))
+                .all(|(wanted, arg)| wanted.split('|').any(|one| bindings.fits(one, arg)))
             {
-                results.push(letters.made(result));
+                results.push(bindings.made(result));
             }
         }
     }
@@ -77,7 +77,7 @@ pub(super) fn result<'s>(function: &str, args: &[Type<'s>]) -> Option<Type<'s>> 
 }
 
 /// The types that the type variables of a signature are bound to in one call.
-struct Letters<'s> {
+struct TypeBindings<'s> {
     a: Type<'s>,
     b: Type<'s>,
     /// `C` or `N`.
@@ -95,7 +95,7 @@ fn parts(text: &str) -> (&str, &str, &str) {
     }
 }
 
-impl<'s> Letters<'s> {
+impl<'s> TypeBindings<'s> {
     fn fits(&mut self, wanted: &'static str, given: &Type<'s>) -> bool {
         match (parts(wanted), given) {
             ((letter @ ("A" | "B"), ..), _) => {

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::wire::{Fields, Wire};
 use crate::{
     clock::Moment,
-    types::{Field, Instead, Kind, TYPES, Type, TypeId},
+    types::{Field, Kind, ShortForm, TYPES, Type, TypeId},
 };
 
 /// Maximum nesting depth of messages.
@@ -189,7 +189,7 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
             }
             _ => Value::Null,
         },
-        (Kind::SchemaOr(instead), Wire::Bytes(bytes)) => schema_or(*instead, bytes, room)?,
+        (Kind::SchemaOr(form), Wire::Bytes(bytes)) => schema_or(*form, bytes, room)?,
         _ => return Err("a field has the wrong wire type".to_owned()),
     })
 }
@@ -199,19 +199,19 @@ fn parts(bytes: &[u8]) -> Result<BTreeMap<u32, Wire<'_>>, String> {
     Fields(bytes).collect()
 }
 
-fn schema_or(instead: Instead, bytes: &[u8], room: Room<'_>) -> Result<Value, String> {
+fn schema_or(form: ShortForm, bytes: &[u8], room: Room<'_>) -> Result<Value, String> {
     let schema =
         TYPES.named("apiextensions.v1.JSONSchemaProps").map(Kind::Struct).ok_or("no type of schemas")?;
     let mut list = Vec::new();
     let mut value = Value::Null;
     for part in Fields(bytes) {
-        match (instead, part?) {
-            (Instead::Bool, (1, Wire::Number(allows))) if value.is_null() => value = (allows != 0).into(),
-            (Instead::Bool, (2, bytes)) | (Instead::Schemas | Instead::Texts, (1, bytes)) => {
+        match (form, part?) {
+            (ShortForm::Bool, (1, Wire::Number(allows))) if value.is_null() => value = (allows != 0).into(),
+            (ShortForm::Bool, (2, bytes)) | (ShortForm::Schemas | ShortForm::Texts, (1, bytes)) => {
                 value = read(&schema, bytes, room)?;
             }
-            (Instead::Schemas, (2, bytes)) => list.push(read(&schema, bytes, room)?),
-            (Instead::Texts, (2, Wire::Bytes(bytes))) => list.push(text(bytes).into()),
+            (ShortForm::Schemas, (2, bytes)) => list.push(read(&schema, bytes, room)?),
+            (ShortForm::Texts, (2, Wire::Bytes(bytes))) => list.push(text(bytes).into()),
             _ => {}
         }
     }

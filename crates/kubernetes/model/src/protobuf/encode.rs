@@ -7,7 +7,7 @@ use super::wire::{nested, put_bytes, put_fixed, put_number};
 use crate::{
     clock::Moment,
     lookup::Present,
-    types::{Field, Instead, Kind, TYPES, TypeId},
+    types::{Field, Kind, ShortForm, TYPES, TypeId},
 };
 
 /// Encodes an object that [`crate::typed::read`] has returned. Fields that its type does not have are left
@@ -100,22 +100,24 @@ fn put(number: u32, kind: &Kind, value: &Value, out: &mut Vec<u8>) {
         (Kind::Embedded, value) => nested(out, number, |out| {
             nested(out, 1, |out| serde_json::to_writer(out, value).expect("a tree can be written to memory"));
         }),
-        (Kind::SchemaOr(instead), value) => nested(out, number, |out| schema_or(*instead, value, out)),
+        (Kind::SchemaOr(form), value) => nested(out, number, |out| schema_or(*form, value, out)),
         // `typed::read` does not return other combinations.
         _ => {}
     }
 }
 
-fn schema_or(instead: Instead, value: &Value, out: &mut Vec<u8>) {
+fn schema_or(form: ShortForm, value: &Value, out: &mut Vec<u8>) {
     let Some(schema) = TYPES.named("apiextensions.v1.JSONSchemaProps").map(Kind::Struct) else { return };
-    match (instead, value) {
-        (Instead::Bool, Value::Bool(allows)) => put_number(out, 1, u64::from(*allows)),
-        (Instead::Bool, value) => {
+    match (form, value) {
+        (ShortForm::Bool, Value::Bool(allows)) => put_number(out, 1, u64::from(*allows)),
+        (ShortForm::Bool, value) => {
             put_number(out, 1, 1);
             put(2, &schema, value, out);
         }
-        (Instead::Schemas, Value::Array(list)) => list.iter().for_each(|value| put(2, &schema, value, out)),
-        (Instead::Texts, Value::Array(list)) => list.iter().for_each(|value| put(2, &Kind::Text, value, out)),
+        (ShortForm::Schemas, Value::Array(list)) => list.iter().for_each(|value| put(2, &schema, value, out)),
+        (ShortForm::Texts, Value::Array(list)) => {
+            list.iter().for_each(|value| put(2, &Kind::Text, value, out));
+        }
         (_, value) => put(1, &schema, value, out),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     CAUSES_MAX, Schema,
-    words::{Partners, Steps, field_at, of_self},
+    words::{OldElements, Steps, field_at, of_self},
 };
 use crate::prelude::*;
 
@@ -169,9 +169,9 @@ impl Check {
         if let (Some(list), Some(rules), Some(items)) =
             (values.new.as_array(), &rules.items, schema.item_schema())
         {
-            let partners = Partners::new(schema, old);
+            let old_elements = OldElements::new(schema, old);
             for (at, new) in list.iter().enumerate() {
-                let inner = Values { new, old: partners.of(new), is_same };
+                let inner = Values { new, old: old_elements.of(new), is_same };
                 within(path, format_args!("[{at}]"), |path| self.value(rules, items, inner, path))?;
             }
         }

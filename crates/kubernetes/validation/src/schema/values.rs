@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use super::{
     CAUSES_MAX, Schema, formats,
-    words::{Partners, keys_of},
+    words::{OldElements, keys_of},
 };
 use crate::{errors::kind_problem, metadata, prelude::*};
 
@@ -252,9 +252,11 @@ impl<'a> Check<'a> {
 
     fn list(&mut self, schema: Schema<'_>, list: &[Value], old: Option<&Value>, path: &mut String) {
         if let Some(items) = schema.item_schema() {
-            let partners = Partners::new(schema, old);
+            let old_elements = OldElements::new(schema, old);
             for (at, item) in list.iter().enumerate() {
-                within(path, format_args!("[{at}]"), |path| self.value(items, item, partners.of(item), path));
+                within(path, format_args!("[{at}]"), |path| {
+                    self.value(items, item, old_elements.of(item), path);
+                });
             }
         }
         self.size(list.len(), schema.min_items(), schema.max_items(), "items", path);

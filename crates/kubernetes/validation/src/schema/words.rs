@@ -94,12 +94,12 @@ pub(super) fn keys_of(list: Schema<'_>, item: &Value) -> Value {
 }
 
 /// Finds the old element that a list element replaces. Only lists of type `map` have such pairs.
-pub(super) struct Partners<'s, 'v>(Schema<'s>, BTreeMap<String, &'v Value>);
+pub(super) struct OldElements<'s, 'v>(Schema<'s>, BTreeMap<String, &'v Value>);
 
-impl<'s, 'v> Partners<'s, 'v> {
-    pub(super) fn new(list: Schema<'s>, old: Option<&'v Value>) -> Partners<'s, 'v> {
+impl<'s, 'v> OldElements<'s, 'v> {
+    pub(super) fn new(list: Schema<'s>, old: Option<&'v Value>) -> OldElements<'s, 'v> {
         let old = old.filter(|_| list.x_kubernetes_list_type() == "map").and_then(Value::as_array);
-        Partners(
+        OldElements(
             list,
             old.into_iter().flatten().map(|item| (keys_of(list, item).to_string(), item)).collect(),
         )

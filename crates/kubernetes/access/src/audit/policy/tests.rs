@@ -14,10 +14,10 @@ fn the_first_rule_that_fits_counts() {
         - {level: Request, userGroups: [writers], resources: [{group: apps}]}\n",
     )
     .unwrap();
-    assert!(policy.rules.iter().all(|rule| rule.treatment.omits_managed_fields));
+    assert!(policy.rules.iter().all(|rule| rule.config.omits_managed_fields));
     let level = |name: &str, method: Method, path: &str| {
         let user = User { name: name.into(), groups: vec!["writers".into()], ..User::default() };
-        policy.treatment(&user, &Target::read(&method, path, &Query::default())).level
+        policy.config(&user, &Target::read(&method, path, &Query::default())).level
     };
     assert_eq!(level("system:probe", Method::GET, "/api/v1/secrets"), Level::None);
     assert_eq!(level("a", Method::GET, "/api/v1/secrets"), Level::Metadata);
@@ -57,7 +57,7 @@ fn wildcards_match_as_in_kubernetes() {
         let policy = with_rule(&format!("resources: [{{{entry}}}]")).unwrap();
         let target = Target::read(&Method::GET, &format!("/api/v1/namespaces/a/{path}"), &Query::default());
         assert_eq!(
-            policy.treatment(&User::default(), &target).level == Level::Metadata,
+            policy.config(&User::default(), &target).level == Level::Metadata,
             expected,
             "{entry} {path}"
         );
