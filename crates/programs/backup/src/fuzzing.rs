@@ -8,7 +8,7 @@ use crate::{
     Archive, Coverage, Identity, Lineage, Packing, Retention, Row, Target, Time, age,
     archive::Listing,
     decide::{
-        coverage::Circumstances,
+        coverage::CoverageInputs,
         delta::{Builder, HashRecord, Moments, check},
         names::{DeltaName, Name},
         thin::{Limits, Thinner},
@@ -100,7 +100,8 @@ pub fn listing(text: &str) {
     let listing = Listing::new(listed.collect(), &mut |object| Ok(objects[object.name.as_str()].into()));
     let archive = Archive::new(&target(false), listing).without_noted_damage();
     let (contents, now) = (&BTreeMap::new(), Time(1_800_000_000_000));
-    let given = Circumstances { contents, unread: 0, expected: None, now, lag_max: 1000, full_age_max: 1000 };
+    let given =
+        CoverageInputs { contents, unread: 0, expected: None, now, lag_max: 1000, full_age_max: 1000 };
     let coverage = Coverage::of(&archive.catalogue, &given);
     let _ = coverage.summary();
     for range in &coverage.ranges {

@@ -15,7 +15,7 @@ use crate::{
     archive::Listing,
     decide::{
         catalogue::{Damage, DamagedObject, FORMAT},
-        coverage::Circumstances,
+        coverage::CoverageInputs,
         names::Name,
     },
     error::{Error, Result},
@@ -278,7 +278,7 @@ impl Inspector {
         let is_unread =
             |name: &&Name| self.findings.get(name).is_some_and(|(_, finding)| !finding.is_final());
         let lag_max = LAG + 3 * self.target.pace();
-        let given = Circumstances {
+        let given = CoverageInputs {
             contents: &contents,
             unread: Inspector::by_importance(&archive).iter().filter(is_unread).count(),
             expected,

@@ -72,7 +72,7 @@ pub struct Restored {
 }
 
 /// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
-const WORKSHOP: &str = "backup.restore.tmp";
+const STAGING_DIR: &str = "backup.restore.tmp";
 /// Name of the database file in that directory.
 const DATABASE: &str = "db";
 
@@ -84,9 +84,9 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
     let misused = |failure: snapshots::Failure| Error::Misused(failure.text);
     let data_dir =
         std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
-    let workshop = Workshop::new(&data_dir)?;
+    let staging = StagingDir::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
-    let database = restore.member.file(workshop.0.join(DATABASE));
+    let database = restore.member.file(staging.0.join(DATABASE));
     let (mut chosen, built) = gather(restore, &database, tell)?;
     let plan_id = chosen.finish(restore, built.users_time);
     let raised_by = match chosen.plan.raised_to {
@@ -122,17 +122,17 @@ pub(crate) struct Database {
     pub(crate) time: Option<Time>,
 }
 
-/// Builds the database of a state in `workshop`, as a restore does, for reading its keys. The file is encrypted. Only
+/// Builds the database of a state in `staging`, as a restore does, for reading its keys. The file is encrypted. Only
 /// reads the target.
 pub(crate) fn database(
     target: Target,
     until: Until,
     lineage: Option<String>,
-    workshop: &Path,
+    staging: &Path,
 ) -> Result<Database> {
     let member = NewMember::default();
     let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
-    let database = LocalFile::scratch(workshop.join(DATABASE)).map_err(file(workshop))?;
+    let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
     let (Chosen { plan, time, .. }, built) = gather(&restore, &database, &|_| {})?;
     Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
@@ -214,8 +214,8 @@ fn build(
             ));
         }
     }
-    let workshop = database.path.parent().unwrap_or(&database.path);
-    std::fs::create_dir_all(workshop).map_err(file(workshop))?;
+    let staging = database.path.parent().unwrap_or(&database.path);
+    std::fs::create_dir_all(staging).map_err(file(staging))?;
     let mut built = build::build(archive, &chosen.choice, chosen.users, database, tell)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
@@ -225,20 +225,23 @@ fn build(
 }
 
 /// A temporary directory on the same file system as the data directory, so that the finished database can be moved.
-struct Workshop(PathBuf);
+struct StagingDir(PathBuf);
 
-impl Workshop {
-    fn new(data_dir: &Path) -> Result<Workshop> {
-        let path =
-            if data_dir.exists() { data_dir.join(WORKSHOP) } else { data_dir.with_added_extension(WORKSHOP) };
+impl StagingDir {
+    fn new(data_dir: &Path) -> Result<StagingDir> {
+        let path = if data_dir.exists() {
+            data_dir.join(STAGING_DIR)
+        } else {
+            data_dir.with_added_extension(STAGING_DIR)
+        };
         match std::fs::remove_dir_all(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(file(&path)(error)),
-            _ => Ok(Workshop(path)),
+            _ => Ok(StagingDir(path)),
         }
     }
 }
 
-impl Drop for Workshop {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         // If this fails, the next restore removes the directory.
         let _ = std::fs::remove_dir_all(&self.0);

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use self::documents::{Damage, DamagedObject, Documents, Owner, Pruned};
 pub use self::documents::{Drill, FORMAT, Plan, Seal, State};
 pub use self::prune::Pruning;
-use self::thin::Stretches;
+use self::thin::CoveredRanges;
 use super::{
     names::{DeltaName, Form, FullName, Lineage, Name},
     stamp::Origin,
@@ -159,7 +159,7 @@ impl Catalogue {
 impl History {
     /// The last revision up to which all changes after `revision` are stored.
     pub(crate) fn reach(&self, revision: i64) -> i64 {
-        Stretches::of(&self.deltas).reach(revision)
+        CoveredRanges::of(&self.deltas).reach(revision)
     }
 
     /// The last revision that can be restored; `None` without a full backup.
@@ -171,7 +171,7 @@ impl History {
     /// Ranges of revisions that can be restored.
     #[must_use]
     pub fn spans(&self) -> Vec<(i64, i64)> {
-        let covered = Stretches::of(&self.deltas);
+        let covered = CoveredRanges::of(&self.deltas);
         let states = |full: &Full| {
             let steps = self.steps(full.revision(), i64::MAX);
             steps.into_iter().map(|state| state.last).chain([full.revision()])

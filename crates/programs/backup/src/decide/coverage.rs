@@ -83,7 +83,7 @@ pub struct Coverage {
 
 /// The inputs of [`Coverage::of`] other than the catalogue.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Circumstances<'a> {
+pub(crate) struct CoverageInputs<'a> {
     /// The contents of the deltas that were read.
     pub(crate) contents: &'a BTreeMap<DeltaName, Contents>,
     pub(crate) unread: usize,
@@ -98,7 +98,7 @@ pub(crate) struct Circumstances<'a> {
 }
 
 impl Coverage {
-    pub(crate) fn of(catalogue: &Catalogue, given: &Circumstances<'_>) -> Coverage {
+    pub(crate) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> Coverage {
         let (ranges, gaps) = ranges::of(catalogue, given);
         let newest = catalogue.restorable();
         let objects = catalogue.damaged.iter().map(|(name, reason)| (name.to_string(), reason.clone()));
@@ -124,7 +124,7 @@ impl Coverage {
     pub(crate) fn gaps_of(catalogue: &Catalogue) -> Vec<Gap> {
         let contents = &BTreeMap::new();
         let given =
-            Circumstances { contents, unread: 0, expected: None, now: Time(0), lag_max: 0, full_age_max: 0 };
+            CoverageInputs { contents, unread: 0, expected: None, now: Time(0), lag_max: 0, full_age_max: 0 };
         ranges::of(catalogue, &given).1
     }
 

@@ -24,7 +24,7 @@ const PROBE_BYTES: usize = 1 << 20;
 
 /// Watches the holder of the lock `name`, and revokes its lease if it is stuck. Never returns.
 pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own: i64, report: &Report) {
-    let mut seen: Option<(Signs, Instant)> = None;
+    let mut seen: Option<(Activity, Instant)> = None;
     loop {
         tokio::time::sleep(LOOK).await;
         // Without a quorum, no writer can record its progress.
@@ -34,27 +34,27 @@ pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own
         }
         let looked = {
             let target = target.clone();
-            blocking(move || signs(&target)).await
+            blocking(move || activity(&target)).await
         };
         match (looked, &seen) {
             // If the target also fails here, the holder may not be at fault.
             (Err(_), _) => seen = None,
-            (Ok(signs), Some((last, since))) if signs == *last => {
+            (Ok(activity), Some((last, since))) if activity == *last => {
                 if since.elapsed() >= STUCK && relieve(client, target, name, own).await.unwrap_or(false) {
                     let what = "the process that writes this backup has stored nothing for three minutes, and loses its lock";
                     report(Event::Trouble(what.to_owned()));
                     seen = None;
                 }
             }
-            (Ok(signs), _) => seen = Some((signs, Instant::now())),
+            (Ok(activity), _) => seen = Some((activity, Instant::now())),
         }
     }
 }
 
 /// The listing of all lineages' objects. It changes with every write to the backup.
-type Signs = Vec<Listed>;
+type Activity = Vec<Listed>;
 
-fn signs(target: &Target) -> Result<Signs> {
+fn activity(target: &Target) -> Result<Activity> {
     let mut objects = target.list()?;
     objects.sort_unstable();
     objects.retain(|object| Name::parse(&object.name).is_some_and(|name| name.lineage().is_some()));

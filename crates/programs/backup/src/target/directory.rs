@@ -14,7 +14,7 @@ use snapshots::LocalFile;
 use super::{COPY_BYTES, Draft, Listed, Store, is_left};
 
 /// Directory for unfinished files, so that they are never listed.
-const WORKSHOP: &str = ".unfinished";
+const STAGING_DIR: &str = ".unfinished";
 /// Milliseconds between two writes of changes. Each write costs two syncs. Members send changes up to 100 ms late, so a change
 /// is stored after about a second.
 const PACE: u64 = 900;
@@ -165,14 +165,14 @@ impl Store for Directory {
     }
 
     fn draft(&self) -> io::Result<LocalFile> {
-        let folder = self.path.join(WORKSHOP);
+        let folder = self.path.join(STAGING_DIR);
         make_folder(&folder)?;
         let number = self.written.fetch_add(1, Ordering::Relaxed);
         Ok(LocalFile::clear(folder.join(format!("{:016x}-{number}", self.writer))))
     }
 
     fn tidy(&self) -> io::Result<()> {
-        for entry in fs::read_dir(self.path.join(WORKSHOP))? {
+        for entry in fs::read_dir(self.path.join(STAGING_DIR))? {
             let entry = entry?;
             // The file may have been removed since it was listed.
             if entry.metadata().is_ok_and(|about| is_left(&about)) {
@@ -230,7 +230,7 @@ mod tests {
         store.remove("x/one").unwrap();
         store.remove("x/one").unwrap();
         assert!(!root.join("x").exists());
-        let (old, new) = (root.join(WORKSHOP).join("old"), root.join(WORKSHOP).join("new"));
+        let (old, new) = (root.join(STAGING_DIR).join("old"), root.join(STAGING_DIR).join("new"));
         for path in [&old, &new] {
             fs::write(path, b"half").unwrap();
         }
@@ -246,6 +246,6 @@ mod tests {
         fs::write(dir.path().join("x"), b"a file where a folder should be").unwrap();
         let store = Directory::new(dir.path().to_owned());
         assert!(store.write("x/one", b"1").is_err());
-        assert_eq!(fs::read_dir(dir.path().join(WORKSHOP)).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(dir.path().join(STAGING_DIR)).unwrap().count(), 0);
     }
 }

@@ -45,8 +45,8 @@ impl Earlier {
         lineage: Option<String>,
     ) -> Result<Earlier> {
         let scratch = private.scratch()?.guarded();
-        let (target, workshop) = (target.clone(), scratch.path.clone());
-        let built = blocking(move || restore::database(target, until, lineage, &workshop)).await?;
+        let (target, staging) = (target.clone(), scratch.path.clone());
+        let built = blocking(move || restore::database(target, until, lineage, &staging)).await?;
         let db = database::open(&built.file, false)?;
         Ok(Earlier { lineage: built.lineage, revision: built.revision, time: built.time, db })
     }

@@ -104,7 +104,7 @@ fn seconds() -> u64 {
 }
 
 async fn gather(context: &Context, archive: &mut Archive) -> Done {
-    let veil = Veil::new()?;
+    let redactor = Redactor::new()?;
     let add = |archive: &mut Archive, name: &str, bytes: &[u8]| {
         archive.add(name, bytes).map_err(|error| Failed::new(format!("{name} cannot be added: {error}")))
     };
@@ -136,7 +136,7 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
         add(archive, &format!("settings/{:x}.json", one.id), without_secrets(page).as_bytes())?;
         let page = fetch(one, &settings, "/mainstay/top").await;
         if let Ok(top @ Value::Object(_)) = serde_json::from_str(&page) {
-            add(archive, &format!("top/{:x}.json", one.id), format!("{:#}\n", veil.top(top)).as_bytes())?;
+            add(archive, &format!("top/{:x}.json", one.id), format!("{:#}\n", redactor.top(top)).as_bytes())?;
         }
     }
     let log = context.flags.get(flag::LOG);
@@ -223,15 +223,15 @@ fn plain_line(line: &str) -> Option<String> {
 }
 
 /// Replaces names by keyed hashes.
-struct Veil(hmac::Key);
+struct Redactor(hmac::Key);
 
-impl Veil {
-    fn new() -> Done<Veil> {
+impl Redactor {
+    fn new() -> Done<Redactor> {
         let mut secret = [0; 32];
         let filled = SystemRandom::new().fill(&mut secret);
         filled.map_err(|_| Failed::new("cannot get random numbers, so keys cannot be hidden"))?;
         // The secret is not stored, so keys cannot be guessed by comparing hashes.
-        Ok(Veil(hmac::Key::new(hmac::HMAC_SHA256, &secret)))
+        Ok(Redactor(hmac::Key::new(hmac::HMAC_SHA256, &secret)))
     }
 
     fn sum(&self, bytes: &[u8]) -> String {
@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn keys_and_users_are_replaced_by_hashes() {
-        let veil = Veil::new().unwrap();
+        let redactor = Redactor::new().unwrap();
         let top = json!({
             "prefixes": [{"prefix": STANDARD.encode("/registry/secrets/"), "per_second": 1}],
             "clients": [{"client": "ann at 10.0.0.7"}],
@@ -311,7 +311,7 @@ mod tests {
             "methods": [{"method": "Put"}],
             "new": ["carl", 5],
         });
-        let text = veil.top(top).to_string();
+        let text = redactor.top(top).to_string();
         for hidden in ["registry", "ann", "ben", "carl", "vault", &STANDARD.encode("/vault/a")] {
             assert!(!text.contains(hidden), "{text}");
         }
@@ -319,8 +319,8 @@ mod tests {
             text.contains("per_second") && text.contains("\"behind\":3") && text.contains("Put"),
             "{text}"
         );
-        assert_eq!(veil.key(b"/a/b"), format!("/{}/{}", veil.sum(b"a"), veil.sum(b"b")));
-        assert_ne!(veil.sum(b"a"), Veil::new().unwrap().sum(b"a"));
+        assert_eq!(redactor.key(b"/a/b"), format!("/{}/{}", redactor.sum(b"a"), redactor.sum(b"b")));
+        assert_ne!(redactor.sum(b"a"), Redactor::new().unwrap().sum(b"a"));
     }
 
     #[test]

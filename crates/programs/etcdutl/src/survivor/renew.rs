@@ -30,7 +30,7 @@ use super::{
 };
 
 /// The temporary directory inside the data directory. If a run is interrupted, the next run removes it.
-const WORKSHOP: &str = node::Config::RENEWAL_DIR;
+const STAGING_DIR: &str = node::Config::RENEWAL_DIR;
 /// Number of writes per commit.
 const COMMIT_WRITES: usize = 50_000;
 
@@ -82,14 +82,14 @@ impl Renewal {
     /// When a file cannot be written. The old files are then still in place, unless only the last sync has failed.
     pub fn run(self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
         let node::Config { data_dir, wal_dir, .. } = &self.files.member;
-        let workshop = Workshop::new(data_dir)?;
-        let member = self.member(&workshop.0, token);
-        let database = member.file(workshop.0.join("db"));
+        let staging = StagingDir::new(data_dir)?;
+        let member = self.member(&staging.0, token);
+        let database = member.file(staging.0.join("db"));
         copy(&self.files.database, &database.path)?;
         catch_up(&database, &self.files)?;
         member.start_from(&database, raised_by)?;
         let place = data_dir.join("member");
-        let renew = || exchange(&workshop.0.join("new/member"), &place);
+        let renew = || exchange(&staging.0.join("new/member"), &place);
         let aside = match wal_dir {
             None => vec![renew()?],
             // The log is swapped first, because a server refuses to start while the log does not match the database.
@@ -108,19 +108,19 @@ impl Renewal {
     }
 
     /// The only member of the new cluster. It keeps the survivor's name, addresses and keys.
-    fn member(&self, workshop: &Path, token: &str) -> NewMember {
+    fn member(&self, staging: &Path, token: &str) -> NewMember {
         let survivor = &self.survivor;
         let name = if survivor.name.is_empty() { "default" } else { &survivor.name };
         let urls = survivor.itself().map(|member| member.peer_urls.clone()).unwrap_or_default();
         let pairs: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
-        let wal_dir = self.files.member.wal_dir.as_ref().map(|dir| dir.with_added_extension(WORKSHOP));
+        let wal_dir = self.files.member.wal_dir.as_ref().map(|dir| dir.with_added_extension(STAGING_DIR));
         // An interrupted run may have left this directory behind.
         if let Some(dir) = &wal_dir {
             let _ = fs::remove_dir_all(dir);
         }
         NewMember {
             name: name.to_owned(),
-            data_dir: workshop.join("new").display().to_string(),
+            data_dir: staging.join("new").display().to_string(),
             wal_dir: wal_dir.map(|dir| dir.display().to_string()).unwrap_or_default(),
             advertise_peer_urls: urls.join(","),
             initial_cluster: pairs.join(","),
@@ -130,23 +130,23 @@ impl Renewal {
     }
 }
 
-/// See [`WORKSHOP`].
-struct Workshop(PathBuf);
+/// See [`STAGING_DIR`].
+struct StagingDir(PathBuf);
 
-impl Workshop {
-    fn new(data_dir: &Path) -> Result<Workshop, Failure> {
-        let path = data_dir.join(WORKSHOP);
+impl StagingDir {
+    fn new(data_dir: &Path) -> Result<StagingDir, Failure> {
+        let path = data_dir.join(STAGING_DIR);
         let failed = |error: io::Error| Failure::new(path_error("mkdir", &path, &error));
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
         }
         RealDisk.create_dir_all(&path).map_err(failed)?;
-        Ok(Workshop(path))
+        Ok(StagingDir(path))
     }
 }
 
-impl Drop for Workshop {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         // If the data directory has no `member` directory, the new one inside this directory must be kept.
         if self.0.with_file_name("member").exists() {

@@ -146,14 +146,14 @@ impl Store {
 
 /// The header of any reply.
 #[derive(Clone, PartialEq, Message)]
-struct Headed {
+struct HeaderOnly {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
 }
 
 /// The revision in the header of any reply; 0 without a header.
 pub(crate) fn revision(reply: &Bytes) -> i64 {
-    Headed::decode(reply.clone()).ok().and_then(|reply| reply.header).map_or(0, |header| header.revision)
+    HeaderOnly::decode(reply.clone()).ok().and_then(|reply| reply.header).map_or(0, |header| header.revision)
 }
 
 /// Decodes a client's message.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Catalogue, Full, History, thin::Stretches};
+use super::{Catalogue, Full, History, thin::CoveredRanges};
 use crate::decide::{
     names::{DeltaName, Lineage, Name},
     retention::Retention,
@@ -158,7 +158,7 @@ impl History {
 /// Changes from before `until` that are covered by states. The time is checked because the states may have been written
 /// under a different retention policy that kept fewer changes.
 fn reduced(history: &History, until: Time) -> impl Iterator<Item = Name> {
-    let states = Stretches::of(&history.thinned);
+    let states = CoveredRanges::of(&history.thinned);
     let is_reduced = move |delta: &&DeltaName| delta.time < until && states.hold(delta);
     history.deltas.iter().filter(is_reduced).map(|delta| Name::Delta(*delta))
 }

@@ -16,11 +16,11 @@ const PLAN_AHEAD: u64 = 366 * DAY;
 
 /// Ranges of revisions that deltas cover without gaps.
 #[derive(Debug)]
-pub(super) struct Stretches(Vec<(i64, i64)>);
+pub(super) struct CoveredRanges(Vec<(i64, i64)>);
 
-impl Stretches {
+impl CoveredRanges {
     /// `deltas` must be sorted by first revision.
-    pub(super) fn of(deltas: &[DeltaName]) -> Stretches {
+    pub(super) fn of(deltas: &[DeltaName]) -> CoveredRanges {
         let mut all: Vec<(i64, i64)> = Vec::new();
         for delta in deltas {
             match all.last_mut() {
@@ -28,7 +28,7 @@ impl Stretches {
                 _ => all.push((delta.first, delta.last)),
             }
         }
-        Stretches(all)
+        CoveredRanges(all)
     }
 
     /// The last revision up to which everything after `revision` is covered.
@@ -70,7 +70,7 @@ impl Catalogue {
 impl History {
     /// The states to apply after revision `from` to get as close to `to` as possible.
     pub(super) fn steps(&self, from: i64, to: i64) -> Vec<DeltaName> {
-        let covered = Stretches::of(&self.deltas);
+        let covered = CoveredRanges::of(&self.deltas);
         let (mut at, mut steps) = (covered.reach(from), Vec::new());
         for state in &self.thinned {
             if state.first <= at.saturating_add(1) && at < state.last && state.last <= to {
@@ -84,7 +84,7 @@ impl History {
     /// The first revision of each run of changes that could be reduced. A run begins after a full backup and any states
     /// that follow it.
     pub(crate) fn thinnable(&self) -> Vec<i64> {
-        let (all, thinned) = (Stretches::of(&self.deltas), Stretches::of(&self.thinned));
+        let (all, thinned) = (CoveredRanges::of(&self.deltas), CoveredRanges::of(&self.thinned));
         let firsts = self.fulls.iter().map(|full| thinned.reach(full.revision()));
         firsts.filter(|from| all.reach(*from) > *from).map(|from| from.saturating_add(1)).collect()
     }

@@ -1,6 +1,6 @@
 //! Finds what can be restored, and distinguishes gaps caused by retention from data loss.
 
-use super::Circumstances;
+use super::CoverageInputs;
 use crate::decide::{
     catalogue::{Catalogue, History},
     names::Lineage,
@@ -38,7 +38,7 @@ pub struct Gap {
 }
 
 /// The ranges and gaps of all lineages, the oldest first.
-pub(super) fn of(catalogue: &Catalogue, given: &Circumstances<'_>) -> (Vec<Range>, Vec<Gap>) {
+pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Range>, Vec<Gap>) {
     let (mut ranges, mut gaps) = (Vec::<Range>::new(), Vec::new());
     let newest = catalogue.lineages.last().map(|history| history.lineage);
     let restorable = catalogue.restorable().map(|history| history.lineage);
@@ -80,7 +80,7 @@ impl Gap {
 }
 
 /// The ranges of a lineage, with their times.
-fn timed(history: &History, given: &Circumstances<'_>) -> Vec<Range> {
+fn timed(history: &History, given: &CoverageInputs<'_>) -> Vec<Range> {
     // Revisions, each with a time at which it was the newest.
     let mut known: Vec<(i64, Time)> = Vec::new();
     let fulls = history.fulls.iter().filter(|full| !full.seal.without_quorum);
@@ -117,7 +117,7 @@ fn timed(history: &History, given: &Circumstances<'_>) -> Vec<Range> {
 struct Claims(Vec<(i64, i64)>);
 
 impl Claims {
-    fn of(history: &History, ranges: &[Range], is_newest: bool, given: &Circumstances<'_>) -> Claims {
+    fn of(history: &History, ranges: &[Range], is_newest: bool, given: &CoverageInputs<'_>) -> Claims {
         let (first, last) =
             ranges.first().zip(ranges.last()).map_or((0, 0), |(one, other)| (one.first, other.last));
         // A writer stores changes while it takes the first full backup. Changes up to that backup's revision are not

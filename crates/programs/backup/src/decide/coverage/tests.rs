@@ -20,9 +20,9 @@ fn running(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)], revision: i64)
     found
 }
 
-fn judge_with(catalogue: &Catalogue, change: impl FnOnce(&mut Circumstances<'_>)) -> Coverage {
+fn judge_with(catalogue: &Catalogue, change: impl FnOnce(&mut CoverageInputs<'_>)) -> Coverage {
     let contents = BTreeMap::new();
-    let mut given = Circumstances {
+    let mut given = CoverageInputs {
         contents: &contents,
         unread: 0,
         expected: None,
@@ -145,7 +145,7 @@ fn damage_failed_drills_and_missing_users_are_not_good() {
         let users = Some((Time(DAY), UsersVersion { revision, is_enabled: false }));
         let contents =
             BTreeMap::from([(whole.lineages[0].deltas[0], Contents { users, ..Contents::default() })]);
-        let given = Circumstances {
+        let given = CoverageInputs {
             contents: &contents,
             unread: 0,
             expected: None,
