@@ -11,7 +11,7 @@ use crate::{
     engine::{Engine, Failed},
     identity::Identity,
     keys::join,
-    net::{Places, Pool, Silence},
+    net::{Pool, PoolOptions, Silence},
 };
 
 /// A client of one cluster. Clones are cheap and share connections.
@@ -43,13 +43,13 @@ impl Client {
         if settings.endpoints.is_empty() {
             return Err(Error::Settings("there are no endpoints".to_owned()));
         }
-        let places = Places {
+        let pool_options = PoolOptions {
             secure: settings.tls.is_some(),
             endpoints: settings.endpoints,
             tls: settings.tls.unwrap_or_default(),
             silence: Silence::default(),
         };
-        let pool = Pool::new(&places).map_err(|error| Error::Settings(error.to_string()))?;
+        let pool = Pool::new(&pool_options).map_err(|error| Error::Settings(error.to_string()))?;
         let identity = Identity::new(settings.login);
         let engine = Engine::new(pool, identity, Patience::ENDLESS);
         let client = Client { inner: Arc::new(engine), namespace: Bytes::new(), timeout: settings.timeout };

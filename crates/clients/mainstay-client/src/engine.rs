@@ -214,7 +214,7 @@ impl Engine {
                 (notes.asked, notes.sent) = (None, false);
                 tally.add(&failure);
                 pool.note_failure(at, &failure);
-                match failure.next(method.class, self.asker(method, &token), patience.manner) {
+                match failure.next(method.class, self.asker(method, &token), patience.mode) {
                     Next::LogIn if !logged_in => {
                         logged_in = true;
                         self.log_in(token.number).await.map_err(|failed| failed.after(notes.in_doubt))?;

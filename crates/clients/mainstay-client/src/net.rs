@@ -21,7 +21,7 @@ pub use endpoint::{Endpoint, host_of, with_usual_port, without_login};
 pub use frame::frame;
 pub(crate) use frame::{PREFIX, framed};
 pub use pool::BadPlace;
-pub(crate) use pool::{Places, Pool};
+pub(crate) use pool::{Pool, PoolOptions};
 pub(crate) use reason::of as reason_of;
 pub use talk::Requests;
 pub(crate) use talk::{Head, Shape, Talk, decoded};

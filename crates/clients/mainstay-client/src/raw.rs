@@ -16,7 +16,7 @@ use crate::{
     decide::retry::{Class, Failure, Patience, needs_token},
     engine::{Boxed, Engine, Failed, Method, Sent},
     identity::Identity,
-    net::{PREFIX, Places, Pool, SILENT, Shape, Talk, dial, read_tls, reason_of},
+    net::{PREFIX, Pool, PoolOptions, SILENT, Shape, Talk, dial, read_tls, reason_of},
     settings::Login,
 };
 pub use crate::{
@@ -158,7 +158,7 @@ impl Client {
     /// Returns an invalid endpoint, file, or token.
     pub fn new(options: Options) -> Result<Client, BadPlace> {
         let Options { endpoints, secure, tls, login, token, silence, .. } = options;
-        let pool = Pool::new(&Places { endpoints, secure, tls, silence })?;
+        let pool = Pool::new(&PoolOptions { endpoints, secure, tls, silence })?;
         let identity = Identity::new(login.map(|(name, password)| Login { name, password }));
         if let Some(token) = token {
             let value = HeaderValue::from_str(&token).ok().filter(|value| value.to_str().is_ok());

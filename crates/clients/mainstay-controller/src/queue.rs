@@ -78,30 +78,30 @@ impl Backoff {
 #[derive(Clone, Debug)]
 pub struct Queue<K> {
     backoff: Backoff,
-    waiting: BTreeMap<K, Wish>,
+    waiting: BTreeMap<K, Schedule>,
     /// Waiting keys that are due, in the order of processing.
     ready: BTreeSet<(Duration, K)>,
     /// Waiting keys that are not due yet, sorted by time.
     later: BTreeSet<(Duration, K)>,
     /// Keys that are being processed, each with the request that was added in the meantime.
-    running: BTreeMap<K, Option<Wish>>,
+    running: BTreeMap<K, Option<Schedule>>,
     /// Number of consecutive failures.
     failures: BTreeMap<K, u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Wish {
+struct Schedule {
     priority: Priority,
     due: Duration,
 }
 
-impl Wish {
+impl Schedule {
     fn rank(self) -> Duration {
         self.due.saturating_add(self.priority.head_start())
     }
 
-    fn merge(self, other: Option<Wish>) -> Wish {
-        other.map_or(self, |other| Wish {
+    fn merge(self, other: Option<Schedule>) -> Schedule {
+        other.map_or(self, |other| Schedule {
             priority: self.priority.max(other.priority),
             due: self.due.min(other.due),
         })
@@ -124,9 +124,9 @@ impl<K: Ord + Clone> Queue<K> {
 
     /// Adds a key, which is due at `due`.
     pub fn add(&mut self, key: K, priority: Priority, due: Duration) {
-        let wish = Wish { priority, due };
+        let schedule = Schedule { priority, due };
         if let Some(since) = self.running.get_mut(&key) {
-            *since = Some(wish.merge(*since));
+            *since = Some(schedule.merge(*since));
             return;
         }
         let old = self.waiting.remove(&key);
@@ -135,9 +135,9 @@ impl<K: Ord + Clone> Queue<K> {
             self.ready.remove(&(old.rank(), key.clone()));
             self.later.remove(&(old.due, key.clone()));
         }
-        let wish = wish.merge(old);
-        self.later.insert((wish.due, key.clone()));
-        self.waiting.insert(key, wish);
+        let schedule = schedule.merge(old);
+        self.later.insert((schedule.due, key.clone()));
+        self.waiting.insert(key, schedule);
     }
 
     /// Returns the next key that is due. After processing it, the caller must call [`Queue::done`] or
@@ -146,8 +146,8 @@ impl<K: Ord + Clone> Queue<K> {
         while self.later.first().is_some_and(|(due, _)| *due <= now)
             && let Some((_, key)) = self.later.pop_first()
         {
-            if let Some(wish) = self.waiting.get(&key) {
-                self.ready.insert((wish.rank(), key));
+            if let Some(schedule) = self.waiting.get(&key) {
+                self.ready.insert((schedule.rank(), key));
             }
         }
         let (_, key) = self.ready.pop_first()?;
@@ -177,14 +177,14 @@ impl<K: Ord + Clone> Queue<K> {
         let failures = self.failures.entry(key.clone()).or_default();
         let pause = self.backoff.pause(*failures);
         *failures = failures.saturating_add(1);
-        self.end(key, Some(Wish { priority: Priority::Normal, due: now.saturating_add(pause) }));
+        self.end(key, Some(Schedule { priority: Priority::Normal, due: now.saturating_add(pause) }));
         pause
     }
 
-    fn end(&mut self, key: &K, again: Option<Wish>) {
+    fn end(&mut self, key: &K, again: Option<Schedule>) {
         let Some(since) = self.running.remove(key) else { return };
-        for wish in [since, again].into_iter().flatten() {
-            self.add(key.clone(), wish.priority, wish.due);
+        for schedule in [since, again].into_iter().flatten() {
+            self.add(key.clone(), schedule.priority, schedule.due);
         }
     }
 

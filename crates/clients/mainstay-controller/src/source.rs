@@ -9,7 +9,7 @@ use crate::{Change, Handler, Informer, Priority, own::Own};
 
 type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Called for each key that needs processing.
-pub(crate) type Tell = Arc<dyn Fn(Key, Priority) + Send + Sync>;
+pub(crate) type Enqueue = Arc<dyn Fn(Key, Priority) + Send + Sync>;
 /// Returns the keys that a change affects.
 type Concerns<T> = Arc<dyn Fn(&Change<T>) -> Vec<Key> + Send + Sync>;
 
@@ -18,7 +18,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 pub(crate) trait Source: Send + Sync {
     /// Reports all existing keys, and then each change.
-    fn listen(&self, tell: Tell) -> Handler;
+    fn listen(&self, enqueue: Enqueue) -> Handler;
     /// Whether the key exists.
     fn has(&self, key: &Key) -> bool;
     /// Waits until the informer has received these writes.
@@ -33,11 +33,11 @@ pub(crate) struct Of<T> {
 }
 
 impl<T: Send + Sync + 'static> Source for Of<T> {
-    fn listen(&self, tell: Tell) -> Handler {
+    fn listen(&self, enqueue: Enqueue) -> Handler {
         let concerns = Arc::clone(&self.concerns);
         self.informer.handle(move |change| {
             let priority = if change.initial { Priority::Low } else { Priority::Normal };
-            concerns(change).into_iter().for_each(|key| tell(key, priority));
+            concerns(change).into_iter().for_each(|key| enqueue(key, priority));
         })
     }
 

@@ -18,7 +18,7 @@ use tokio::{
 use crate::{
     Controller, Failure, Next, Priority, Queue, Reconcile, Undecodable, Work,
     own::Own,
-    source::{Source, Tell},
+    source::{Enqueue, Source},
 };
 
 /// Why a term has ended.
@@ -105,7 +105,7 @@ impl<'a, R: Reconcile> Term<'a, R> {
                 seen = all_see(sources, &before) => seen?,
             }
         }
-        let _handlers: Vec<_> = sources.iter().map(|source| source.listen(self.tell())).collect();
+        let _handlers: Vec<_> = sources.iter().map(|source| source.listen(self.enqueue())).collect();
         let mut over = pin!(ended(sources));
         loop {
             self.begin();
@@ -131,7 +131,7 @@ impl<'a, R: Reconcile> Term<'a, R> {
         }
     }
 
-    fn tell(&self) -> Tell {
+    fn enqueue(&self) -> Enqueue {
         let feed = Arc::clone(&self.feed);
         Arc::new(move |key, priority| {
             feed.queue().add(key, priority, feed.begun.elapsed());

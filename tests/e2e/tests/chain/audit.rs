@@ -156,7 +156,7 @@ async fn latest<T: Send + Sync + 'static>(informer: &Informer<T>) -> View<T> {
     }
 }
 
-/// Waits until the results exactly match the desired values (wishes), and until each controller sees that.
+/// Waits until the results exactly match the desired values (specs), and until each controller sees that.
 pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
     let begun = Instant::now();
     loop {
@@ -168,18 +168,18 @@ pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
                 |entry: &Entry| entry.value.to_string().split(' ').next().unwrap_or_default().to_owned();
             found.map(|entry| (entry.key[kind.len()..].to_vec(), value(entry))).collect::<Vec<_>>()
         };
-        let (wishes, done) = (of("wish"), of("done"));
-        if wishes == done {
-            println!("{} wishes fulfilled after {:?}", wishes.len(), begun.elapsed());
+        let (specs, done) = (of("spec"), of("done"));
+        if specs == done {
+            println!("{} specs fulfilled after {:?}", specs.len(), begun.elapsed());
             break;
         }
-        assert!(begun.elapsed() < 2 * e2e::PATIENCE, "wishes: {wishes:?}, results: {done:?}");
+        assert!(begun.elapsed() < 2 * e2e::PATIENCE, "specs: {specs:?}, results: {done:?}");
         sleep(Duration::from_millis(20)).await;
     }
     for controller in controllers {
-        let (wishes, done) = (latest(&controller.wishes).await, latest(&controller.done).await);
-        let wishes: Vec<_> = wishes.iter().map(|wish| wish.value).collect();
+        let (specs, done) = (latest(&controller.specs).await, latest(&controller.done).await);
+        let specs: Vec<_> = specs.iter().map(|spec| spec.value).collect();
         let done: Vec<_> = done.iter().map(|done| done.value.0).collect();
-        assert_eq!(wishes, done, "an informer is behind");
+        assert_eq!(specs, done, "an informer is behind");
     }
 }

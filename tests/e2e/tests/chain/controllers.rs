@@ -1,4 +1,4 @@
-//! The controllers. For each wish (a desired value) they write one key with the result, and one of them is the elected
+//! The controllers. For each spec (a desired value) they write one key with the result, and one of them is the elected
 //! leader.
 
 use std::{sync::Arc, time::Duration};
@@ -13,7 +13,7 @@ use crate::chain::{delays::Delays, network::Network};
 pub(crate) type Done = (u64, String);
 
 pub(crate) struct Running {
-    pub(crate) wishes: Informer<u64>,
+    pub(crate) specs: Informer<u64>,
     pub(crate) done: Informer<Done>,
     pub(crate) task: JoinHandle<()>,
 }
@@ -22,25 +22,25 @@ struct Fulfil {
     me: String,
     who: usize,
     network: Arc<Network>,
-    wishes: Informer<u64>,
+    specs: Informer<u64>,
     done: Informer<Done>,
     delays: Arc<Delays>,
 }
 
 impl Reconcile for Fulfil {
     async fn reconcile(&self, work: &Work) -> Result<Next, Failure> {
-        let number = work.key().to_str()?.trim_start_matches("chain/wish/");
+        let number = work.key().to_str()?.trim_start_matches("chain/spec/");
         let key = Key::from(format!("chain/done/{number}"));
-        let (wishes, done) = (self.wishes.view(), self.done.view());
-        let (wish, done) = (wishes.get(work.key())?, done.get(&key)?);
-        if let Some(wish) = wish {
-            self.delays.sees(number.parse()?, wish.value);
+        let (specs, done) = (self.specs.view(), self.done.view());
+        let (spec, done) = (specs.get(work.key())?, done.get(&key)?);
+        if let Some(spec) = spec {
+            self.delays.sees(number.parse()?, spec.value);
         }
-        match (wish, done) {
-            (Some(wish), Some(done)) if done.value.0 == wish.value => {}
-            (Some(wish), done) => {
+        match (spec, done) {
+            (Some(spec), Some(done)) if done.value.0 == spec.value => {}
+            (Some(spec), done) => {
                 let known = done.map(|done| done.mod_revision).unwrap_or_default();
-                work.update_if(key, known, format!("{} {}", wish.value, self.me)).await?;
+                work.update_if(key, known, format!("{} {}", spec.value, self.me)).await?;
             }
             (None, Some(done)) => {
                 work.delete_if(key, done.mod_revision).await?;
@@ -74,24 +74,24 @@ pub(crate) async fn begin(
     mut stop: watch::Receiver<bool>,
 ) -> Running {
     let me = format!("c{who}");
-    let wishes =
-        Informer::open(client, "chain/wish/", |entry| entry.value.to_string().parse::<u64>()).await.unwrap();
+    let specs =
+        Informer::open(client, "chain/spec/", |entry| entry.value.to_string().parse::<u64>()).await.unwrap();
     let done = Informer::open(client, "chain/done/", |entry| {
         let text = entry.value.to_string();
         let (value, who) = text.split_once(' ').ok_or("no controller in the value")?;
         Ok::<Done, Failure>((value.parse()?, who.to_owned()))
     });
     let done = done.await.unwrap();
-    let controller = Controller::new(&wishes)
-        .owns(&done, |done| done.key.to_str().ok().map(|key| key.replace("done", "wish")))
+    let controller = Controller::new(&specs)
+        .owns(&done, |done| done.key.to_str().ok().map(|key| key.replace("done", "spec")))
         .elected("chain/election", me.as_str())
         .takeover(Duration::from_secs(2));
     let network = Arc::clone(network);
     let work =
-        Fulfil { me, who, network, wishes: wishes.clone(), done: done.clone(), delays: Arc::clone(delays) };
+        Fulfil { me, who, network, specs: specs.clone(), done: done.clone(), delays: Arc::clone(delays) };
     let task = tokio::spawn(async move {
         let stop = async { drop(stop.wait_for(|stop| *stop).await) };
         controller.run(work, stop).await.unwrap();
     });
-    Running { wishes, done, task }
+    Running { specs, done, task }
 }

@@ -22,14 +22,14 @@ const READERS: u64 = 5;
 /// The limits of the cache's history. They are so small that slow readers fall behind it.
 const HISTORY: (Duration, usize) = (Duration::from_secs(5), 100 << 10);
 
-/// Every wish (a desired value) consists of two keys. If only one is visible, half a revision was read.
+/// Every spec (a desired value) consists of two keys. If only one is visible, half a revision was read.
 pub(crate) fn check_pairs(state: &BTreeMap<Key, Value>, at: Revision) {
     let of = |kind: &str| {
         let kind = format!("chain/{kind}/");
         let found = state.iter().filter(|(key, _)| key.starts_with(kind.as_bytes()));
         found.map(|(key, value)| (key[kind.len()..].to_vec(), value.clone())).collect::<Vec<_>>()
     };
-    assert_eq!(of("wish"), of("twin"), "half a revision was read at {at}");
+    assert_eq!(of("spec"), of("twin"), "half a revision was read at {at}");
 }
 
 pub(crate) fn apply(state: &mut BTreeMap<Key, Value>, events: &[Event]) {

@@ -1,4 +1,4 @@
-//! The writers. Each wish (a desired value) consists of two keys with the same value, written in one transaction.
+//! The writers. Each spec (a desired value) consists of two keys with the same value, written in one transaction.
 
 use std::{
     sync::{
@@ -33,11 +33,11 @@ impl Writers {
         Writers { client: client.clone(), delays: Arc::clone(delays), random, next: Arc::default() }
     }
 
-    fn wish(&self, key: u64) -> Txn {
+    fn spec(&self, key: u64) -> Txn {
         let value = self.next.fetch_add(1, Ordering::Relaxed);
         self.delays.sends(key, value);
         let put = |kind: &str| Op::put(format!("chain/{kind}/{key}"), value.to_string());
-        self.client.txn().then(put("wish")).then(put("twin"))
+        self.client.txn().then(put("spec")).then(put("twin"))
     }
 
     /// Writes while there are no other writers.
@@ -46,14 +46,14 @@ impl Writers {
         while begun.elapsed() < time {
             let key = self.random.below(KEYS);
             // The delays of failed writes do not count.
-            let _ = self.wish(key).commit().await;
+            let _ = self.spec(key).commit().await;
             sleep(Duration::from_millis(2)).await;
         }
     }
 
     /// Runs several writers at the same time until `over`. Failed writes are ignored.
     pub(crate) async fn all_at_once(mut self, writers: usize, over: Arc<AtomicBool>) -> Vec<JoinHandle<()>> {
-        let cache = Cache::open(&self.client, "chain/wish/").await.unwrap();
+        let cache = Cache::open(&self.client, "chain/spec/").await.unwrap();
         let one = |random: Random| {
             let writer = Writers {
                 client: self.client.clone(),
@@ -72,9 +72,9 @@ impl Writers {
             let txn = match self.random.below(5) {
                 0 => {
                     let delete = |kind: &str| Op::delete(format!("chain/{kind}/{key}"));
-                    self.client.txn().then(delete("wish")).then(delete("twin"))
+                    self.client.txn().then(delete("spec")).then(delete("twin"))
                 }
-                _ => self.wish(key),
+                _ => self.spec(key),
             };
             if let Ok(written) = txn.commit().await
                 && self.random.below(10) == 0

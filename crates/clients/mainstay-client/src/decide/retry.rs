@@ -19,7 +19,7 @@ pub(crate) enum Class {
 
 /// Which errors lead to another attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum RetryMode {
     /// Requests that were certainly not executed are sent again, whatever the server replied.
     Persistent,
     /// The reply of a server is final, except for a read if the server is unavailable. Go's client does the
@@ -95,7 +95,7 @@ impl Failure {
     }
 
     /// How to continue with a request of this class.
-    pub(crate) fn next(&self, class: Class, asker: Asker, manner: Manner) -> Next {
+    pub(crate) fn next(&self, class: Class, asker: Asker, mode: RetryMode) -> Next {
         let (code, message) = match self {
             Failure::NotSent(_) => return Next::Retry { reconnect: true, in_doubt: false },
             Failure::Broken(_) => return Next::Retry { reconnect: true, in_doubt: class != Class::Read },
@@ -109,10 +109,10 @@ impl Failure {
         if asker == Asker::Nameless && message == OUTDATED {
             return Next::Again;
         }
-        let not_begun = is_inability(self) || (manner == Manner::Persistent && NOT_BEGUN.contains(&message));
-        let passing = match manner {
-            Manner::Persistent => code == UNAVAILABLE || GIVEN_UP.contains(&code),
-            Manner::Plain => code == UNAVAILABLE && class != Class::Write,
+        let not_begun = is_inability(self) || (mode == RetryMode::Persistent && NOT_BEGUN.contains(&message));
+        let passing = match mode {
+            RetryMode::Persistent => code == UNAVAILABLE || GIVEN_UP.contains(&code),
+            RetryMode::Plain => code == UNAVAILABLE && class != Class::Write,
         };
         match (not_begun, passing) {
             (true, _) => Next::Retry { reconnect: false, in_doubt: false },
@@ -123,7 +123,7 @@ impl Failure {
 
     /// Whether the same request may succeed later or with another member.
     pub(crate) fn may_pass(&self) -> bool {
-        matches!(self.next(Class::Read, Asker::Foreign, Manner::Persistent), Next::Retry { .. })
+        matches!(self.next(Class::Read, Asker::Foreign, RetryMode::Persistent), Next::Retry { .. })
     }
 
     /// Converts a failure of the leader check that precedes a request. The request itself was not sent.
@@ -183,7 +183,7 @@ pub(crate) const LEASE_EXISTS: &str = "etcdserver: lease already exists";
 /// How long to keep retrying if no member executes the call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
-    pub(crate) manner: Manner,
+    pub(crate) mode: RetryMode,
     /// Time limit while no member can be reached.
     pub(crate) unreached: Duration,
     /// Maximum number of refusals by members.
@@ -193,10 +193,10 @@ pub(crate) struct Patience {
 impl Patience {
     /// No limit except the call's timeout.
     pub(crate) const ENDLESS: Patience =
-        Patience { manner: Manner::Persistent, unreached: Duration::MAX, refusals: u32::MAX };
+        Patience { mode: RetryMode::Persistent, unreached: Duration::MAX, refusals: u32::MAX };
     /// Tries each member once.
     pub(crate) const NONE: Patience =
-        Patience { manner: Manner::Plain, unreached: Duration::ZERO, refusals: 0 };
+        Patience { mode: RetryMode::Plain, unreached: Duration::ZERO, refusals: 0 };
 }
 
 /// The failures of one call so far.

@@ -36,7 +36,7 @@ const IDLE: Duration = Duration::from_secs(3);
 
 /// The endpoints of a cluster, and how to connect to them.
 #[derive(Clone, Debug)]
-pub(crate) struct Places {
+pub(crate) struct PoolOptions {
     pub(crate) endpoints: Vec<String>,
     /// Whether endpoints without a scheme use TLS.
     pub(crate) secure: bool,
@@ -90,12 +90,12 @@ pub(super) struct Member {
 impl Pool {
     /// # Errors
     /// Returns the first invalid endpoint or file.
-    pub(crate) fn new(places: &Places) -> Result<Pool, BadPlace> {
+    pub(crate) fn new(options: &PoolOptions) -> Result<Pool, BadPlace> {
         let shaken = Arc::new(AtomicBool::new(false));
         let member = |text: &String| {
-            let endpoint = Endpoint::parse(text, places.secure)
+            let endpoint = Endpoint::parse(text, options.secure)
                 .map_err(|reason| BadPlace::Endpoint { endpoint: without_login(text), reason })?;
-            let tls = endpoint.secure.then(|| Files::new(places.tls.clone()));
+            let tls = endpoint.secure.then(|| Files::new(options.tls.clone()));
             if let Some(files) = &tls {
                 files.config().map_err(BadPlace::Tls)?;
             }
@@ -103,13 +103,13 @@ impl Pool {
                 target: endpoint.target(),
                 endpoint,
                 tls,
-                silence: places.silence,
+                silence: options.silence,
                 connections: Mutex::default(),
                 connecting: tokio::sync::Mutex::new(()),
                 shaken: Arc::clone(&shaken),
             }))
         };
-        let members: Vec<_> = places.endpoints.iter().map(member).collect::<Result<_, _>>()?;
+        let members: Vec<_> = options.endpoints.iter().map(member).collect::<Result<_, _>>()?;
         let monitor = (members.len() > 1).then(|| Monitor::new(members.len()));
         Ok(Pool { members, preferred: AtomicUsize::new(0), shaken, monitor })
     }

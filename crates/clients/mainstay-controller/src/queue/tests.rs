@@ -69,19 +69,19 @@ proptest! {
     #[test]
     fn agrees_with_a_naive_list(steps in prop::collection::vec(step(), 1..200)) {
         let (mut queue, mut now) = (Queue::new(BACKOFF), at(0));
-        let mut wishes: Vec<(u8, Priority, Duration)> = Vec::new();
+        let mut added: Vec<(u8, Priority, Duration)> = Vec::new();
         let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::<u8, u32>::new());
         for step in steps {
             match step {
                 Step::Add(key, priority, due) => {
                     queue.add(key, priority, at(due));
-                    wishes.push((key, priority, at(due)));
+                    added.push((key, priority, at(due)));
                 }
                 Step::Take => {
                     // If the key was added several times since it was taken, the earliest time and the highest priority count.
                     let of = |key: u8| {
-                        let mine = || wishes.iter().filter(|wish| wish.0 == key);
-                        Some((mine().map(|wish| wish.2).min()?, mine().map(|wish| wish.1).max()?))
+                        let mine = || added.iter().filter(|one| one.0 == key);
+                        Some((mine().map(|one| one.2).min()?, mine().map(|one| one.1).max()?))
                     };
                     let free = (0..6).filter(|key| !running.contains(key));
                     let due = free.filter_map(|key| of(key).map(|(due, priority)| (due, priority, key)));
@@ -92,7 +92,7 @@ proptest! {
                     prop_assert_eq!(queue.take(now), next);
                     if let Some(key) = next {
                         running.insert(key);
-                        wishes.retain(|wish| wish.0 != key);
+                        added.retain(|one| one.0 != key);
                     }
                 }
                 Step::Done(key) => {
@@ -107,13 +107,13 @@ proptest! {
                         let pause = at(10.min(1 << *failed));
                         *failed += 1;
                         prop_assert_eq!(queue.retry(&key, now), pause);
-                        wishes.push((key, Priority::Normal, now + pause));
+                        added.push((key, Priority::Normal, now + pause));
                     }
                 }
                 Step::Pass(seconds) => now += at(seconds),
             }
             let waiting: BTreeSet<u8> =
-                wishes.iter().map(|wish| wish.0).filter(|key| !running.contains(key)).collect();
+                added.iter().map(|one| one.0).filter(|key| !running.contains(key)).collect();
             prop_assert_eq!((queue.waiting(), queue.running()), (waiting.len(), running.len()));
         }
     }

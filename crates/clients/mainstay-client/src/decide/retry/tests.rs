@@ -21,16 +21,16 @@ fn a_write_is_in_doubt_unless_it_was_certainly_not_executed() {
         (refused(16, "etcdserver: invalid auth token"), Next::LogIn, Next::LogIn),
         (refused(7, "etcdserver: permission denied"), Next::Fail, Next::Fail),
     ] {
-        assert_eq!(failure.next(Class::Read, Asker::User, Manner::Persistent), read, "{failure:?}");
-        assert_eq!(failure.next(Class::Write, Asker::User, Manner::Persistent), write, "{failure:?}");
+        assert_eq!(failure.next(Class::Read, Asker::User, RetryMode::Persistent), read, "{failure:?}");
+        assert_eq!(failure.next(Class::Write, Asker::User, RetryMode::Persistent), write, "{failure:?}");
     }
     let stale = refused(16, "etcdserver: invalid auth token");
-    assert_eq!(stale.next(Class::Read, Asker::Nameless, Manner::Persistent), Next::Fail);
+    assert_eq!(stale.next(Class::Read, Asker::Nameless, RetryMode::Persistent), Next::Fail);
     // A login can also fail with this message, and must then not wait for another login.
     for (asker, next) in
         [(Asker::User, Next::LogIn), (Asker::Nameless, Next::Again), (Asker::Foreign, Next::Fail)]
     {
-        assert_eq!(refused(3, OUTDATED).next(Class::Write, asker, Manner::Persistent), next);
+        assert_eq!(refused(3, OUTDATED).next(Class::Write, asker, RetryMode::Persistent), next);
     }
 }
 
@@ -48,8 +48,8 @@ fn a_servers_reply_is_final_for_tools() {
         (refused(8, "etcdserver: too many requests"), Next::Fail, Next::Fail),
         (refused(4, "context deadline exceeded"), Next::Fail, Next::Fail),
     ] {
-        assert_eq!(failure.next(Class::Read, Asker::Nameless, Manner::Plain), read, "{failure:?}");
-        assert_eq!(failure.next(Class::Write, Asker::Nameless, Manner::Plain), write, "{failure:?}");
+        assert_eq!(failure.next(Class::Read, Asker::Nameless, RetryMode::Plain), read, "{failure:?}");
+        assert_eq!(failure.next(Class::Write, Asker::Nameless, RetryMode::Plain), write, "{failure:?}");
     }
 }
 
@@ -57,7 +57,7 @@ fn a_servers_reply_is_final_for_tools() {
 fn a_failed_check_for_a_leader_leaves_no_doubt() {
     let timed_out = refused(14, "etcdserver: request timed out");
     assert!(timed_out.may_pass() && !refused(7, "etcdserver: permission denied").may_pass());
-    let after = timed_out.of_question().next(Class::Write, Asker::Nameless, Manner::Plain);
+    let after = timed_out.of_question().next(Class::Write, Asker::Nameless, RetryMode::Plain);
     assert_eq!(after, retry(false, false));
     // A learner's refusal is kept unchanged, because the call gives up if all members are learners.
     assert_eq!(refused(9, LEARNER).of_question(), refused(9, LEARNER));
