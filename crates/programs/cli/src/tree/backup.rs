@@ -175,7 +175,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         flag::REVISION.help("the state at a revision"),
         flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
         flag::KEEP_REVISIONS.help("continue at the restored revision; watchers and caches then do not notice the restore"),
-        flag::PLAN.help("restore the same state as another member, by the plan that its restore printed; \"new\" for another cluster"),
+        flag::PLAN.help("the plan that the first member's restore printed, to restore the same state; \"new\" starts a separate cluster"),
         flag::NAME.help("name of the member").default("default"),
         flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
         flag::INITIAL_CLUSTER.help("all members of the new cluster: NAME=PEER_URL,...").default("default=http://localhost:2380"),

@@ -16,8 +16,8 @@ use crate::api::{Error, Outage};
 /// Machine load alone can delay a member for this long, regardless of its election timeout.
 const PATIENCE_MIN: Duration = Duration::from_secs(2);
 
-/// How long calls wait for a leader or a disk. A leader without a quorum has stepped down by then, and raft's
-/// longest timeout has started an election.
+/// How long calls wait for a leader or a disk. This is long enough for a leader without a quorum to step down,
+/// and for an election to begin.
 fn patience(local: &Local) -> Duration {
     PATIENCE_MIN.max(2 * (local.config.election_timeout() + local.config.tick))
 }
