@@ -17,13 +17,18 @@ pub(crate) fn rendered() -> Vec<(&'static str, String)> {
     };
     let (totals, network) = (os::usage::totals(), os::usage::network_bytes());
     add("process_cpu_seconds_total", "counter", "CPU time.", totals.map(|t| t.cpu_seconds));
-    add("process_max_fds", "gauge", "Fd limit.", Some(limit(Resource::Nofile)));
+    add("process_max_fds", "gauge", "Limit of open file descriptors.", Some(limit(Resource::Nofile)));
     add("process_network_receive_bytes_total", "counter", "Network bytes received.", network.map(|n| n.0));
     add("process_network_transmit_bytes_total", "counter", "Network bytes sent.", network.map(|n| n.1));
-    add("process_open_fds", "gauge", "Open fds.", open_fds().map(|n| n as f64));
-    add("process_resident_memory_bytes", "gauge", "RSS.", totals.map(|t| t.resident_bytes as f64));
+    add("process_open_fds", "gauge", "Open file descriptors.", open_fds().map(|n| n as f64));
+    add(
+        "process_resident_memory_bytes",
+        "gauge",
+        "Resident memory.",
+        totals.map(|t| t.resident_bytes as f64),
+    );
     add("process_start_time_seconds", "gauge", "Start time.", totals.and_then(|t| t.started));
-    add("process_virtual_memory_bytes", "gauge", "Virtual size.", totals.map(|t| t.virtual_bytes as f64));
+    add("process_virtual_memory_bytes", "gauge", "Virtual memory.", totals.map(|t| t.virtual_bytes as f64));
     add("process_virtual_memory_max_bytes", "gauge", "Address space limit.", Some(limit(Resource::As)));
     parts
 }

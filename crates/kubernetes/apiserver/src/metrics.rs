@@ -177,7 +177,7 @@ impl Metrics {
             paths,
             admission: admission::Admission::new(),
             flows: flows::Flows::new(),
-            requests: new("apiserver_request_total", Counter, by_code, "Requests that have ended."),
+            requests: new("apiserver_request_total", Counter, by_code, "Finished requests."),
             request_times: new(
                 "apiserver_request_duration_seconds",
                 Histogram(REQUEST_TIMES),
@@ -188,7 +188,7 @@ impl Metrics {
                 "apiserver_request_terminations_total",
                 Counter,
                 terminated,
-                "Requests ended by a limit.",
+                "Requests terminated by a limit.",
             ),
             response_sizes: new(
                 "apiserver_response_sizes",
@@ -208,7 +208,7 @@ impl Metrics {
                 "apiserver_watch_events_sizes",
                 Histogram(EVENT_SIZES),
                 OF_VERSION,
-                "Bytes in these events.",
+                "Sizes of the events sent to watches.",
             ),
             store_requests: new("etcd_requests_total", Counter, OF_STORE, "Requests to the store."),
             store_errors: new(
@@ -233,7 +233,7 @@ impl Metrics {
                 "apiserver_watch_cache_read_wait_seconds",
                 Histogram(WAIT_TIMES),
                 OF_RESOURCE,
-                "Waits of lists for the cache.",
+                "Time that lists wait for the cache to catch up.",
             ),
         };
         // Creates both gauges, so that they are exported from the start.

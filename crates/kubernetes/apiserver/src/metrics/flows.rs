@@ -15,8 +15,8 @@ const TIMES: &[f64] = &[0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10
 const OF_FLOW: &[&str] = &["flow_schema", "priority_level"];
 const LIMITS: [(&str, &str); 3] = [
     ("apiserver_flowcontrol_nominal_limit_seats", "Seats of a priority level."),
-    ("apiserver_flowcontrol_lower_limit_seats", "Seats that it never lends."),
-    ("apiserver_flowcontrol_upper_limit_seats", "Seats with all that it may borrow."),
+    ("apiserver_flowcontrol_lower_limit_seats", "Seats that a level never lends."),
+    ("apiserver_flowcontrol_upper_limit_seats", "Seats of a level plus those it may borrow."),
 ];
 
 #[derive(Debug)]
@@ -90,7 +90,7 @@ impl Flows {
                 "apiserver_flowcontrol_request_wait_duration_seconds",
                 Histogram(TIMES),
                 &["execute", "flow_schema", "priority_level"],
-                "Waits for seats.",
+                "Time spent waiting for seats.",
             ),
             execution_times: Family::new(
                 "apiserver_flowcontrol_request_execution_seconds",

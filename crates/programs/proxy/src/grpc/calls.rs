@@ -109,10 +109,10 @@ impl Calls {
     /// The counters for the metrics page, with the names of Go's library.
     pub(crate) fn page(&self) -> String {
         let mut started = String::from(
-            "# HELP grpc_server_started_total Total number of RPCs started on the server.\n# TYPE grpc_server_started_total counter\n",
+            "# HELP grpc_server_started_total Calls that have started.\n# TYPE grpc_server_started_total counter\n",
         );
         let mut handled = String::from(
-            "# HELP grpc_server_handled_total Total number of RPCs completed on the server, regardless of success or failure.\n# TYPE grpc_server_handled_total counter\n",
+            "# HELP grpc_server_handled_total Calls that have finished, by status code.\n# TYPE grpc_server_handled_total counter\n",
         );
         for ((path, kind), counts) in METHODS.iter().zip(&self.0) {
             let (service, method) = split(path);
