@@ -21,7 +21,7 @@ use snapshots::{
 pub(crate) struct Run(fn(&Call<Run>, &mut dyn Write) -> Result<(), Failure>);
 
 const FORMATS: &[&str] = &["auto", "ascii-encoded", "hex", "bytes", "redacted"];
-const FORMAT_HELP: &str = "Output format one of: auto|ascii-encoded|hex|bytes|redacted";
+const FORMAT_HELP: &str = "output format: auto, ascii-encoded, hex, bytes or redacted";
 
 const fn format_flag(name: typed::Text, help: &'static str) -> Flag {
     name.help(help).default("auto").values(FORMATS)
@@ -40,61 +40,47 @@ const fn command(
 const FILE: &str = "<bbolt-file>";
 const ONE: Positional = Positional::Exactly(1);
 
-const BUCKETS: Command<Run> =
-    command("buckets", FILE, "print a list of buckets in bbolt database", ONE, trees::buckets);
+const BUCKETS: Command<Run> = command("buckets", FILE, "Lists the top-level buckets", ONE, trees::buckets);
 const CHECK: Command<Run> = Command {
-    flags: &[flag::FROM_PAGE.help("check db integrity starting from the given page ID")],
-    ..command("check", FILE, "verify integrity of bbolt database data", ONE, trees::check)
+    flags: &[flag::FROM_PAGE.help("check only this page and the pages below it")],
+    ..command("check", FILE, "Checks the structure of all pages", ONE, trees::check)
 };
 const DUMP: Command<Run> = command(
     "dump",
     "<bbolt-file> pageid [pageid...]",
-    "prints a hexadecimal dump of one or more pages of bbolt database.",
+    "Shows the bytes of pages in hexadecimal",
     Positional::AtLeast(2),
     pages::dump,
 );
 const GET: Command<Run> = Command {
     flags: &[
-        format_flag(
-            flag::FORMAT,
-            "Output format one of: auto|ascii-encoded|hex|bytes|redacted (default: auto)",
-        ),
-        flag::PARSE_FORMAT.help("Input format one of: ascii-encoded|hex").default("ascii-encoded"),
+        format_flag(flag::FORMAT, FORMAT_HELP),
+        flag::PARSE_FORMAT.help("format of KEY: ascii-encoded or hex").default("ascii-encoded"),
     ],
-    ..command(
-        "get",
-        "PATH [BUCKET..] KEY",
-        "get the value of a key from a (sub)bucket in a bbolt database",
-        Positional::AtLeast(3),
-        trees::get,
-    )
+    ..command("get", "PATH [BUCKET..] KEY", "Shows the value of a key", Positional::AtLeast(3), trees::get)
 };
-const INFO: Command<Run> =
-    command("info", FILE, "prints basic information about the bbolt database.", ONE, trees::info);
+const INFO: Command<Run> = command("info", FILE, "Shows the page size", ONE, trees::info);
 const INSPECT: Command<Run> =
-    command("inspect", FILE, "inspect the structure of the database", ONE, trees::inspect);
+    command("inspect", FILE, "Shows all buckets with their numbers of keys", ONE, trees::inspect);
 const KEYS: Command<Run> = Command {
     flags: &[format_flag(flag::FORMAT, FORMAT_HELP).short('f')],
     ..command(
         "keys",
         "<bbolt-file> <buckets>",
-        "print a list of keys in the given (sub)bucket in bbolt database",
+        "Lists the keys of a bucket",
         Positional::AtLeast(2),
         trees::keys,
     )
 };
 const PAGE: Command<Run> = Command {
     flags: &[
-        flag::ALL.help("List all pages."),
-        format_flag(
-            flag::FORMAT_VALUE,
-            "Output format one of: auto|ascii-encoded|hex|bytes|redacted. Applies to values on the leaf page.",
-        ),
+        flag::ALL.help("show every page"),
+        format_flag(flag::FORMAT_VALUE, "format of values: auto, ascii-encoded, hex, bytes or redacted"),
     ],
     ..command(
         "page",
         "<bbolt-file> [pageid...]",
-        "page prints one or more pages in human readable format.",
+        "Shows the decoded contents of pages",
         Positional::AtLeast(1),
         pages::page,
     )
@@ -102,21 +88,25 @@ const PAGE: Command<Run> = Command {
 const PAGE_ITEM: Command<Run> = Command {
     flags: &[
         format_flag(flag::FORMAT, FORMAT_HELP),
-        flag::KEY_ONLY.help("Print only the key"),
-        flag::VALUE_ONLY.help("Print only the value"),
+        flag::KEY_ONLY.help("leave out the value"),
+        flag::VALUE_ONLY.help("leave out the key"),
     ],
     ..command(
         "page-item",
         "[options] <bbolt-file> pageid itemid",
-        "print a page item key and value in a bbolt database",
+        "Shows one key and value of a leaf page",
         Positional::Exactly(3),
         pages::page_item,
     )
 };
-const PAGES: Command<Run> =
-    command("pages", FILE, "print a list of pages in bbolt database", ONE, pages::pages);
-const STATS: Command<Run> =
-    command("stats", FILE, "print stats of bbolt database", Positional::Between(1, 2), trees::stats);
+const PAGES: Command<Run> = command("pages", FILE, "Lists all pages with their types", ONE, pages::pages);
+const STATS: Command<Run> = command(
+    "stats",
+    FILE,
+    "Shows statistics about pages, trees and buckets",
+    Positional::Between(1, 2),
+    trees::stats,
+);
 const HELP: Command<Run> = Command::help("");
 
 static PROGRAM: Program<Run> = Program {

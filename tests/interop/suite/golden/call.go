@@ -243,8 +243,5 @@ func (s *side) normalise(text string, c call) string {
 	if c.loose {
 		text = cli.Loosely(text)
 	}
-	if strings.Contains(text, "Usage:\n") || strings.HasPrefix(text, "The following options") {
-		text = outline(text)
-	}
-	return text
+	return WithoutDescriptions(text)
 }

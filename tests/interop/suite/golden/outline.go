@@ -10,6 +10,14 @@ var (
 	aDefault = regexp.MustCompile(` \(default .*\)$`)
 )
 
+// WithoutDescriptions reduces a help page to its outline, and returns any other text unchanged.
+func WithoutDescriptions(text string) string {
+	if strings.Contains(text, "Usage:\n") || strings.HasPrefix(text, "The following options") {
+		return outline(text)
+	}
+	return text
+}
+
 // outline returns the parts of a help page on which scripts and users rely: its sections, the names of
 // commands, flags with their types and defaults, and the usage lines. It omits the descriptions,
 // because ours are worded differently.

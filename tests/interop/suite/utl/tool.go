@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"mainstay.dev/tests/interop/suite/golden"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -128,7 +129,7 @@ var (
 // goroutine that waits for the check exits the process first, with a different error and exit code.
 const wrongPage = "panic: assertion failed: Page expected to be"
 
-// normalised removes everything that differs between runs.
+// normalised removes everything that differs between runs, and the descriptions in help pages.
 func (r result) normalised(c call) result {
 	if strings.Contains(r.stderr, wrongPage) {
 		return result{stderr: wrongPage}
@@ -140,7 +141,7 @@ func (r result) normalised(c call) result {
 		}
 		kept = append(kept, took.ReplaceAllString(logLine.ReplaceAllString(line, "$1\t"), `"took": TIME`))
 	}
-	r.stderr = strings.Join(kept, "")
+	r.stdout, r.stderr = golden.WithoutDescriptions(r.stdout), golden.WithoutDescriptions(strings.Join(kept, ""))
 	if c.anySize {
 		for _, text := range []*string{&r.stdout, &r.stderr} {
 			*text = sizes.ReplaceAllString(sizeField.ReplaceAllString(*text, "$1: SIZE"), "SIZE")

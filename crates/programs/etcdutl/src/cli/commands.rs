@@ -1,4 +1,4 @@
-//! The commands and flags of etcdutl, with its help texts.
+//! The commands and flags of etcdutl. Names, types and defaults are upstream's; the descriptions are ours.
 
 use cmdline::{Action, Command, Flag, Positional, Program};
 
@@ -14,7 +14,7 @@ const FORMATS: &[&str] = &["fields", "json", "protobuf", "simple", "table"];
 const COMPLETION: Command<Run> = Command {
     name: "completion",
     usage: "[bash|zsh|fish|powershell]",
-    short: "Generate completion script",
+    short: "Prints a completion script for a shell",
     long: HEADLESS,
     positional: Positional::OneOf(SHELLS),
     flags_in_usage: false,
@@ -23,39 +23,38 @@ const COMPLETION: Command<Run> = Command {
 };
 const DEFRAG: Command<Run> = Command {
     name: "defrag",
-    short: "Defragments the storage of the etcd",
+    short: "Frees the unused space in a stopped member's database",
     long: HEADLESS,
-    flags: &[flag::DATA_DIR.help("Required. Defragments a data directory not in use by etcd.").required()],
+    flags: &[flag::DATA_DIR.help("data directory of a stopped member (required)").required()],
     action: Action::Run(Run(run_defrag)),
     ..Command::NEW
 };
 const HASHKV: Command<Run> = Command {
     name: "hashkv",
     usage: "<filename>",
-    short: "Prints the KV history hash of a given file",
+    short: "Shows the hash of all keys and their history in a database file",
     long: HEADLESS,
-    flags: &[flag::REV.help("maximum revision to hash (default: latest revision)")],
+    flags: &[flag::REV.help("hash the keys up to this revision (0 for the latest)")],
     positional: Positional::Exactly(1),
     action: Action::Run(Run(run_hash_kv)),
     ..Command::NEW
 };
-const HELP: Command<Run> = Command { short: "Help about any command", long: HEADLESS, ..Command::help("") };
+const HELP: Command<Run> = Command { long: HEADLESS, ..Command::help("") };
 const MIGRATE: Command<Run> = Command {
     name: "migrate",
-    short: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+    short: "Changes the storage version of a data directory, for another etcd release",
     long: HEADLESS,
     flags: &[
-        flag::DATA_DIR.help("Path to the etcd data dir").required(),
-        flag::FORCE.help("Ignore migration failure and forcefully override storage version. Not recommended."),
-        flag::TARGET_VERSION.help("Target etcd version to migrate contents of data dir. Minimal value 3.5. Format \"X.Y\" for example 3.6.")
-        .required(),
+        flag::DATA_DIR.help("data directory of a stopped member (required)").required(),
+        flag::FORCE.help("set the storage version even if the migration fails; this is unsafe"),
+        flag::TARGET_VERSION.help("storage version to set, such as 3.6; at least 3.5 (required)").required(),
     ],
     action: Action::Run(Run(run_migrate)),
     ..Command::NEW
 };
 const SNAPSHOT: Command<Run> = Command {
     name: "snapshot",
-    short: "Manages etcd node snapshots",
+    short: "Inspects and restores snapshot files",
     long: HEADLESS,
     commands: &[&RESTORE, &STATUS],
     ..Command::NEW
@@ -63,7 +62,7 @@ const SNAPSHOT: Command<Run> = Command {
 const RESTORE: Command<Run> = Command {
     name: "restore",
     usage: "<filename> --data-dir {output dir} [options]",
-    short: "Restores an etcd member snapshot to an etcd directory",
+    short: "Creates a data directory from a snapshot",
     long: HEADLESS,
     flags: RESTORE_FLAGS,
     action: Action::Run(Run(run_restore)),
@@ -72,43 +71,51 @@ const RESTORE: Command<Run> = Command {
 const STATUS: Command<Run> = Command {
     name: "status",
     usage: "<filename>",
-    short: "Gets backend snapshot status of a given file",
+    short: "Shows the hash, revision, number of keys and size of a snapshot",
     long: HEADLESS,
     action: Action::Run(Run(run_status)),
     ..Command::NEW
 };
 const VERSION_COMMAND: Command<Run> = Command {
     name: "version",
-    short: "Prints the version of etcdutl",
+    short: "Shows the program and API versions",
     long: HEADLESS,
     action: Action::Run(Run(version)),
     ..Command::NEW
 };
 
 pub(super) const RESTORE_FLAGS: &[Flag] = &[
-    flag::BUMP_REVISION.help("How much to increase the latest revision after restore"),
-    flag::DATA_DIR.help("Path to the output data directory"),
-    flag::INITIAL_ADVERTISE_PEER_URLS.help("List of this member's peer URLs to advertise to the rest of the cluster").default("http://localhost:2380"),
-    flag::INITIAL_CLUSTER.help("Initial cluster configuration for restore bootstrap").default("default=http://localhost:2380"),
-    flag::INITIAL_CLUSTER_TOKEN.help("Initial cluster token for the etcd cluster during restore bootstrap").default("etcd-cluster"),
-    flag::INITIAL_MEMORY_MAP_SIZE.help("Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0").default("10737418240"),
-    flag::MARK_COMPACTED.help("Mark the latest revision after restore as the point of scheduled compaction (required if --bump-revision > 0, disallowed otherwise)"),
-    flag::NAME.help("Human-readable name for this member").default("default"),
-    flag::SKIP_HASH_CHECK.help("Ignore snapshot integrity hash value (required if copied from data directory)"),
-    flag::WAL_DIR.help("Path to the WAL directory (use --data-dir if none given)"),
+    flag::BUMP_REVISION.help("add this number to the restored revision, so that watchers notice the restore"),
+    flag::DATA_DIR.help("data directory to create; it must be empty or not exist"),
+    flag::INITIAL_ADVERTISE_PEER_URLS
+        .help("peer URLs of this member, separated by commas")
+        .default("http://localhost:2380"),
+    flag::INITIAL_CLUSTER
+        .help("all members of the new cluster: NAME=PEER_URL,...")
+        .default("default=http://localhost:2380"),
+    flag::INITIAL_CLUSTER_TOKEN
+        .help("token from which the ids of the new cluster are derived")
+        .default("etcd-cluster"),
+    flag::INITIAL_MEMORY_MAP_SIZE
+        .help("accepted for compatibility; the database is not memory-mapped")
+        .default("10737418240"),
+    flag::MARK_COMPACTED
+        .help("treat all earlier revisions as compacted; this flag and --bump-revision require each other"),
+    flag::NAME.help("name of this member in --initial-cluster").default("default"),
+    flag::SKIP_HASH_CHECK
+        .help("do not check the SHA-256; needed for a db file copied from a data directory, which has none"),
+    flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
 ];
 
 pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {
         name: "etcdutl",
-        short: "An administrative command line tool for etcd3.",
+        short: "Tools for snapshots and data directories.",
         long: HEADLESS,
         persistent: &[
-            flag::TIMEOUT
-                .help("time to wait to obtain a file lock on db file, 0 to block indefinitely")
-                .default("10s"),
+            flag::TIMEOUT.help("time to wait for a database that is in use; 0 for no limit").default("10s"),
             flag::WRITE_OUT
-                .help("set the output format (fields, json, protobuf, simple, table)")
+                .help("output format: fields, json, protobuf, simple or table")
                 .default("simple")
                 .short('w')
                 .values(FORMATS),
