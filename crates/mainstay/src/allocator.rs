@@ -59,7 +59,10 @@ const ARENA_OBJECT_MAX: c_int = 45;
 const LIMITED_OBJECT_KIB: c_long = 8 << 10;
 
 /// Rust's runtime allocates before `main`, and the first allocation reserves address space.
-#[allow(unsafe_code, reason = "the function makes only system calls and sets numbers")]
+#[allow(
+    unsafe_code,
+    reason = "the function only makes system calls and sets options, which is safe before main"
+)]
 #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
 #[used]
 static BEFORE_MAIN: extern "C" fn() = reserve_within_limits;

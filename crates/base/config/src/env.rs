@@ -53,7 +53,7 @@ pub(crate) fn apply(
         let key = variable(name);
         let found = variables.iter().find(|(name, value)| *name == key && !value.is_empty());
         let Some((_, value)) = found.filter(|_| !shadowed.contains(&key)) else { continue };
-        let named = table::find(name).expect("a name of the table");
+        let named = table::find(name).expect("the name comes from the table");
         match given.set(named, value) {
             Ok(()) => notices.push(
                 Notice::info("recognized and used environment variable")

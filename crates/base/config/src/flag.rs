@@ -126,7 +126,7 @@ impl Flag {
     pub(crate) fn default_value(&self) -> Value {
         match self.kind {
             Kind::List | Kind::Set if self.default.is_empty() => Value::List(Vec::new()),
-            kind => kind.parse(self.default).expect("defaults are values of their kind: tested"),
+            kind => kind.parse(self.default).expect("a test checks that every default parses"),
         }
     }
 }

@@ -98,7 +98,7 @@ const fn fact(gate: Gate, name: &'static str, stage: Stage, default: bool, effec
 impl Gate {
     /// The description of the gate.
     pub fn facts(self) -> &'static GateFacts {
-        GATES.iter().find(|facts| facts.gate == self).expect("the table has every gate: tested")
+        GATES.iter().find(|facts| facts.gate == self).expect("a test checks that the table has every gate")
     }
 
     pub(crate) fn from_name(name: &str) -> Option<Gate> {

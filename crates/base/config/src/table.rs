@@ -80,7 +80,9 @@ pub(crate) fn names() -> Vec<&'static str> {
 
 /// The setting with this name, which must be in the table.
 pub(crate) fn setting(name: &str) -> &'static Flag {
-    settings().find(|flag| flag.name == name).expect("names in the code are names of the table: tested")
+    settings()
+        .find(|flag| flag.name == name)
+        .expect("a test checks that the table has every name that the code uses")
 }
 
 /// The replacement of an old name.
@@ -94,7 +96,9 @@ impl Renamed {
     pub(crate) fn resolve(&self) -> Now {
         match self.now {
             Replacement::Flag(name) => Now::Flag(setting(name)),
-            Replacement::Gate(name) => Now::Gate(Gate::from_name(name).expect("a gate of the table: tested")),
+            Replacement::Gate(name) => {
+                Now::Gate(Gate::from_name(name).expect("a test checks that the table names only known gates"))
+            }
         }
     }
 

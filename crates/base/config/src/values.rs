@@ -257,5 +257,5 @@ impl Values {
 }
 
 fn wrong_kind(name: &str, value: &Value) -> ! {
-    unreachable!("{name} was read as another type than that of {value:?}")
+    unreachable!("{name} holds {value:?}, but was read as another type")
 }

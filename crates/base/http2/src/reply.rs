@@ -134,7 +134,10 @@ impl Reply {
         if !shared.is_writable(self.slot) {
             return Err(Gone);
         }
-        debug_assert!(data.len() <= shared.capacity(self.slot, data.len()), "data without capacity for it");
+        debug_assert!(
+            data.len() <= shared.capacity(self.slot, data.len()),
+            "the data exceeds the stream's send capacity"
+        );
         shared.send_data(self.slot, data, end);
         Ok(())
     }
@@ -162,7 +165,7 @@ impl Reply {
         if !shared.is_writable(self.slot) {
             return Err(Gone);
         }
-        debug_assert!(len <= shared.capacity(self.slot, len), "data without capacity for it");
+        debug_assert!(len <= shared.capacity(self.slot, len), "the data exceeds the stream's send capacity");
         shared.send_whole(self.slot, fields, len, data);
         Ok(())
     }

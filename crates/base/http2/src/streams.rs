@@ -176,7 +176,10 @@ impl Streams {
         }
         if stream.handles == 0 {
             // The stream holds no data, because its body was dropped. It stays in the slot until the slot is reused.
-            debug_assert!(matches!(stream.data, Data::Nothing), "a dropped body keeps data");
+            debug_assert!(
+                matches!(stream.data, Data::Nothing),
+                "a stream still holds data after its body was dropped"
+            );
             (stream.is_reset, stream.request_ended) = (false, false);
             self.free.push(slot);
             if self.open.len() == 0 && self.free.len() == self.slots.len() {

@@ -72,7 +72,7 @@ pub(crate) fn number(value: f64) -> String {
         return value.to_string();
     }
     let text = format!("{value:e}");
-    let (mantissa, exponent) = text.split_once('e').expect("the form has an exponent");
+    let (mantissa, exponent) = text.split_once('e').expect("scientific notation always has an exponent");
     let (sign, digits) = exponent.strip_prefix('-').map_or(("+", exponent), |digits| ("-", digits));
     format!("{mantissa}e{sign}{digits:0>2}")
 }

@@ -70,7 +70,7 @@ impl History {
     /// # Errors
     /// `Compacted` if the state is no longer known.
     pub(crate) fn at(&self, revision: Revision) -> Result<Snapshot, Error> {
-        assert!(revision <= self.seen, "callers wait until it is seen");
+        assert!(revision <= self.seen, "the caller must wait until the cache has reached this revision");
         let next = self.steps.partition_point(|step| step.changes.revision <= revision);
         let behind = self.steps.get(next).filter(|step| step.gap_since.is_some_and(|since| revision > since));
         if let Some(step) = behind {

@@ -13,7 +13,7 @@ use crate::{Answer, Client, Entry, Error, Key, Keys, Revision, call::Method, dec
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "it is asked when awaited"]
+#[must_use = "the request is sent only when it is awaited"]
 pub struct Get {
     client: Client,
     key: Key,
@@ -51,7 +51,7 @@ impl IntoFuture for Get {
 
 impl Client {
     /// Reads a key.
-    #[must_use = "it is asked when awaited"]
+    #[must_use = "the request is sent only when it is awaited"]
     pub fn get(&self, key: impl Into<Key>) -> Get {
         Get::new(self.clone(), key.into())
     }

@@ -11,7 +11,7 @@ use crate::{
 /// A write of one key, created by [`Client::put`], [`Client::create`] or [`Client::update_if`] and sent when
 /// awaited. Returns the revision of the write.
 #[derive(Clone, Debug)]
-#[must_use = "it is sent when awaited"]
+#[must_use = "the request is sent only when it is awaited"]
 pub struct Put {
     client: Client,
     key: Key,
@@ -89,13 +89,13 @@ fn in_doubt() -> Error {
 
 impl Client {
     /// Writes a key, whether it exists or not. Returns the revision of the write.
-    #[must_use = "it is sent when awaited"]
+    #[must_use = "the request is sent only when it is awaited"]
     pub fn put(&self, key: impl Into<Key>, value: impl Into<Value>) -> Put {
         Put::new(self.clone(), key.into(), value.into(), None)
     }
 
     /// Writes a key if it does not exist; otherwise returns `Conflict`.
-    #[must_use = "it is sent when awaited"]
+    #[must_use = "the request is sent only when it is awaited"]
     pub fn create(&self, key: impl Into<Key>, value: impl Into<Value>) -> Put {
         Put::new(self.clone(), key.into(), value.into(), Some(Revision(0)))
     }
@@ -119,7 +119,7 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
-    #[must_use = "it is sent when awaited"]
+    #[must_use = "the request is sent only when it is awaited"]
     pub fn update_if(&self, key: impl Into<Key>, mod_revision: Revision, value: impl Into<Value>) -> Put {
         Put::new(self.clone(), key.into(), value.into(), Some(mod_revision))
     }

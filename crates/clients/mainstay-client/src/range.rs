@@ -44,7 +44,7 @@ pub struct Listing {
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "it is asked when awaited"]
+#[must_use = "the request is sent only when it is awaited"]
 pub struct Range {
     client: Client,
     /// Keys that have not been requested yet; `None` after the last page.
@@ -202,7 +202,7 @@ impl IntoFuture for Range {
 impl Client {
     /// Lists keys at a single revision. Await it for the whole list, or call [`Range::next`] for one entry at
     /// a time.
-    #[must_use = "it is asked when awaited"]
+    #[must_use = "the request is sent only when it is awaited"]
     pub fn range(&self, keys: impl Into<Keys>) -> Range {
         Range::new(self.clone(), keys.into())
     }

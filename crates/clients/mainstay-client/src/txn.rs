@@ -33,7 +33,7 @@ pub struct Compare {
 
 /// The left side of a [`Compare`]. `T` is the type of the right side.
 #[derive(Clone, Debug)]
-#[must_use = "a compare needs its right side"]
+#[must_use = "a compare needs an operator and a value"]
 pub struct Left<T> {
     keys: Keys,
     target: i32,
@@ -322,7 +322,7 @@ impl Parts {
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "it is sent by `commit`"]
+#[must_use = "the transaction is sent only by `commit`"]
 pub struct Txn {
     client: Client,
     parts: Parts,
@@ -405,7 +405,7 @@ fn result(reply: wire::TxnResponse, namespace: usize) -> TxnResult {
 
 impl Client {
     /// Executes several operations atomically if all compares succeed.
-    #[must_use = "it is sent by `commit`"]
+    #[must_use = "the transaction is sent only by `commit`"]
     pub fn txn(&self) -> Txn {
         Txn::new(self.clone())
     }

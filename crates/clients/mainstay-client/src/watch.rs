@@ -20,7 +20,7 @@ use crate::{
 
 /// The options of a watch, created by [`Client::watch`]. Awaiting them returns the [`Watch`].
 #[derive(Clone, Debug)]
-#[must_use = "it begins when awaited"]
+#[must_use = "the watch starts only when it is awaited"]
 pub struct WatchOptions {
     client: Client,
     keys: Keys,
@@ -286,7 +286,7 @@ impl Watch {
 
 impl Client {
     /// Watches keys. Awaiting it returns a [`crate::Watch`] that reports all later changes.
-    #[must_use = "it begins when awaited"]
+    #[must_use = "the watch starts only when it is awaited"]
     pub fn watch(&self, keys: impl Into<Keys>) -> WatchOptions {
         WatchOptions::new(self.clone(), keys.into())
     }

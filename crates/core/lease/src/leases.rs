@@ -144,7 +144,7 @@ impl Leases {
         let keys: Vec<Key> = lease.keys.iter().cloned().collect();
         for key in &keys {
             let owner = self.by_key.remove(key);
-            assert_eq!(owner, Some(id), "key attached to lease {id} is not known to be");
+            assert_eq!(owner, Some(id), "a key of lease {id} is not indexed under that lease");
         }
         Ok(Revoked { keys, writes: vec![Write::delete(bucket::LEASE, row_key(id))] })
     }

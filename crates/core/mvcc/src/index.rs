@@ -377,7 +377,7 @@ impl KeyIndex {
             Head { older: older_left, ..head }
         });
         if trim.drop_head {
-            assert!(older_left.is_none(), "the newest change goes last");
+            assert!(older_left.is_none(), "the newest change is removed only after all older ones");
             self.tree.remove(&trim.key);
         }
     }

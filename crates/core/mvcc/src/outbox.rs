@@ -116,7 +116,7 @@ impl Outbox {
     pub(crate) fn commit(&mut self, count: u64) -> Option<Released> {
         assert!(
             self.committed <= count && count <= self.emitted,
-            "{count} ops committed of {}, after {}",
+            "{count} operations are reported as committed, but {} were emitted and {} were already committed",
             self.emitted,
             self.committed
         );

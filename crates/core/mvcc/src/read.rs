@@ -51,7 +51,7 @@ impl Walk {
     /// # Panics
     /// Panics if the pin is for a later revision.
     pub fn new(range: KeyRange, at: At, pin: Pin) -> Walk {
-        assert!(pin.revision() <= at.whole, "a pin protects no earlier revisions");
+        assert!(pin.revision() <= at.whole, "the walk reads a revision that is older than its pin");
         Walk { rest: (!range.is_empty()).then_some(range), at, pin }
     }
 

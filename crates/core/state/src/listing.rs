@@ -18,7 +18,10 @@ use crate::{
 const SLICE_BYTES: u64 = 4 << 20;
 
 /// The result of starting a range request.
-#[allow(clippy::large_enum_variant, reason = "nearly all are answers, for which a box would be paid")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "the large variant is the common one, so boxing it would add allocations"
+)]
 pub enum Ranged {
     /// The reply. Most of its rows are not read yet.
     Answer(RangeAnswer),

@@ -106,7 +106,7 @@ impl State {
     /// # Panics
     /// Panics if batches are reported in the wrong order.
     pub fn committed(&mut self, batch: u64, snapshot: Snapshot) -> Option<mvcc::Released> {
-        let oldest = self.sealed.pop_front().expect("a batch was handed out");
+        let oldest = self.sealed.pop_front().expect("only sealed batches are committed");
         assert_eq!(oldest.batch, batch, "batches are committed in order");
         self.store_ops_committed = oldest.store_ops;
         self.store.committed(oldest.store_ops, snapshot)

@@ -229,8 +229,8 @@ pub(crate) fn split(body: &Bytes, marks: &[Mark], head_len: usize, limit: usize)
 /// valid.
 fn entry_len_at(entries: &[u8]) -> usize {
     let mut rest = &entries[1..];
-    let len = prost::encoding::decode_varint(&mut rest).expect("an entry that was encoded here");
-    entries.len() - rest.len() + usize::try_from(len).expect("an entry that fits in memory")
+    let len = prost::encoding::decode_varint(&mut rest).expect("this module encoded the entry");
+    entries.len() - rest.len() + usize::try_from(len).expect("the entry is in memory, so its length fits")
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ impl Lagging {
     /// Removes a watcher. Must be called before its state or revision changes.
     pub(crate) fn remove(&mut self, slot: Slot, watcher: &Watcher) {
         let State::Lagging(lag) = watcher.state else {
-            unreachable!("only lagging watchers are in here");
+            unreachable!("this set holds only lagging watchers");
         };
         let known = self.by_revision.remove(&(watcher.next_rev, slot));
         assert!(known, "a lagging watcher is listed under its revision");

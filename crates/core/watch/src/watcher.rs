@@ -88,7 +88,7 @@ impl Watcher {
     pub(crate) fn advance(&mut self, first: i64, next: i64) {
         assert!(
             first >= self.next_rev && next > first,
-            "watcher {} owes {} and was about to send {first}..{next}",
+            "watcher {} is at revision {}, but was about to send {first}..{next}",
             self.id,
             self.next_rev
         );

@@ -132,9 +132,11 @@ impl Keeper {
                 interval = interval.min(CHECK_PROBLEM);
                 if self.problem.is_none_or(|(known, logged)| known != problem || logged.elapsed() >= AGAIN) {
                     let effect = match problem {
-                        Problem::Unavailable => "the member serves, but a start would wait for the source",
+                        Problem::Unavailable => {
+                            "the member is serving, but a restart would wait for the key source"
+                        }
                         Problem::WrongKey => {
-                            "the member serves, but could not start again: put the key back, or adopt the source's key with `mainstay encryption rotate`"
+                            "the member is serving, but a restart would fail: put the key back, or adopt the source's key with `mainstay encryption rotate`"
                         }
                         Problem::RotationFailed => "the member keeps its keys, and tries again",
                     };

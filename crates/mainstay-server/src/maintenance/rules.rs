@@ -61,7 +61,7 @@ impl Size {
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [total, in_use, quota] = [self.total, self.in_use, self.quota].map(log::size);
-        write!(f, "the database has {total}, {in_use} of them in use; the quota is {quota}")
+        write!(f, "the database takes {total}, of which {in_use} is in use; the quota is {quota}")
     }
 }
 

@@ -77,7 +77,7 @@ static IDENTITY: LazyLock<Identity> =
 pub fn encrypt(plain: &[u8]) -> Vec<u8> {
     let written = age::Writer::new(Vec::new(), &[IDENTITY.recipient()])
         .and_then(|mut writer| std::io::Write::write_all(&mut writer, plain).and_then(|()| writer.finish()));
-    written.expect("a vector takes what is written")
+    written.expect("writing to a vector cannot fail")
 }
 
 /// Decrypts a file, and parses the text as a key.
@@ -105,8 +105,11 @@ pub fn listing(text: &str) {
     let coverage = Coverage::of(&archive.catalogue, &given);
     let _ = coverage.summary();
     for range in &coverage.ranges {
-        let history = archive.catalogue.history(range.lineage).expect("ranges are those of lineages");
-        assert!(history.choose(range.last).is_some(), "{range:?} is offered, and cannot be chosen");
+        let history = archive.catalogue.history(range.lineage).expect("every range belongs to a lineage");
+        assert!(
+            history.choose(range.last).is_some(),
+            "{range:?} is reported as restorable, but its last revision cannot be chosen"
+        );
     }
     let _ = (
         archive.pruning(Retention { points: Some(1000), ..Retention::default() }, now),

@@ -273,7 +273,7 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     if let Some(reason) = start.anew.filter(|_| lineage.number > 1) {
         if without_quorum {
             return Err(Error::Missing(format!(
-                "the member may be behind this backup, and its data would hide the backup's ({reason}): use --to with another location"
+                "the member may be behind this backup, so its older data would hide newer data ({reason}): use --to with another location"
             )));
         }
         if source.has_keys(&lock_name(&settings.target)).await? {

@@ -23,7 +23,7 @@ pub struct Service {
 }
 
 /// Resolves names.
-#[allow(async_fn_in_trait, reason = "awaited where it is called")]
+#[allow(async_fn_in_trait, reason = "the futures are awaited on the caller's thread, so they need no bounds")]
 pub trait Names {
     /// The SRV records of a name, sorted.
     ///

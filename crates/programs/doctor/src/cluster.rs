@@ -26,7 +26,7 @@ pub fn of_lag(one: &Seen, all: &[Seen]) -> Option<Finding> {
         weight: Weight::Warn,
         what: format!("{} is {behind} entries behind", one.title()),
         at: Vec::new(),
-        why: "its stale reads are old, and it cannot become the leader",
+        why: "its serializable reads return old data, and it cannot become the leader",
         next: "check its disk (`mainstay bench disk` in its data directory) and its network".into(),
     })
 }
@@ -69,7 +69,7 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
         let Err(reason) = &one.status else { continue };
         if one.endpoint.is_empty() {
             let (weight, why) = match one.learner {
-                true => (Weight::Note, "it does not count until it is promoted"),
+                true => (Weight::Note, "it does not count towards the quorum until it is promoted"),
                 false => (Weight::Fail, "it counts as a member that is down"),
             };
             found.push(Finding {

@@ -34,9 +34,9 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
         if let Some(problem) = key.problem {
             let (weight, why) = match problem {
                 Problem::Unavailable => {
-                    (Weight::Warn, "the member serves, but a start would wait for the key")
+                    (Weight::Warn, "the member is serving, but a restart would wait for the key")
                 }
-                Problem::WrongKey => (Weight::Fail, "the member serves, but could not start again"),
+                Problem::WrongKey => (Weight::Fail, "the member is serving, but a restart would fail"),
                 Problem::RotationFailed => (Weight::Warn, "the old keys stay in use"),
             };
             let (what, next) = explain(problem);

@@ -43,7 +43,7 @@ pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -
     let mut timer: Option<(u64, Pin<Box<Sleep>>)> = None;
     let sent = poll_fn(|cx| {
         let mut writer = owner.0.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        let writer = writer.as_mut().expect("only the owner takes it");
+        let writer = writer.as_mut().expect("only the owner removes the writer");
         if writer.has_failed || writer.poll_closed(cx).is_ready() {
             return Poll::Ready(false);
         }

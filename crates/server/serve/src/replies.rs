@@ -37,7 +37,7 @@ impl ReplyBuffer {
     /// Stores a part. The buffer must be free.
     pub fn put(&self, part: Bytes) {
         let before = self.place.borrow_mut().part.replace(part);
-        debug_assert!(before.is_none(), "a part was not taken");
+        debug_assert!(before.is_none(), "the previous part has not been taken yet");
     }
 
     /// Marks the end of the replies; `status` is `None` if the last reply is incomplete.

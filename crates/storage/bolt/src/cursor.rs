@@ -122,7 +122,10 @@ impl Cursor {
     ///
     /// # Errors
     /// Like [`Cursor::seek`], but the position does not change.
-    #[allow(clippy::should_implement_trait, reason = "fails, unlike Iterator::next, and has a counterpart")]
+    #[allow(
+        clippy::should_implement_trait,
+        reason = "unlike Iterator::next it can fail, and it pairs with prev"
+    )]
     pub fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, BoltError> {
         while let Some((page, index)) = self.next_element()? {
             if !page.is_bucket(index) {

@@ -223,7 +223,7 @@ impl Elements {
     ///
     /// # Errors
     /// Like [`Bucket::find`].
-    #[allow(clippy::should_implement_trait, reason = "fails, unlike Iterator::next")]
+    #[allow(clippy::should_implement_trait, reason = "unlike Iterator::next it can fail")]
     pub fn next(&mut self) -> Result<Option<Element>, BoltError> {
         let Some((page, index)) = self.cursor.next_element()? else { return Ok(None) };
         let Some(left) = self.left.checked_sub(1) else {

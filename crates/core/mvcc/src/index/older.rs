@@ -22,7 +22,7 @@ impl Past {
         Past {
             main: record.rev.main,
             version: record.version,
-            sub: u32::try_from(record.rev.sub).expect("checked where records come in"),
+            sub: u32::try_from(record.rev.sub).expect("the range is checked when a record is added"),
             len_and_mark: record.row_len << 1 | u32::from(record.tombstone),
         }
     }

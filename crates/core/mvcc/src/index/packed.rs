@@ -410,7 +410,7 @@ fn block_len(bytes: usize) -> usize {
     bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16))
 }
 
-const TOO_LONG: &str = "64 keys, each far below the 64 MiB that a request may ever have, exceed 4 GiB";
+const TOO_LONG: &str = "64 keys stay below 4 GiB, because a request has at most 64 MiB";
 
 fn to_end(end: usize) -> u32 {
     u32::try_from(end).expect(TOO_LONG)

@@ -21,7 +21,7 @@ use crate::{
 
 /// The operation that a rule can match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "they are named as in rules")]
+#[allow(missing_docs, reason = "the variants are the operations of Kubernetes' rules")]
 pub enum Operation {
     Create,
     Update,

@@ -31,7 +31,7 @@ use crate::{
 
 /// The kinds that grant rights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "they are named as the kinds")]
+#[allow(missing_docs, reason = "each variant is named after its kind")]
 pub enum RbacKind {
     ClusterRole,
     Role,

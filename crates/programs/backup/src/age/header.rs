@@ -48,7 +48,9 @@ pub(super) fn write(out: &mut impl Write, key: &FileKey, recipients: &[Recipient
     for Recipient(recipient) in recipients {
         let secret = random()?;
         let share = x25519(secret, X25519_BASEPOINT_BYTES);
-        let unfit = || io::Error::new(io::ErrorKind::InvalidInput, "a public key cannot be used");
+        let unfit = || {
+            io::Error::new(io::ErrorKind::InvalidInput, "one of the public keys is not a usable X25519 key")
+        };
         let wrapping = wrapping(&x25519(secret, *recipient), &share, recipient)?.ok_or_else(unfit)?;
         let mut body = key.to_vec();
         wrapping.seal_in_place_append_tag(nonce(), Aad::empty(), &mut body).map_err(|_| unfit())?;

@@ -27,7 +27,9 @@ impl Schedule {
         };
         match text.trim().split_once(char::is_whitespace) {
             Some(("every", span)) => match parse_span(span).ok_or_else(usage)? {
-                span if span < EVERY_MIN => Err(format!("{text:?} is too often: the minimum is one minute")),
+                span if span < EVERY_MIN => {
+                    Err(format!("{text:?} is too frequent: the shortest interval is one minute"))
+                }
                 span => Ok(Schedule::Every(span)),
             },
             Some(("at", times)) => {

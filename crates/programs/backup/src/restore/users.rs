@@ -41,7 +41,9 @@ pub(super) fn choose(
         Wanted::OfMoment(time) => time,
         Wanted::OfFull(time) => {
             let gone = || {
-                Error::Missing(format!("the full backup of {time}, whose users the plan restores, is gone"))
+                Error::Missing(format!(
+                    "the plan takes its users from the full backup of {time}, which is gone"
+                ))
             };
             return fulls.iter().find(|full| full.time() == time).cloned().ok_or_else(gone);
         }

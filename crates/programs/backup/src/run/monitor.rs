@@ -162,7 +162,8 @@ impl Monitor {
         }
         let other =
             found.coverage.cluster().filter(|stored| shared.cluster.is_some_and(|own| own != *stored));
-        let other = other.map(|other| format!("the newest backup there is that of cluster {:x}", other.0));
+        let other =
+            other.map(|other| format!("the newest backup in that location belongs to cluster {:x}", other.0));
         match shared.refusal.clone().or(other) {
             Some(reason) => {
                 Inspection { coverage: Coverage::foreign(reason, found.coverage.checked), archive: None }

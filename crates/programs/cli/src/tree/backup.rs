@@ -12,7 +12,7 @@ const TO: Flag = flag::TO.help(WHERE).required();
 const FROM: Flag = flag::FROM.help(WHERE);
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
-    .help("without other credentials for the bucket, ask the metadata service of this cloud instance");
+    .help("if the bucket has no other credentials, get them from this instance's metadata service");
 const KEEP: Flag = flag::KEEP.help("full backups to keep; any point in time within the last N (last=N) can be restored. With points=2d this applies to two \
      days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4");
 
@@ -78,7 +78,7 @@ static LIST: Command<Run> = Command {
 static SHOW: Command<Run> = Command {
     name: "show",
     usage: "[TIME]",
-    short: "Show what can be restored, or which revision belongs to a time",
+    short: "Show what can be restored, or the revision at a given time",
     example: "  mainstay backup show --from /var/backups/etcd \"10m ago\"",
     flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS],
     positional: Positional::Between(0, 1),
@@ -150,8 +150,7 @@ static PRUNE: Command<Run> = Command {
         KEEP,
         KEY_FILE,
         ENCRYPT_TO,
-        flag::ACCEPT_LOSS
-            .help("instead, remove damaged objects and stop reporting older changes that are lost"),
+        flag::ACCEPT_LOSS.help("remove damaged objects instead, and stop reporting lost changes"),
         YES,
     ],
     positional: Positional::Never,

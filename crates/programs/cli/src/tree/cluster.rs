@@ -27,7 +27,7 @@ pub(super) static TOP: Command<Run> = Command {
     group: CLUSTER,
     flags: &[
         flag::INTERVAL.help("time between two updates").default("2s"),
-        flag::ONCE.help("update once, also on a terminal"),
+        flag::ONCE.help("print once and exit, even on a terminal"),
     ],
     positional: Positional::Never,
     action: run!(top::run),
@@ -233,7 +233,7 @@ static BENCH_EVERYDAY: Command<Run> = Command {
 static BENCH_PUT: Command<Run> = bench!("put", Put, "Puts of random keys");
 static BENCH_GET: Command<Run> = bench!("get", Get, "Linearizable gets of random keys");
 static BENCH_LIST: Command<Run> = bench!("list", List, "Lists of all keys");
-static BENCH_TXN: Command<Run> = bench!("txn", Txn, "Updates as in Kubernetes: put if unchanged, else get");
+static BENCH_TXN: Command<Run> = bench!("txn", Txn, "Compare-and-put updates, as Kubernetes makes them");
 static BENCH_WATCH: Command<Run> =
     bench!("watch", Watch, "Time from a put to its event, with a watcher for each connection");
 static BENCH_LEASE: Command<Run> = bench!("lease", Lease, "New leases, revoked at the end");

@@ -9,8 +9,8 @@ const WAL_DIR: Flag = flag::WAL_DIR.help("directory of the log, if it is not in 
 
 pub(super) static RECOVER: Command<Run> = Command {
     name: "recover",
-    short: "Continue after the loss of most members, with what is left",
-    long: "Continue after the loss of most members, with what is left. `plan` compares what the survivors hold, says which one \
+    short: "Recover from the loss of most members, using a survivor",
+    long: "Recover from the loss of most members, using a survivor. `plan` compares what the survivors hold, says which one \
            has the newest data, and prints the commands for each machine; `apply` is one of those commands. Works with etcd, too.",
     group: BACKUPS,
     commands: &[&PLAN, &APPLY],
@@ -44,7 +44,7 @@ static APPLY: Command<Run> = Command {
     long: "Turn the survivor in a data directory into a new cluster of one member, with all of its data. The old files stay beside \
            it, as they were. `mainstay recover plan` prints this command with its flags.",
     flags: &[
-        flag::STATE.help("what the directory held when the plan was made").required(),
+        flag::STATE.help("the directory's state, as the plan printed it").required(),
         WAL_DIR,
         encryption::KEY_FILE,
         encryption::KEY_COMMAND,

@@ -25,7 +25,7 @@ pub(super) static UNDO: Command<Run> = Command {
             .default("deleted,changed,created")
             .values(&["deleted", "changed", "created"]),
         flag::INCLUDE_LEASED.help(
-            "also write keys whose lease has expired, without a lease, and keys that have another lease now",
+            "also restore keys whose lease has expired (they get no lease), and keys that now have another lease",
         ),
         flag::OTHER_CLUSTER.help("accept the backup of another cluster"),
         flag::DRY_RUN.help("list all differences, and write nothing"),

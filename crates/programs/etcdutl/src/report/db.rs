@@ -102,13 +102,13 @@ fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
         facts.extend([("free pages", count.into()), ("free in percent", percent.into())]);
         if percent >= FREE_PERCENT && snapshot.size() > SMALL_BYTES {
             remarks.note(format!(
-                "{percent} % of the database are free pages; defragmentation would release them"
+                "free pages take {percent} % of the database; defragmentation would release them"
             ));
         }
     }
     if snapshot.size() > QUOTA_BYTES {
         remarks.surprise(format!(
-            "the database has {}, more than the default quota of 2 GiB: start with the --quota-backend-bytes that it had before, or writes are refused",
+            "the database takes {}, more than the default quota of 2 GiB: start with the --quota-backend-bytes that it had before, or writes are refused",
             size(snapshot.size())
         ));
     }

@@ -101,7 +101,7 @@ impl StreamedReply {
         let len = match reply {
             Reply::Txn(txn) => encoder.txn(txn),
             Reply::DeleteRange(deletion) => encoder.operation(Response::ResponseDeleteRange(deletion)).1,
-            other => unreachable!("{other:?} never lacks many rows"),
+            other => unreachable!("{other:?} is never streamed"),
         };
         let head = match encoder.parts.first() {
             Some(Part::Encoded(head)) => head.clone(),

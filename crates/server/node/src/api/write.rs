@@ -37,7 +37,10 @@ pub(crate) struct Draft {
     /// Whether it is a compaction, which frees space, or an alarm, which may report the lack of space.
     pub(crate) helps: bool,
     /// The keys whose values a transaction keeps with `ignore_value`, in any branch.
-    #[allow(clippy::box_collection, reason = "nearly all drafts have none, and are moved several times")]
+    #[allow(
+        clippy::box_collection,
+        reason = "the field is usually empty, and the box keeps drafts cheap to move"
+    )]
     pub(crate) kept_keys: Option<Box<Vec<Bytes>>>,
 }
 

@@ -46,7 +46,7 @@ impl Founding {
             (Some(running), HasPeers::Yes) => Some(running),
             (Some(_), HasPeers::No) | (None, _) => {
                 return refuse(
-                    "--initial-cluster-state=existing: joining a running cluster is not supported by this version",
+                    "--initial-cluster-state=existing needs a connection to the running cluster, and this member has none",
                 );
             }
         };
@@ -58,7 +58,7 @@ impl Founding {
         }
         if cluster.len() > 1 && has_peers == HasPeers::No {
             return refuse(format!(
-                "--initial-cluster names {} members; this version only forms single-member clusters",
+                "--initial-cluster names {} members, but this member runs without peer connections",
                 cluster.len()
             ));
         }

@@ -32,7 +32,8 @@ impl Core {
             }
         }
         drop(core);
-        let shared = Arc::into_inner(shared).expect("no turn is lent while this thread is awake");
+        let shared =
+            Arc::into_inner(shared).expect("no other thread runs a turn while the core thread is awake");
         shared.into_inner().expect("it was just locked").end(inputs, inbox, space)
     }
 

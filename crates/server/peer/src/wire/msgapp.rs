@@ -150,7 +150,7 @@ impl MsgAppDecoder {
                 State::Entries(_) => {
                     let Some(commit) = self.input.take_number() else { return Ok(None) };
                     let State::Entries(done) = std::mem::replace(&mut self.state, State::Idle) else {
-                        unreachable!("the state was just looked at");
+                        unreachable!("the state was matched above");
                     };
                     return Ok(Some(self.app_entries(done, commit)));
                 }

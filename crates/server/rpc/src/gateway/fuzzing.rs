@@ -28,5 +28,5 @@ pub fn websocket(bytes: &[u8]) {
     let share: Rc<Share> = Share::new(Budget::new(64 << 20));
     // All bytes are available, so no read has to wait.
     let messages = read_frames(bytes, 2 << 20, share).now_or_never();
-    assert!(messages.is_some(), "available bytes are not read");
+    assert!(messages.is_some(), "the read waited although all bytes were available");
 }

@@ -29,7 +29,7 @@ const TRY_LATER: u16 = 1013;
 
 /// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "they are named as in the RFC")]
+#[allow(missing_docs, reason = "the variants have the RFC's names")]
 pub enum Opcode {
     /// Continues a message.
     More = 0,

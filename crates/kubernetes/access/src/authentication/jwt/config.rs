@@ -19,7 +19,7 @@ const KIND: &str = "AuthenticationConfiguration";
 
 /// The `--oidc-*` flags. Each field is named after its flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "they are named as the flags")]
+#[allow(missing_docs, reason = "each field is named after its flag")]
 pub struct OidcFlags {
     pub issuer_url: String,
     pub client_id: String,

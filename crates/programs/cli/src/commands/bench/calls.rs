@@ -86,7 +86,9 @@ impl Caller {
                         self.ask(GRANT, &pb::LeaseGrantRequest { ttl: 600, id: 0 }).await?;
                     load.leases.borrow_mut().push(granted.id);
                 }
-                Kind::Watch | Kind::Everyday => unreachable!("these use the usual client"),
+                Kind::Watch | Kind::Everyday => {
+                    unreachable!("these benchmarks use the normal client, not the load client")
+                }
             }
             let ended = Instant::now();
             load.finished(ended - begun);
