@@ -131,7 +131,7 @@ fn fill(disk: &Arc<dyn Disk>, old: &Db, path: &Path, page_size: usize) -> Result
         }
     }
     new.commit()?;
-    // Commits leave free pages behind. Repeated commits remove them.
+    // Commits leave free pages behind. Shrink the file in steps to remove them.
     loop {
         let step = new.shrink_step(1024)?;
         if step.done {

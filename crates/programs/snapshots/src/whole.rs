@@ -1,4 +1,4 @@
-//! Checks for other tools that a snapshot file is intact.
+//! Lets other tools check that a snapshot file is intact.
 
 use crate::{
     dbfile::{self, For},

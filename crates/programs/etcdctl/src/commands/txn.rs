@@ -118,7 +118,7 @@ async fn parse_operation(line: &str) -> Result<pb::RequestOp, Failed> {
         Outcome::Print { .. } => return Err(invalid(format!("invalid txn request: {line}"))),
     };
     let request = match call.command.name {
-        // The rest of the input belongs to the transaction, so the value cannot be read from it.
+        // The rest of the input belongs to the transaction, so `put` cannot read its value from there.
         "put" => Request::RequestPut(put::request(&call.flags, &call.args, || None)?),
         "get" => Request::RequestRange(get::request(&call.flags, &call.args)?),
         _ => Request::RequestDeleteRange(delete::request(&call.flags, &call.args).await?),

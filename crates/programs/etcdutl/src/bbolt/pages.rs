@@ -75,7 +75,8 @@ fn header_error(pages: &Pages, id: u64) -> Option<Failure> {
             "error: invalid value due to unexpected Page id: {named} != {id}"
         )));
     }
-    // The count comes from meta page 0, so this also refuses a valid page if a later commit has added a large value.
+    // The page count comes from meta page 0, so this also refuses a valid page if a later commit has added a
+    // large value.
     let (overflow, count) =
         (u32::from_le_bytes(*bytes.get(OVERFLOW_AT..)?.first_chunk()?), pages.page_count());
     (u64::from(overflow) >= count.checked_sub(3)?).then(|| {

@@ -148,7 +148,7 @@ impl StagingDir {
 
 impl Drop for StagingDir {
     fn drop(&mut self) {
-        // If the data directory has no `member` directory, the new one inside this directory must be kept.
+        // If the data directory has no `member` directory, the new one in the staging directory must be kept.
         if self.0.with_file_name("member").exists() {
             // If this fails, the next run removes it.
             let _ = fs::remove_dir_all(&self.0);

@@ -88,7 +88,7 @@ async fn exchange(
         body.flow_control().release_capacity(part.len()).map_err(broken)?;
         reply.extend_from_slice(&part);
     }
-    // An error without a message has its status in the headers.
+    // An error response without a body has its status in the headers instead of the trailers.
     status(method, &body.trailers().await.map_err(broken)?.unwrap_or(head.headers))?;
     Ok(reply)
 }

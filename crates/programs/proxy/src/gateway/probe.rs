@@ -44,7 +44,7 @@ impl Traffic {
 /// Checks one endpoint.
 pub(super) struct Probe {
     address: String,
-    /// The client whose protocol has worked last.
+    /// The client for the protocol that last worked.
     client: Option<Client>,
     /// When the endpoint accepted connections, but refused both protocols.
     refused: Option<Instant>,

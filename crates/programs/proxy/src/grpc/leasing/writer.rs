@@ -77,7 +77,7 @@ impl Guarded {
 }
 
 impl Leasing {
-    /// Forwards a write when no other proxy owns the keys that it writes.
+    /// Forwards a write, after asking any other proxy that owns the written keys to release them.
     pub(crate) async fn write(
         &self,
         store: &Store,

@@ -405,7 +405,7 @@ proptest! {
                 Step::Write(write) => world.etcd.writes.push(write),
                 Step::Create { client, key, end, back, no_puts, prev_kv } => {
                     let end = if end > key { end } else { 0 };
-                    // One watch in seven starts now. The others start up to seven revisions ago, or later.
+                    // One watch in eleven starts now. The others start up to seven revisions back or three ahead.
                     let start = if back == 0 { 0 } else { (world.etcd.revision() - back).max(1) };
                     let filters = if no_puts { vec![0] } else { Vec::new() };
                     let request = WatchCreateRequest { filters, prev_kv, ..watch(key, end, start) };
