@@ -608,7 +608,7 @@ fn assemble(
         inflight_messages_max: 4096,
         inflight_bytes_max: 512 << 20,
         pre_vote: config.pre_vote,
-        // At low rates, these responses would be a quarter of all messages.
+        // At low write rates, acknowledgements of commits would be a quarter of all messages.
         acknowledge_commits: false,
         reader_confirms: true,
         seed: config.seed,

@@ -306,7 +306,7 @@ impl Core {
             // next start applies the whole entry again.
             return;
         }
-        // Otherwise, a compaction's writes would be mixed into those of a partly applied entry.
+        // A compaction waits while an entry is partly applied, so that their writes are not mixed.
         if !self.can_apply_on() {
             let compacted = self.compaction.step(
                 &mut self.state,

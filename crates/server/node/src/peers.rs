@@ -36,7 +36,7 @@ pub trait Peers: Send {
     /// Sets all members that were ever removed. They are told that they were removed, and their messages are ignored.
     fn set_removed(&mut self, _ids: Vec<MemberId>) {}
 
-    /// Since when messages have reached that member; `None` while they do not.
+    /// The time since which that member has been reachable; `None` while it is not.
     fn active_since(&self, id: MemberId) -> Option<Instant>;
 
     /// Whether that member reported, in its last answer, that it follows the rules of fast failover: it accepts

@@ -347,8 +347,8 @@ impl Phase {
         match self {
             Phase::Opening | Phase::Stopping => false,
             Phase::Stepped => steps::are_taken(),
-            // Sending nothing checks whether the inbox is closed. A core that has failed joins the threads
-            // that wait here, so those threads must notice the failure.
+            // Sending an empty batch checks whether the inbox is closed. A core that has failed joins the
+            // threads that wait here, so those threads must notice the failure.
             Phase::Serving(core) => {
                 core.upgrade().is_some_and(|core| core.send_all(&mut Vec::new(), IfAsleep::Leave))
             }

@@ -235,7 +235,7 @@ fn changes_that_endanger_the_quorum_are_refused() {
     members[lead].remove(members[down].id).expect("a member that is down protects nothing");
     network.mend(members[down].id);
 
-    // One of two members counts as down because it has never started.
+    // Two members remain. The third, added below, counts as down because it never starts.
     assert_eq!(members[lead].members(true).len(), 2);
     let added = members[lead].add(&url("d"), false).unwrap().member.unwrap();
     assert_eq!(members[lead].add(&url("e"), false), Err(Error::NotEnoughStarted));

@@ -503,8 +503,8 @@ fn a_log_on_another_disk_does_not_use_the_reserve() {
     log.set_capacity(Some(100));
     let handle = member.handle();
     let waiting = thread::spawn(move || delete(&handle.port(), "absent"));
-    // Only the write that finds no room reaches this disk repeatedly. The reserve would be used before the
-    // write waits.
+    // Only the write that finds no room reaches this disk repeatedly. If that write could use the reserve, it
+    // would do so before waiting.
     until("a write was tried again and again", || log.io_count() >= calls + 5);
     assert_eq!(reserve(), RESERVE);
     assert_eq!(put(&port, "other", "1").err(), Some(NO_SPACE));

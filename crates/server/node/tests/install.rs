@@ -40,8 +40,8 @@ fn go_ahead(member: &TestMember) -> i64 {
     last
 }
 
-/// A member drops entries that are in the file. Requesting a client snapshot makes the member write everything to the
-/// file.
+/// A member only drops entries that are already in the file. Requesting a client snapshot makes the member
+/// write everything to the file.
 fn go_ahead_in_file(member: &TestMember) {
     run(&member.port, member.port.snapshot(Caller::default(), SnapshotRequest {})).unwrap();
 }

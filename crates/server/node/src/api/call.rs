@@ -146,7 +146,7 @@ calls! {
     pub lease_leases: LeaseLeases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
     /// All members.
     pub member_list: MemberList(pb::MemberListRequest) -> pb::MemberListResponse;
-    /// Adds a member, a voter or a learner.
+    /// Adds a member, as a voter or a learner.
     pub member_add: MemberAdd(pb::MemberAddRequest) -> pb::MemberAddResponse;
     /// Removes a member permanently.
     pub member_remove: MemberRemove(pb::MemberRemoveRequest) -> pb::MemberRemoveResponse;

@@ -199,8 +199,8 @@ impl Shared {
         self.stopped.get()
     }
 
-    /// Handles an answer whose caller is gone. The core keeps the remaining rows of a large range, which
-    /// block compaction, so the core must be told immediately.
+    /// Handles an answer whose caller is gone. The core must be told immediately, because the remaining rows
+    /// that it keeps for a large range block compaction.
     fn abandon(&self, answer: Answer) {
         let rest = match answer {
             Ok(Reply::Range(RangeParts { rest, .. })) => rest.map(|(id, _)| id),

@@ -79,7 +79,7 @@ pub fn disable_encryption(
         Some(keys) => convert(config, &cipher::with_keys(Arc::clone(&disk), keys), &disk),
         None if stored(config, &*disk)? == Stored::Encrypted => Err(ring_missing(config)),
         None => {
-            // An encryption may have been interrupted just before it wrote its note.
+            // An encryption that was interrupted just before it wrote its note leaves the guard behind.
             wal::set_guard(&*disk, &config.wal_dir(), false)?;
             Ok(if resumed { Conversion::Resumed } else { Conversion::Unchanged })
         }

@@ -76,7 +76,7 @@ fn apply<'a>(cluster: &mut Cluster, entries: impl Iterator<Item = &'a Entry>) ->
                 entry.index
             ))
         })?;
-        // A change that fails here also fails when it is applied.
+        // A change that fails here also fails when the member applies its entry.
         let _ = cluster.change(&change);
     }
     Ok(())

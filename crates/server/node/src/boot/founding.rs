@@ -140,7 +140,7 @@ impl Founding {
 }
 
 /// Checks whether a member without a log may create the cluster in its flags, although `running` answers at
-/// one of its addresses. Invalid flags are reported by the start.
+/// one of its addresses. Invalid flags are reported later, when the member starts.
 ///
 /// # Errors
 /// `LogLost`, `OtherCluster`; `InitialCluster` if its own cluster does not list it.

@@ -154,7 +154,8 @@ pub(super) fn check_pair(
         )));
     }
     let is_removed = cluster.is_removed(log.metadata.node_id);
-    // The data of a removed member can still be recovered. A forced start refuses it later.
+    // Recovery may still use the data of a removed member. A start with `--force-new-cluster` refuses such a
+    // member later.
     if is_removed && !config.force_new_cluster {
         return Err(BootError::Removed);
     }

@@ -13,8 +13,8 @@ use wal::Recovered;
 use super::BootError;
 use crate::{config::Config, donors::RepairRequest};
 
-/// If this member is the only voter according to its whole log, asks the other members named in the flags. No voter
-/// can be added without an entry in that log.
+/// If this member is the only voter according to its whole log, asks the other members named in the flags
+/// whether the cluster has grown or been restored. No voter can be added without an entry in that log.
 ///
 /// # Errors
 /// `LogLost`.
@@ -28,7 +28,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     let unapplied = log.entries.iter().filter(|entry| entry.index > state.applied());
     for entry in unapplied.filter(|entry| entry.kind == EntryKind::ConfChange) {
         if let Ok(wire) = raftpb::ConfChange::decode(entry.data.clone()) {
-            // A change that fails here also fails when it is applied.
+            // A change that fails here also fails when the member applies its entry.
             let _ = cluster.change(&wire);
         }
     }

@@ -258,8 +258,8 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// The ids that this member would have if it were one of its cluster's initial members. The checksums of the
-    /// log show whether that is true.
+    /// Candidates for this member's ids: those of each initial member in the flags. The checksums of the log
+    /// show which one is right, if any.
     fn likely_owner(&self) -> Vec<Metadata> {
         let flags = InitialCluster::parse(&self.config.initial_cluster).ok();
         let members = flags.and_then(|flags| flags.members(&self.config.initial_cluster_token).ok());

@@ -40,8 +40,8 @@ impl Core {
         }
         self.apply_queue.push(work);
         if needed > self.journal.durable_commit() {
-            // A hard state with this commit index must become durable. Raft has already set it, and this
-            // turn's messages were sent before.
+            // A hard state with this commit index must become durable. Raft has already set the index, and
+            // this turn's messages have already been sent.
             self.journal.sync_hard_state(self.local.now);
         }
     }

@@ -38,7 +38,7 @@ pub(super) struct ReadBarrier {
     /// The index that the reads of this turn must wait for, if raft knows it without a round. Looked up for the
     /// first read, after all of the turn's reads have arrived.
     known_index: Option<Option<u64>>,
-    /// An empty vector for the next reads, whose memory is reused.
+    /// An empty vector whose memory is reused for the next reads.
     spare: Vec<PendingRead>,
     /// The current round.
     round: Option<Round>,

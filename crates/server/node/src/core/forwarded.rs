@@ -1,9 +1,9 @@
 //! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, or no
 //! longer leads and does not know the new leader yet.
 //!
-//! Raft would drop such a proposal, and the follower's client would get a timeout. So it is kept until there is a
-//! leader, and then forwarded to that leader. No proposal is forwarded twice. Raft then drops proposals that are
-//! bound to an earlier term, because their senders propose them again.
+//! Raft would drop such a proposal, and the follower's client would get a timeout. So this member keeps it
+//! until there is a leader, and then forwards it to that leader. No proposal is forwarded twice. Raft then
+//! drops proposals that are bound to an earlier term, because their senders propose them again.
 
 use std::{collections::VecDeque, time::Duration};
 

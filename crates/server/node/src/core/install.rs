@@ -67,8 +67,8 @@ fn index_of(message: &Message) -> u64 {
 }
 
 impl Core {
-    /// Hands leadership over to a voter with all committed entries while this leader installs a database.
-    /// Until it has applied these entries itself, it can neither renew leases nor answer its clients' writes.
+    /// While this leader installs a database, hands leadership over to a voter that has all committed entries. Until
+    /// this leader has applied those entries, it can neither renew leases nor answer its clients' writes.
     ///
     /// This member still campaigns, because the other members may lack entries that only it has. It tries the
     /// transfer only once, because the other member may be installing too, and would hand leadership back.

@@ -280,7 +280,8 @@ impl Persist {
             return self.seal(state, journal, local.now, None);
         }
         let schedule = self.schedule.get_or_insert_with(|| {
-            // The quota only counts what is committed, and a larger commit needs more free space at once.
+            // Near the quota or a full disk, do not postpone the commit: the quota only counts what is
+            // committed, and a larger commit needs more free space at once.
             let size = self.size.total.saturating_add(bytes_max.saturating_mul(GROWTH_PER_BYTE));
             let has_room = self.gauge.level() == Level::Ample
                 && local.config.quota_bytes.is_none_or(|quota| size < quota);

@@ -86,9 +86,9 @@ pub(super) fn trim(
     Ok(())
 }
 
-/// Lets the only member of a cluster drop applied entries, so that the next requests reuse their memory. A member
-/// added later gets a database that contains them, because a database is only sent once it contains all applied
-/// entries.
+/// Lets the only member of a cluster drop applied entries, so that the next requests reuse their memory. A
+/// member added later gets a database that contains these entries, because a database is only sent once it
+/// contains all applied entries.
 ///
 /// # Errors
 /// As [`trim`].

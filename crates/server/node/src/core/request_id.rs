@@ -37,7 +37,7 @@ impl RequestIds {
         same.then_some((id.wrapping_sub(first) & SUFFIX_MASK) as usize)
     }
 
-    /// The id one step after `id`, which may be 0.
+    /// The id one step after `id`. The result may be 0.
     pub(super) fn after(id: u64) -> u64 {
         id & !SUFFIX_MASK | id.wrapping_add(1) & SUFFIX_MASK
     }

@@ -85,9 +85,9 @@ impl Core {
         }
     }
 
-    /// The snapshot must be at an entry of the new segment, and both meta pages of the database must be past that
-    /// entry. An idle cluster has no such entries, so this member publishes its attributes again, which changes
-    /// nothing.
+    /// Old segments can only be removed once there is a raft snapshot at an entry of the new segment, and
+    /// both meta pages of the database are past that entry. An idle cluster has no such entries, so this
+    /// member publishes its attributes again, which changes nothing.
     fn propose_filler(&mut self) {
         let Some(member) = self.state.cluster().member(self.local.member_id) else { return };
         let attributes = Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };

@@ -29,9 +29,9 @@ impl<T> fmt::Debug for LentTurn<T> {
 }
 
 impl<T> Inbox<T> {
-    /// Lets senders call `turn` while the receiver waits in [`Inbox::receive_until`]. `turn` handles all items, and
-    /// returns when the next turn is due. If it returns `None` or panics, the receiver is woken, and gets the items
-    /// that are left. Only the first call counts.
+    /// Lets senders call `turn` while the receiver waits in [`Inbox::receive_until`]. `turn` handles all
+    /// items, and returns the time at which the next turn is due. If it returns `None` or panics, the
+    /// receiver is woken, and gets the items that are left. Only the first call to `lend` has an effect.
     pub(crate) fn lend(&self, turn: impl Fn(&mut Vec<T>) -> Option<Instant> + Send + Sync + 'static) {
         let _ = self.lent_turn.set(LentTurn(Box::new(turn)));
     }

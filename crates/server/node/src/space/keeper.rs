@@ -8,8 +8,8 @@ use types::Moment;
 use super::{Level, Space, gauge::LOOK_EVERY};
 use crate::clock::Clock;
 
-/// Pause between two steps of growth while no write waits for the reserve, because a member is busy enough in
-/// its first seconds.
+/// Pause between two growth steps while no write waits for the reserve. Growth is slow because a member is
+/// already busy in its first seconds.
 const GROW_EVERY: Duration = Duration::from_millis(500);
 
 /// Owns the thread, and stops it on drop.
@@ -45,8 +45,8 @@ impl Space {
         if has_work { LOOK_EVERY } else { self.gauge.pause() }
     }
 
-    /// Measures the free space and grows the reserve. Growth is normally slow, but fast while writes are refused until
-    /// the reserve regains its old size.
+    /// Measures the free space and grows the reserve. Growth is normally slow. It is fast while space is
+    /// short, because writes are refused until the reserve regains its old size.
     pub(crate) fn tend(&self, clock: &Clock, grown_at: &mut Moment) {
         let mut free = self.look();
         while !self.gauge.has_ended()

@@ -14,8 +14,8 @@ use vfs::SimDisk;
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// Watchers that fall behind on some changes must do so before a later compaction is announced. Otherwise they wait for
-/// ever for compacted history, and so do all other watchers that read history.
+/// Watchers must be notified of changes before a later compaction is announced. Otherwise any that fall behind on those
+/// changes wait forever for compacted history, and so do all other watchers that read history.
 #[test]
 fn watchers_are_notified_before_a_compaction_of_the_same_turn() {
     let mut world = World::new();

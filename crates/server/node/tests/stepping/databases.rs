@@ -18,8 +18,8 @@ use vfs::{CrashPlan, Disk, OpenMode, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// A member that is sent a database needs the entries after it next. Under load those entries were dropped before the
-/// database had arrived, so the member needed another database, and so on.
+/// A member that receives a database then needs the entries that follow it. Under load those entries were
+/// dropped before the database had arrived, so the member needed another database, and so on.
 #[test]
 fn entries_after_a_sent_database_are_kept_until_they_are_received() {
     const PUTS: usize = 250;

@@ -1,8 +1,8 @@
 //! Decides when a batch is sealed, if it is not full and no call waits for it.
 //!
-//! A commit takes three syncs and rewrites the top of each tree, however few rows it has. The log has already made
-//! the rows durable, so the commit is postponed while writes keep arriving. After the last write, it follows about as
-//! soon as in etcd.
+//! A commit takes three syncs and rewrites the top of each tree, however few rows it has. The log has already
+//! made the rows durable, so the commit is postponed while writes keep arriving. After the last write, the
+//! commit follows with about the same delay as in etcd.
 
 use std::time::Duration;
 
