@@ -78,8 +78,8 @@ pub(crate) fn apply(
     wrong.map_or(Ok(()), |text| Err(EnvError::Value(text)))
 }
 
-/// A value for the log. Passwords are redacted, even if only other programs read them, such as container start scripts.
-/// So are key sources: a command may contain a password, and a key may be passed instead of its file name.
+/// A value for the log. Passwords are redacted, even those meant for other programs, such as container start scripts.
+/// Key sources are redacted too: a command may contain a password, and a key may be passed instead of its file name.
 fn shown<'a>(name: &str, value: &'a str) -> &'a str {
     let is_secret = name.contains("PASSWORD")
         || name.contains("ENCRYPTION_KEY")

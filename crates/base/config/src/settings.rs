@@ -140,7 +140,8 @@ pub struct Storage {
     pub quota_reported: i64,
     /// Time from a write until the backend commits it.
     pub backend_batch_interval: Duration,
-    /// The same while writes keep arriving. It is only longer if no interval was given.
+    /// The interval while writes keep arriving. Equal to `backend_batch_interval` if that is configured, otherwise
+    /// longer.
     pub backend_busy_interval: Duration,
     /// Number of operations that cause an immediate commit of the backend, never 0.
     pub backend_batch_limit: u64,

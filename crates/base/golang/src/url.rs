@@ -139,7 +139,7 @@ fn check_host(scheme: &str, host: &str) -> Result<(), String> {
 }
 
 fn check_user(user: &str) -> Result<(), String> {
-    // Allowed are the characters of RFC 3986, 3.2.1, plus `@`.
+    // The characters of RFC 3986, 3.2.1, are allowed, plus `@`.
     if !user.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:%@".contains(&byte)) {
         return Err("net/url: invalid userinfo".to_owned());
     }

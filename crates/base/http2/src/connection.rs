@@ -32,7 +32,7 @@ pub struct Limits {
     pub streams_max: u32,
 }
 
-/// An error of the client that makes the rest of the connection unreadable. The client has been informed.
+/// A protocol error by the client that makes the rest of the connection unreadable. The client has been informed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Fault {
@@ -477,7 +477,7 @@ impl<T> Reader<T> {
                 _ => {}
             }
         }
-        // A change of this setting visits every stream, and a frame can hold thousands of changes, so only the last
+        // Changing the initial window updates every stream, and a frame can hold thousands of changes, so only the last
         // value is applied.
         if let Some(size) = initial_window {
             shared.set_initial_window(size.into())?;

@@ -12,7 +12,7 @@ use http::{
 
 use crate::hpack::{Decoder, Field, Malformed, Outline, TIMEOUT};
 
-/// Number of cached heads. An apiserver uses fewer different methods on a connection.
+/// Number of cached heads. An apiserver calls fewer distinct methods than this on one connection.
 const KNOWN_MAX: usize = 8;
 /// Maximum length of a cached header block, in bytes.
 const KNOWN_LEN_MAX: usize = 256;

@@ -1,6 +1,6 @@
 //! Decides when the bandwidth probes of Go's gRPC clients are answered.
 //!
-//! Such a client sends a ping whenever it receives data while its last ping is answered. If two thirds of its window
+//! Such a client sends a ping whenever it receives data and has no ping outstanding. If two thirds of its window
 //! arrive before the answer, it enlarges the window (grpc-go: internal/transport/bdp_estimator.go). With immediate
 //! answers, every small reply and watch event thus costs both sides another read, write and wake-up, for a measurement
 //! that changes nothing. So while the window is ample, the answer waits, and goes out with later replies.
@@ -10,8 +10,8 @@ use crate::{frame, output::Output};
 
 /// The payload by which the client recognises its probes.
 pub(crate) const PROBE: &[u8] = &[2, 4, 16, 16, 9, 14, 7, 7];
-/// The number of probes that are answered immediately on a new connection, and after waiting turned out to be wrong.
-/// The client averages the round-trip times of its probes, so it needs several true ones.
+/// The number of probes that are answered immediately on a new connection, and after a delay proved unhelpful. The
+/// client averages the round-trip times of its probes, so it needs several undelayed answers.
 pub(crate) const PROMPT_PROBES: u32 = 256;
 
 /// The probes of one connection. Positions are values of [`Output::total`].

@@ -279,8 +279,7 @@ fn a_reused_position_gets_a_new_turn() {
     assert_eq!([of_second, of_third].map(|wakes| wakes.0.load(Relaxed)), [1, 0]);
 }
 
-/// A new window size visits all streams, so it is applied once per frame, however many settings the frame
-/// has.
+/// Changing the window size updates all streams, so it is done once per frame, however many settings the frame has.
 #[test]
 fn a_frame_of_settings_changes_windows_once() {
     let mut client = Client::new(LIMITS);

@@ -7,7 +7,7 @@ use rustix::{fs::FlockOperation, io::Errno};
 /// Writes `parts` one after the other, beginning at `offset`.
 ///
 /// # Errors
-/// Like a single write. Some of the parts may be written then.
+/// Fails like a single write. Some of the parts may already have been written.
 #[cfg(target_os = "linux")]
 pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
     use std::io::IoSlice;
@@ -32,7 +32,7 @@ pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Resu
 /// Writes `parts` one after the other, beginning at `offset`.
 ///
 /// # Errors
-/// Like a single write. Some of the parts may be written then.
+/// Fails like a single write. Some of the parts may already have been written.
 #[cfg(not(target_os = "linux"))]
 pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
     for part in parts {
@@ -46,7 +46,7 @@ pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Resu
 /// This waits for the disk, but makes nothing durable. No other thread may use `file` meanwhile.
 ///
 /// # Errors
-/// Like a single write. The beginning of `buf` may be written then.
+/// Fails like a single write. The beginning of `buf` may already have been written.
 pub fn write_uncached_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()> {
     use std::os::unix::fs::FileExt;
 
@@ -200,7 +200,7 @@ pub fn try_lock_description(file: &File) -> io::Result<bool> {
 mod tests {
     use super::*;
 
-    /// Both devices refuse `O_DIRECT`. One accepts every ordinary write, and the other fails it.
+    /// Both devices refuse `O_DIRECT`. Ordinary writes always succeed on `/dev/null` and fail on `/dev/full`.
     #[test]
     fn blocks_are_written_normally_where_direct_writes_are_refused() {
         let open = |path| File::options().write(true).open(path).unwrap();

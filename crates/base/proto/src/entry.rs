@@ -241,7 +241,7 @@ fn take_long_varint(rest: &mut &[u8]) -> Option<u64> {
     if let Some((first, after)) = rest.split_first_chunk()
         && u64::from_le_bytes(*first) & CONTINUED == CONTINUED
     {
-        // The id of a proposal, which every entry has.
+        // A fast path for nine or ten bytes: every entry has a proposal id, which is usually that long.
         let (last, after) = match after {
             [ninth, after @ ..] if *ninth < 0x80 => (u64::from(*ninth), after),
             // The tenth byte has room for a single bit.

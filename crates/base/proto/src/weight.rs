@@ -35,8 +35,8 @@ const GROWTH: usize = 4;
 const TEXT_BYTES: usize = size_of::<bytes::Bytes>();
 const NUMBER_BYTES: usize = size_of::<i64>();
 
-/// The maximum memory for decoding `bytes` as the message with this full name, without `bytes` itself; 0 if
-/// the type is unknown. An invalid message counts up to the error.
+/// The maximum memory for decoding `bytes` as the message with this full name, excluding `bytes` itself; 0 if the type
+/// is unknown. In an invalid message, only the part before the error is counted.
 pub fn weight(name: &str, bytes: &[u8]) -> usize {
     schema(name).map_or(0, |schema| weigh(schema, bytes, DEPTH_MAX))
 }

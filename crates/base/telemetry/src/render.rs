@@ -65,8 +65,8 @@ fn histogram_samples(h: &Histogram, name: &str, labels: &[&str], values: &[Strin
     sample(&format!("{name}_count"), &set, total as f64, out);
 }
 
-/// Formats a number like Go's shortest format, with an exponent below 1e-4 and from 1e6 on, also for
-/// integers. Labels such as `le` are compared as texts, so they need exactly this format.
+/// Formats a number in Go's shortest form. Magnitudes below 1e-4 or at least 1e6 use scientific notation, even for
+/// integers. Labels such as `le` are compared as text, so they need exactly this format.
 pub(crate) fn number(value: f64) -> String {
     if value == 0.0 || (1e-4..1e6).contains(&value.abs()) {
         return value.to_string();

@@ -73,7 +73,7 @@ pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     }
 }
 
-/// Returns a function that sets the calling thread's scope to the current scope. For a runtime's thread pools.
+/// Captures this thread's scope, and returns a function that sets it on any thread. For a runtime's thread pools.
 pub fn handed_on() -> impl Fn() + Send + Sync + 'static {
     let scope = Scope::current();
     move || CURRENT.set(scope.clone())

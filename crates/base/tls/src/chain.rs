@@ -2,9 +2,9 @@
 //! crypto/x509/verify.go).
 //!
 //! `webpki` builds the chains and checks signatures, revocations and name constraints. It is too strict for some
-//! common certificates: it requires the exact extended key usage, and rejects CA certificates as leaves and
-//! directly trusted certificates. It is also too lenient: it ignores key usages and policies, and uses only the
-//! name, the key and the name constraints of a trusted certificate. Both are corrected here.
+//! common certificates: it requires the exact extended key usage, and rejects leaves that are CA certificates or are
+//! trusted directly. It is also too lenient: it ignores key usages and policies, and uses only the name, the key and
+//! the name constraints of a trusted certificate. This module corrects both kinds of difference.
 //!
 //! Some chains that Go accepts are still refused, because `webpki` or `ring` cannot check them. They are listed in
 //! `contract/deviations.tsv`:

@@ -33,7 +33,7 @@ impl Revision {
         key
     }
 
-    /// Encodes it as the storage key of a tombstone with 18 bytes.
+    /// Encodes it as the 18-byte storage key of a tombstone.
     pub fn encode_tombstone(self) -> [u8; TOMBSTONE_KEY_LEN] {
         let mut key = [TOMBSTONE_MARK; TOMBSTONE_KEY_LEN];
         key[..REVISION_KEY_LEN].copy_from_slice(&self.encode());

@@ -1,8 +1,8 @@
 //! Decides whether a large write should bypass the page cache.
 //!
 //! A direct write saves CPU time, but needs additional trips to the disk before the sync. That pays off when a write is
-//! large because data arrives quickly. When it is large because the disk was slow, the trips make the next write
-//! larger still, and a stall grows to several times the disk's own.
+//! large because data arrives quickly. When it is large because the disk was slow, the trips make the next write larger
+//! still, and the writer stalls several times as long as the disk did.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},

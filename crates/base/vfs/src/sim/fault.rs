@@ -8,7 +8,7 @@ pub enum Fault {
     /// The power is lost. If this call is a write or a directory change, it may survive the crash. If it is a sync, it
     /// has no effect. This call and all later ones fail with "power lost".
     Crash,
-    /// A modifying call has no effect and fails with `EIO`. A sync fails like with `SyncFails`.
+    /// A modifying call has no effect and fails with `EIO`. A sync fails as with `SyncFails`.
     Eio,
     /// A modifying call fails with `ENOSPC`. A write stores its first half.
     Enospc,
