@@ -120,8 +120,8 @@ impl Observer {
         }
     }
 
-    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the revision that it
-    /// waits at is compacted.
+    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the revision from which it
+    /// waits for a leader has been compacted.
     async fn find(&mut self) -> Result<(), Error> {
         let first = pb::RangeRequest {
             key: self.prefix.clone().into(),

@@ -48,7 +48,7 @@ impl Error {
         }
     }
 
-    /// Why a server has refused the call or canceled the watch, if callers act on that reason.
+    /// Why a server refused the call or canceled the watch; `None` if `Reason` has no variant for it.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Error::WatchCanceled(message) => Reason::of(message),

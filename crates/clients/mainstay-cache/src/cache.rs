@@ -229,8 +229,7 @@ impl Cache {
         }
         match self.at_least(revision).await {
             Err(error @ Error::Unavailable { .. }) => {
-                // Tells an unreachable store from a silent watch: if the store is unreachable, this read returns the
-                // error.
+                // Distinguishes an unreachable store from a silent watch: if the store is unreachable, this read fails.
                 self.client.range(&self.probe).await?;
                 let silent = self.shared.read(History::seen) == before;
                 self.shared.silent.store(silent, Ordering::Relaxed);

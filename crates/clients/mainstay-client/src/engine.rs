@@ -43,7 +43,7 @@ pub(crate) struct Engine {
     pub(crate) identity: Identity,
     /// The default retry limits for calls.
     pub(crate) patience: Patience,
-    /// The last error, while no member has responded since.
+    /// The last error, if no member has responded since.
     trouble: Mutex<Option<String>>,
 }
 

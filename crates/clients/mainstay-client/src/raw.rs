@@ -155,7 +155,7 @@ impl Client {
     /// Prepares a client without connecting.
     ///
     /// # Errors
-    /// Returns an invalid endpoint, file, or token.
+    /// Fails if an endpoint, a file or the token is invalid.
     pub fn new(options: Options) -> Result<Client, BadPlace> {
         let Options { endpoints, secure, tls, login, token, silence, .. } = options;
         let pool = Pool::new(&PoolOptions { endpoints, secure, tls, silence })?;
@@ -348,7 +348,7 @@ impl Stream {
     /// The next reply; `None` after the last. May be dropped and called again.
     ///
     /// # Errors
-    /// Returns the server's error, or that the connection broke.
+    /// Fails if the server returns an error or the connection breaks.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),

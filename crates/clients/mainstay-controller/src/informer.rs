@@ -149,7 +149,7 @@ struct Shared<T> {
     store: Mutex<Store<T>>,
     /// Locked while handlers are called, so that each handler gets every change once and in order.
     handlers: Mutex<BTreeMap<u64, Handle<T>>>,
-    /// All changes up to this revision are in the store, and all handlers were called for them.
+    /// All changes up to this revision have been applied to `store`, and all handlers were called for them.
     seen: watch::Sender<Revision>,
     /// The error that stopped the informer.
     over: watch::Sender<Option<Error>>,

@@ -37,7 +37,7 @@ const ELECTION_GRACE: Duration = Duration::from_secs(2);
 const SERVING: i32 = 1;
 
 impl Health {
-    /// Interprets the reply to a health check. The check is sent as requiring a leader, because etcd otherwise reports
+    /// Interprets the reply to a health check. The check carries the `hasleader` header, because etcd otherwise reports
     /// `SERVING` even without a leader.
     pub(crate) fn of(reply: &Result<i32, Failure>) -> Health {
         match reply {

@@ -134,8 +134,8 @@ impl Failure {
         }
     }
 
-    /// Whether this failure remains the result of a round even if the remaining members cannot be reached.
-    /// Those members being down is probably why there is no leader.
+    /// Whether to report this failure rather than later connection errors in the same round. True for "no leader",
+    /// whose probable cause is that the remaining members are down.
     pub(crate) fn explains_others(&self) -> bool {
         matches!(self, Failure::Refused { message, .. } if message == NO_LEADER)
     }

@@ -59,7 +59,7 @@ async fn ask(member: &Member, connection: &Connection) -> Health {
     let reply = async {
         let mut talk = Talk::open(connection.clone(), head, framed(&wire::Nothing {})).await?;
         let reply = talk.next::<wire::Health>().await?;
-        // The status is read too, because servers limit the rate of cancelled calls.
+        // Dropping the call before its status is read would cancel it, and servers rate-limit cancellations.
         talk.next_message().await?;
         reply.map(|(reply, _)| reply.status).ok_or_else(|| Failure::Broken("there is no reply".to_owned()))
     };

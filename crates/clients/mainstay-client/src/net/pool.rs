@@ -89,7 +89,7 @@ pub(super) struct Member {
 
 impl Pool {
     /// # Errors
-    /// Returns the first invalid endpoint or file.
+    /// Fails at the first invalid endpoint or file.
     pub(crate) fn new(options: &PoolOptions) -> Result<Pool, BadPlace> {
         let shaken = Arc::new(AtomicBool::new(false));
         let member = |text: &String| {

@@ -193,7 +193,7 @@ impl Talk {
     /// Waits until the server accepts the call. May be dropped and called again.
     ///
     /// # Errors
-    /// Returns the server's error, or that the connection broke.
+    /// Fails if the server returns an error or the connection breaks.
     pub(crate) async fn begun(&mut self) -> Result<(), Failure> {
         let Some(head) = &mut self.head else { return Ok(()) };
         let answer = head.await.map_err(broken)?;
@@ -212,7 +212,7 @@ impl Talk {
     /// The next reply and its size in bytes; `None` after the last. May be dropped and called again.
     ///
     /// # Errors
-    /// Returns the server's error, or that the connection broke.
+    /// Fails if the server returns an error or the connection breaks.
     pub(crate) async fn next<A: Message + Default>(&mut self) -> Result<Option<(A, usize)>, Failure> {
         let Some(message) = self.next_message().await? else { return Ok(None) };
         Ok(Some((decoded(&message)?, message.len())))

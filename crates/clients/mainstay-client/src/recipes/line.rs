@@ -247,8 +247,7 @@ impl Drop for Ticket {
         let (session, key, since) = (self.session.clone(), self.key.clone(), self.since);
         self.runtime.spawn(async move {
             let mut pause = Pause::default();
-            // Other errors would not go away with another attempt, and this task must not keep the session
-            // alive.
+            // Only transient errors are retried, because this task keeps the session alive for as long as it runs.
             while let Err(Error::Unavailable { .. } | Error::OutcomeUnknown { .. }) =
                 delete(&session, &key, since).await
                 && !session.is_lost()
