@@ -19,7 +19,7 @@ const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// The flags of a webhook for authentication or for authorization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReviewerSettings {
-    /// A kubeconfig file with its address.
+    /// A kubeconfig file with the webhook's address.
     pub config: PathBuf,
     /// The version of the reviews.
     pub version: &'static str,

@@ -194,7 +194,7 @@ async fn serve(
     if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {
         offer.views = &[View::Whole, View::Metadata];
     }
-    // Content negotiation is then up to the other server.
+    // For a forwarded request, content negotiation is up to the other server.
     let passed = is_passed_on(&target).then(|| parts.clone());
     let form = media::negotiate(passed.as_ref().map_or(&parts.headers, |_| &NO_HEADERS), &query, offer)?;
     let socket = if is_watch { Socket::for_watch(&parts, form.media)? } else { None };

@@ -165,7 +165,7 @@ impl<'r> ListWriter<'r> {
         Ok((self.pieces, kept))
     }
 
-    /// The envelope and the metadata of a list in protobuf, which is length-prefixed.
+    /// The envelope and the metadata of a list in protobuf. The length prefix also covers the items.
     fn message_head(&self, list: &Value) -> Result<Vec<u8>> {
         let mut metadata = Vec::new();
         put_bytes(&mut metadata, 1, &encode(meta_type("ListMeta")?, &list["metadata"]));

@@ -16,7 +16,7 @@ use crate::cluster::{ClusterView, readable_parts};
 pub(crate) struct NodeIndex(Mutex<BTreeMap<&'static str, Objects>>);
 
 impl NodeIndex {
-    /// Passes the changes since the last call to the authorizer.
+    /// Updates the authorizer with the changes since the last call.
     pub(crate) fn update(&self, cluster: &ClusterView, nodes: &Nodes) {
         let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let catalog = cluster.registry.catalog();

@@ -39,7 +39,8 @@ impl Registry {
         }
     }
 
-    /// All resources, including those that `--runtime-config` turns off. Stored roles and policies apply even then.
+    /// All resources, including those that `--runtime-config` turns off. Stored roles and policies apply even if their
+    /// API is turned off.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalogs.read().unwrap_or_else(PoisonError::into_inner)[0])
     }

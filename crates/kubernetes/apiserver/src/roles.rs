@@ -12,7 +12,7 @@ use crate::cluster::{ClusterView, readable};
 pub(crate) struct Indexed(Mutex<[Objects; 4]>);
 
 impl Indexed {
-    /// Passes the changes since the last call to the index.
+    /// Updates the index with the changes since the last call.
     pub(crate) fn update(&self, cluster: &ClusterView, authorizers: &Authorizers) {
         let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (catalog, state) = (cluster.registry.catalog(), cluster.store.cache.any());

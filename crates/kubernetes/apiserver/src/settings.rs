@@ -88,7 +88,7 @@ pub struct Settings {
     pub token_webhook: Option<kube_access::ReviewerSettings>,
     /// `--enable-bootstrap-token-auth`.
     pub bootstrap_tokens: bool,
-    /// The proxies that may name users.
+    /// The proxies that are trusted to identify users.
     pub front_proxy: FrontProxy,
     /// `--proxy-client-cert-file` and `--proxy-client-key-file`: the client certificate for aggregated servers.
     pub proxy_identity: Option<(PathBuf, PathBuf)>,

@@ -60,8 +60,8 @@ impl Workers {
         Workers { runtime, turns, bytes, running: Arc::default() }
     }
 
-    /// Runs a job for objects of `bytes` on another thread. If the caller stops waiting, the job is dropped at its next
-    /// await point.
+    /// Runs a job on another thread. `bytes` is the size of the job's objects. If the caller stops waiting, the job is
+    /// dropped at its next await point.
     ///
     /// # Errors
     /// The job's errors, and `InternalError` if it panics.

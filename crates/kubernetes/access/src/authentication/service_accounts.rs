@@ -39,7 +39,7 @@ use crate::{
 const TIME: i64 = 3600;
 const TIME_MIN: i64 = 600;
 const TIME_MAX: i64 = 1 << 32;
-/// The token that admission adds to every pod is recognized by the first lifetime, and extended to the second.
+/// The token that admission adds to every pod requests `TIME_OF_PODS`. Such a token is extended to `TIME_EXTENDED`.
 const TIME_OF_PODS: i64 = 3607;
 const TIME_EXTENDED: i64 = 365 * 24 * 3600;
 
@@ -205,7 +205,7 @@ impl ServiceAccounts {
         Ok(BuiltIn::SECRETS.find(cluster, (&claims.namespace, name), WHOLE, &is_valid).await?.is_some())
     }
 
-    /// Waits until a token is used whose secret lacks today's [`LAST_USED`]. Returns the namespaces and names of such
+    /// Waits for the use of a token whose secret lacks today's [`LAST_USED`]. Returns the namespaces and names of such
     /// secrets.
     pub async fn used_secrets(&self) -> BTreeSet<(String, String)> {
         // `self` holds the sender, so the wait cannot fail.

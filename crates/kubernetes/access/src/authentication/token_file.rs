@@ -32,7 +32,7 @@ impl TokenFile {
     pub(super) fn parse(text: &str) -> Result<TokenFile, String> {
         let mut users = HashMap::new();
         for (number, line) in text.lines().map(str::trim).enumerate() {
-            // Spreadsheets save an empty row as its separators.
+            // Spreadsheets save an empty row as a line of commas.
             if line.chars().all(|letter| letter == ',') {
                 continue;
             }

@@ -83,7 +83,7 @@ impl Trust<'_> {
     }
 }
 
-/// Connects to a server. `tls` has the name that its certificate must have.
+/// Connects to a server. `tls` includes the name that the server's certificate must have.
 ///
 /// # Errors
 /// Says why the connection failed. Errors that clients recognize use the same text as Kubernetes.

@@ -60,8 +60,8 @@ impl<'p> Pod<'p> {
         self.containers(&|own| Vec::from_iter(is_forbidden(own.security_context()).then(String::new)))
     }
 
-    /// The pod and the containers for whose security context `forbidden` returns a value. `forbidden` must check a
-    /// field that both kinds of context have.
+    /// Applies `forbidden` to the security contexts of the pod and its containers. Each returned value marks an
+    /// offender. `forbidden` must check a field that both kinds of context have.
     pub(super) fn contexts(
         &self,
         forbidden: &dyn Fn(SecurityContext<'p>) -> Option<&'p str>,

@@ -325,7 +325,7 @@ impl Controllers {
         }
     }
 
-    /// Examines deleted volumes again, which may no longer be in use.
+    /// Re-examines the volumes that are being deleted, since they may no longer be in use.
     fn volumes(&mut self) {
         let ending: Vec<Work> =
             self.ending.iter().filter(|work| matches!(work, Work::Volume(_))).cloned().collect();

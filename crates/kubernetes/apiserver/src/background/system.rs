@@ -172,7 +172,7 @@ fn plural(kind: &str) -> &'static str {
     }
 }
 
-/// Converts a row of the table to an object.
+/// Converts a row of `tables::DEFAULT_RBAC` to an object.
 fn role(row: &mut Value) -> Value {
     let Value::Object(map) = row else { return Value::Null };
     map.remove("kind");

@@ -88,7 +88,8 @@ fn nulls_of(value: &Value) -> Option<Value> {
     (!found.is_empty()).then_some(Value::Object(found))
 }
 
-/// Other writes of a custom resource drop a null that its schema does not allow. In an apply, validation refuses it.
+/// Other writes of a custom resource drop nulls that the schema does not allow. An apply restores them, so that
+/// validation refuses them.
 fn restore_nulls(value: &mut Value, nulls: Value) {
     let Value::Object(nulls) = nulls else { return };
     for (name, below) in nulls {

@@ -137,7 +137,7 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
     // deletes first.
     let is_container = marked != *old;
     if deadline.is_some() || hooks::takes_policy(call) {
-        // For other kinds, and for repeated deletions, the legacy `orphanDependents: false` means background deletion.
+        // Except in the first deletion of a namespace, the legacy `orphanDependents: false` means background deletion.
         let waits = call.is_of_namespaces()
             && deadline.is_none()
             && deletion.view().orphan_dependents().opt() == Some(false);

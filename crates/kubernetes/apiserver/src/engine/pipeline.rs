@@ -155,7 +155,7 @@ pub(super) fn complete(
     }
     strategy.prepare(object, old, &cx);
     let mut causes = strategy.validate(object, old, &cx);
-    // Decoding checks the kind only of built-in objects.
+    // Decoding checks the kind only for built-in objects.
     if kind_of(object) != call.resource.kind && causes.iter().all(|cause| cause.field != "kind") {
         causes.push(Cause::invalid(
             "kind",

@@ -77,7 +77,7 @@ impl Ledger {
         total
     }
 
-    /// Keeps only the totals of the resources for whose key prefix `is_needed` returns true.
+    /// Keeps a resource's totals only if `is_needed` returns true for its key prefix.
     pub(super) fn retain(&self, is_needed: impl Fn(&str) -> bool) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|prefix, _| is_needed(prefix));
     }

@@ -43,7 +43,7 @@ pub(super) async fn open(
     Ok(main.with_overrides(overrides))
 }
 
-/// The paths in the store of the resources that `--watch-cache-sizes` turns off.
+/// The store paths of the resources whose cache `--watch-cache-sizes` turns off.
 pub(super) fn uncached_paths(settings: &Settings, built_in: &Catalog) -> Vec<String> {
     let path = |name: &String| {
         let wanted = name.split_once('.').unwrap_or((name, ""));

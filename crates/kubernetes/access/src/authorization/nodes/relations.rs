@@ -14,7 +14,7 @@ use crate::{
     references::{self, MIRROR},
 };
 
-/// The resources from whose objects relations are derived.
+/// The resources whose objects define the relations.
 pub(super) const SOURCES: [BuiltIn; 5] =
     [BuiltIn::PODS, BuiltIn::VOLUMES, BuiltIn::ATTACHMENTS, BuiltIn::SLICES, BuiltIn::POD_CERTIFICATES];
 
