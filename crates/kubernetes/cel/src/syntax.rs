@@ -99,7 +99,7 @@ pub(super) enum Each {
     Filter,
     Map,
     TransformMap,
-    /// `transformMapEntry`, whose expression makes maps that are joined.
+    /// `transformMapEntry`: its expression returns a map for each element, and these maps are merged.
     TransformEntry,
     SortBy,
     /// `cel.bind`, which names one value.

@@ -246,7 +246,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// The type as operand errors show it.
+    /// The type's name in errors about operands.
     pub(super) fn operand(&self) -> String {
         let text = self.to_string().replace(TIMESTAMP, "timestamp").replace(DURATION, "duration");
         text.replace("null_type", "null")

@@ -46,7 +46,7 @@ pub struct Resource {
 pub struct ScalePaths {
     pub wanted: String,
     pub there: String,
-    /// A string, or a selector for built-in kinds. Empty if there is none.
+    /// The field holds a string, or a label selector in built-in kinds. The path is empty if there is no such field.
     pub selector: String,
 }
 

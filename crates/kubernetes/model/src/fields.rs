@@ -5,12 +5,12 @@
 //! - `set`: sets of fields, in the format of these entries
 //! - `node`: how the parts of an object are merged
 //! - `check`: whether a configuration fits its schema
-//! - `compare`: the fields that have changed, and those of a configuration
+//! - `compare`: the fields that have changed, and the fields that a configuration sets
 //! - `merge`: merges a configuration into an object
 //! - `prune`: removes the fields that a manager no longer applies
 //! - `conflicts`: the error for fields of other managers
 //! - `last_applied`: the upgrade from client-side apply
-//! - `scale`: owners of the replicas, as those of a `Scale`
+//! - `scale`: maps the owners of the replica count between an object and its `Scale`
 //! - `overlay`: merges a configuration without owners
 
 mod check;

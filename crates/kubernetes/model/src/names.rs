@@ -49,10 +49,10 @@ pub enum Format {
     PortName,
     HttpHeaderName,
     Percent,
-    /// Like `LegacyIp`, and IPv6 only in its canonical form.
+    /// Like `LegacyIp`, but an IPv6 address must be in canonical form.
     Ip,
     Cidr,
-    /// An address without leading zeros, and not IPv4 written as IPv6.
+    /// An address without leading zeros. IPv4-mapped IPv6 addresses are not allowed.
     LegacyIp,
     /// A CIDR with such an address, which must be the first address of the range.
     LegacyCidr,

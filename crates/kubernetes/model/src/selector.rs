@@ -115,7 +115,7 @@ impl Selector {
         self.fields.iter().find(|term| term.is_equal && term.path == path).map(|term| term.value.as_str())
     }
 
-    /// Also requires a field to have a value.
+    /// Adds the requirement that the field at `path` equals `value`.
     pub fn and_field(mut self, path: &str, value: &str) -> Selector {
         self.fields.push(Term { path: path.to_owned(), is_equal: true, value: value.to_owned() });
         self
@@ -136,7 +136,7 @@ impl Selector {
     }
 }
 
-/// The paths at which a selectable field can be. A few have a name that differs from their path.
+/// The possible paths of a selectable field. A few fields have a name that differs from their path.
 pub fn paths_of(field: &str) -> impl Iterator<Item = &str> {
     let (first, second) = match field {
         "spec.host" => ("spec.nodeName", None),

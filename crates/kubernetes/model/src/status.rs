@@ -249,7 +249,7 @@ impl Status {
         Status { details, ..Status::new(500, "InternalError", format!("Internal error occurred: {why}")) }
     }
 
-    /// An error for which Kubernetes has no reason. Its code is 500, even if the request is at fault.
+    /// An error with an empty `reason`, as in Kubernetes. Its code is 500, even if the request is at fault.
     pub fn unclassified(message: impl Into<String>) -> Status {
         Status::new(500, "", message)
     }

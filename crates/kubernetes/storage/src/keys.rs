@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-/// A hash that replaces a name where a collision only costs time.
+/// A hash that stands in for a name, in places where a collision costs only time.
 pub(crate) fn hash(name: impl AsRef<[u8]>) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(name.as_ref());

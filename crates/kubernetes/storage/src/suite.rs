@@ -141,7 +141,7 @@ async fn a_new_cache_reaches_back_to_the_compaction(store: &Store, resource: &Ar
     let begin = put(store, &key("a"), "1").await;
     let (changed, created) = (put(store, &key("a"), "2").await, put(store, &key("b"), "3").await);
     let deleted = store.delete_if(key("a"), changed).await.unwrap();
-    // Only progress can show that the replay is complete.
+    // The last change is to another key, so only a progress notification can show that the replay is complete.
     put(store, &store.own_key("things/other"), "").await;
     store.compact(begin).await.unwrap();
 

@@ -159,7 +159,7 @@ fn open(items: &mut Vec<Item<'_>>) {
     }
 }
 
-/// Holds the nodes that have not been returned yet, but whose left subtrees have already been.
+/// Holds the nodes whose left subtrees have been returned, but which have not been returned themselves.
 pub(crate) struct Iter<'a>(Vec<&'a Node>);
 
 impl<'a> Iterator for Iter<'a> {

@@ -10,7 +10,7 @@ use crate::{
     syntax::{Expr, Literal, Node},
 };
 
-/// Cost of creating one requirement of a selector, which has at least two characters.
+/// Cost of creating one requirement of a selector. Each requirement takes at least two characters.
 const REQUIREMENT: f64 = 50.0;
 /// Cost of an authorization check.
 const AUTHORIZATION: u64 = 350_000;

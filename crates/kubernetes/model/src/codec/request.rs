@@ -99,7 +99,7 @@ impl<'a> BodyKind<'a> {
         })
     }
 
-    /// Converts the object of a client to the schema. The second value contains warnings.
+    /// Converts a client's object to the schema. The second value contains warnings.
     ///
     /// # Errors
     /// `BadRequest` for another kind, for values of the wrong type, and in strict validation for unknown and duplicate

@@ -30,7 +30,7 @@ pub struct Raw<'a> {
 }
 
 impl<'a> Raw<'a> {
-    /// An object without a key, which is enough unless it is encrypted.
+    /// An object without its key. The key is needed only if the object is encrypted.
     pub fn bare(bytes: &'a [u8], revision: i64) -> Raw<'a> {
         Raw { key: &[], bytes, revision }
     }

@@ -34,7 +34,7 @@ fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value>
     let names: Vec<String> = wanted.iter().map(|element| keys.name_of(element)).collect();
     let indexes: BTreeMap<&str, usize> =
         names.iter().enumerate().map(|(at, name)| (name.as_str(), at)).collect();
-    // For each element of the configuration, the elements of the object with its name, and their indexes.
+    // For each element of the configuration: the object's elements that have the same name, with their indexes.
     let mut shared: Vec<Vec<(usize, Value)>> = vec![Vec::new(); wanted.len()];
     let mut others = Vec::new();
     for (at, element) in list.into_iter().enumerate() {
@@ -52,7 +52,7 @@ fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value>
         merged
             .extend(std::iter::from_fn(|| others.next_if(|(at, _)| *at < position)).map(|(_, other)| other));
         merged.extend_from_slice(&wanted[placed..index]);
-        // The configuration replaces several elements that have the same name.
+        // If several stored elements have this name, the configuration replaces them all.
         let only = before.pop().filter(|_| before.is_empty()).map(|(_, element)| element);
         merged.push(merge(node.element(), only.unwrap_or_default(), &wanted[index]));
         placed = index + 1;

@@ -11,7 +11,7 @@ use crate::{
     object::{meta, meta_mut},
 };
 
-/// Maximum number of entries for updates. The oldest are merged into one entry per version, under the name below.
+/// Maximum number of entries for updates. The oldest are merged into one entry per version, named `ANCIENT`.
 const UPDATERS_MAX: usize = 10;
 const ANCIENT: &str = "ancient-changes";
 

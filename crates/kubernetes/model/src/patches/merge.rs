@@ -1,5 +1,6 @@
 //! JSON merge patches (RFC 7386). Null removes a field.
-//! `json-patch` would add two crates for this one function, because its JSON patches do not fit (see `json`).
+//! The `json-patch` crate would add two dependencies for just this function: its JSON patches differ from those of
+//! Kubernetes (see `json`), so they could not be used.
 
 use serde_json::{Map, Value};
 

@@ -128,7 +128,7 @@ fn invalid_messages_are_refused_without_a_panic() {
     assert!(decode(id, &[0xff; 20]).is_err());
     // A number instead of a message.
     assert!(decode(id, b"\x08\x01").is_err());
-    // `write_json` refuses messages that encoders do not write, and `decode` reads them.
+    // `write_json` refuses damaged messages, and forms that encoders do not write. It leaves both to `decode`.
     for unusual in [&b"\x08\x01"[..], b"\x0a\x00\x0a\x00", b"\x0a\x03\x32\x015", b"\x12\x00", &[0xff; 20]] {
         assert!(write_json(id, unusual, "", 7, &mut Vec::new()).is_err(), "{unusual:?}");
     }

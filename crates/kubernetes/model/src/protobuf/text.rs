@@ -18,8 +18,8 @@ pub struct Unusual;
 
 type Written = Result<(), Unusual>;
 
-/// Appends an object as JSON, with the same fields as from [`super::decode`]. `begin` contains additional fields in JSON,
-/// which come first. `revision` becomes the resource version, which stored objects do not have.
+/// Appends an object as JSON, with the same fields that [`super::decode`] returns. `begin` contains additional fields
+/// in JSON, which come first. `revision` becomes the resource version, which stored objects do not have.
 pub fn write_json(id: TypeId, message: &[u8], begin: &str, revision: i64, out: &mut Vec<u8>) -> Written {
     let mut writer = Writer { out, version: Some(format!("\"resourceVersion\":\"{revision}\"")) };
     writer.object(TYPES.get(id), message, begin, DEPTH_MAX)?;
@@ -37,7 +37,7 @@ struct Writer<'o> {
 struct Open {
     ty: &'static Type,
     is_first: bool,
-    /// One bit for each field in `zero`, which is set once the field is written.
+    /// One bit for each field in `zero`. A bit is set once its field is written.
     written: u64,
 }
 

@@ -35,7 +35,7 @@ pub(super) fn build(text: &str, reports_merged: bool) -> Result<Read, String> {
         Event::StreamEnd => Value::Null,
         first => builder.value(first, 0)?,
     };
-    // The parser finds text after the value when it looks for the end of the document.
+    // Reading the end of the document makes the parser detect any text after the value.
     builder.next()?;
     Ok(Read { value, duplicates: builder.duplicates })
 }

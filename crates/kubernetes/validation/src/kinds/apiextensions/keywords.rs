@@ -28,7 +28,7 @@ fn unsupported(schema: Schema<'_>) -> [Node<'_>; 6] {
     ]
 }
 
-/// The schemas nested in unsupported keywords whose errors are also reported.
+/// The schemas nested in unsupported keywords. Errors in these schemas are reported too.
 fn unsupported_children(schema: Schema<'_>) -> Vec<Schema<'_>> {
     let maps = [schema.definitions(), schema.dependencies().cast()];
     let tuple = schema.items().cast::<List<'_, Schema<'_>>>();

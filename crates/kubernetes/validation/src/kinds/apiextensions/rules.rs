@@ -161,7 +161,7 @@ impl Walk<'_> {
             .that(uses_old, "may not be set if oldSelf is not used in rule");
     }
 
-    /// Shows the whole rule.
+    /// Adds an error that shows the whole rule.
     fn refuse(&mut self, rule: ValidationRule<'_>, part: Text<'_>, why: &str) {
         self.e.invalid_shown(part, &go_struct(rule), why);
     }

@@ -1,4 +1,4 @@
-//! Persistent volume claims. Stateful sets and ephemeral volumes have templates of their spec.
+//! Persistent volume claims. Stateful sets and ephemeral volumes contain templates of a claim's spec.
 
 use kube_model::api::core_v1::{
     PersistentVolumeClaim as Claim, PersistentVolumeClaimMut as ClaimMut, PersistentVolumeClaimSpec as Spec,

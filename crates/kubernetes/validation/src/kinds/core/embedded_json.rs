@@ -1,4 +1,4 @@
-//! JSON inside of a string, as in the secrets of registries and in some annotations.
+//! JSON inside a string, as in image pull secrets and in some annotations.
 
 use serde_json::Value;
 

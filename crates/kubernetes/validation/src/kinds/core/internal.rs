@@ -11,7 +11,7 @@ use similar::TextDiff;
 
 use crate::prelude::*;
 
-/// First words of names that Go writes in capitals.
+/// Words that Go writes in capitals at the start of a name.
 const ACRONYMS: [&str; 22] = [
     "api", "aws", "csi", "dns", "fc", "fs", "gce", "gmsa", "grpc", "http", "ip", "iqn", "iscsi", "nfs", "os",
     "pd", "rbd", "se", "ssl", "tcp", "tty", "uid",

@@ -148,7 +148,7 @@ fn is_same_affinity(affinity: VolumeNodeAffinity<'_>, old: VolumeNodeAffinity<'_
     affinity.same(renamed.read())
 }
 
-/// Validates the spec that an attachment has for a volume that is defined in a pod.
+/// Validates the spec of a pod's inline volume, as it appears in a volume attachment.
 pub(crate) fn inline(spec: PersistentVolumeSpec<'_>, e: &mut Errors) {
     const NOT_INLINE: &str = "may not be specified in the context of inline volumes";
     e.check(spec.claim_ref()).forbidden(NOT_INLINE);

@@ -28,7 +28,7 @@ impl Subresource for Resize {
         if sent.containers().len() != old.containers().len()
             || sent.init_containers().len() != old.init_containers().len()
         {
-            // Validation will refuse this and report all of its errors.
+            // The sent spec is kept, so that validation refuses it and reports all of its errors.
             return spec.copy_from(sent);
         }
         spec.copy_from(old);
