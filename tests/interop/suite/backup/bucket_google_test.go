@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// serviceAccount returns a new key, and the file with it.
+// serviceAccount returns a new public key, and the path of a credentials file with its private key.
 func serviceAccount(t *testing.T) (*rsa.PublicKey, string) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)

@@ -342,8 +342,8 @@ func (s stores) slowCompletion(t *testing.T) {
 	s.large.roundTrip(t, "s3://backups/slow")
 }
 
-// rclone uses a server that answers a listing of uploads with an error when there are none, and a
-// request for a range with the status 200.
+// rclone uses a server with two quirks: listing uploads fails when there are none, and range requests
+// get status 200.
 func (s stores) rclone(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "backups"), 0o700))
@@ -362,7 +362,7 @@ func (s stores) rclone(t *testing.T) {
 	s.large.roundTrip(t, "s3://backups/large")
 }
 
-// release continues the backup of an earlier release, whose program BACKUP_RELEASE names.
+// release continues a backup made by an earlier release. BACKUP_RELEASE is the path of its binary.
 func (s stores) release(t *testing.T) {
 	program := os.Getenv("BACKUP_RELEASE")
 	if program == "" {

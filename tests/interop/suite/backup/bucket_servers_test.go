@@ -219,7 +219,7 @@ func mac(key []byte, text string) []byte {
 	return sum.Sum(nil)
 }
 
-// signed sends a request to a server of S3's protocol, with the key of its administrator.
+// signed sends a request to an S3-compatible server, signed with its administrator's key.
 func (u upstream) signed(service, method, path string, query url.Values, header variables, body []byte) *answer {
 	escape := func(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 	path = strings.ReplaceAll(escape(path), "%2F", "/")
@@ -243,7 +243,7 @@ func (u upstream) signed(service, method, path string, query url.Values, header 
 	return u.pass(r, body)
 }
 
-// ask is [upstream.signed] for a request of S3 that must succeed.
+// ask is [upstream.signed] for an S3 request that must succeed.
 func (u upstream) ask(t *testing.T, method, path string, query url.Values, header variables, body string) *answer {
 	t.Helper()
 	got := u.signed("s3", method, path, query, header, []byte(body))

@@ -28,7 +28,7 @@ func keysOf(t *testing.T, c *harness.Client) *pb.RangeResponse {
 	return &pb.RangeResponse{Kvs: list.Kvs}
 }
 
-// startSource starts a cluster with this many values of one MiB, and a small one.
+// startSource starts a cluster with this many values of one MiB, and one small value.
 func startSource(t *testing.T, large int) source {
 	t.Helper()
 	server := harness.Start(t, harness.MustTarget(t), harness.Options{})

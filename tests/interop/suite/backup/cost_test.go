@@ -22,8 +22,8 @@ import (
 )
 
 // BenchmarkCost measures a member's CPU time for each put at a fixed rate, with and without a backup.
-// BACKUP_ARGS has more flags for the one with a backup, such as --backup-compress. The results are
-// shown in docs/backup-reference.md.
+// BACKUP_ARGS has more flags for the run with a backup, such as --backup-compress. The results are shown in
+// docs/backup-reference.md.
 func BenchmarkCost(b *testing.B) {
 	rounds := number("BACKUP_ROUNDS", 1)
 	seconds := number("BACKUP_SECONDS", 30)

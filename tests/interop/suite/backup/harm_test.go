@@ -27,7 +27,7 @@ type sample struct {
 	server  *harness.Server
 	client  *harness.Client
 	cluster string
-	// earlier is a copy from the time when half of it was written.
+	// earlier is a copy of the objects, taken halfway through writing the backup.
 	objects, earlier objects
 	offers           offered
 	ended            time.Time
@@ -121,7 +121,7 @@ func (s *sample) running(t *testing.T) objects {
 	return all
 }
 
-// harmed is a backup while it is damaged.
+// harmed is a backup that the test is damaging.
 type harmed struct {
 	random  *rand.Rand
 	victim  *sample

@@ -93,8 +93,8 @@ func TestRepairs(t *testing.T) {
 	}
 }
 
-// TestUnreachable takes the location of a running backup away. Nothing may call the backup safe
-// until it is back.
+// TestUnreachable makes the location of a running backup unreachable. The backup must not be reported
+// as safe until the location is back.
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -215,7 +215,8 @@ func TestFullDatabase(t *testing.T) {
 	})
 }
 
-// TestNoQuorum backs up the last member of three: the changes that the backup lacks, and a full backup.
+// TestNoQuorum backs up the two survivors of a five-member cluster. Each must supply the changes that
+// its backup lacks, and a full backup.
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	ours := harness.MustTarget(t)

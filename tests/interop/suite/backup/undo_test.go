@@ -410,7 +410,7 @@ func TestUndoLeavesNoCopy(t *testing.T) {
 	}
 }
 
-// TestUndoWithLogin needs only the permission for the prefix.
+// TestUndoWithLogin checks that an undo needs permission only for the prefix.
 func TestUndoWithLogin(t *testing.T) {
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
 		tls, err := harness.NewTLS(t.TempDir(), "root")

@@ -103,7 +103,7 @@ func (h *hashes) end() {
 	h.wait.Wait()
 }
 
-// await waits until n more multiples were compared, and the compactions that follow them.
+// await waits until n more multiples have been compared, and the compactions that follow them are done.
 func (h *hashes) await(g *group, n int) {
 	g.Helper()
 	h.mu.Lock()

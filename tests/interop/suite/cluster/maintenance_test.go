@@ -62,7 +62,7 @@ func (d database) put(key string, bytes int) error {
 	return err
 }
 
-// fill writes versions of this many keys until one is refused.
+// fill keeps overwriting this many keys until a put is refused for lack of space.
 func (d database) fill(keys, bytes int) {
 	d.t.Helper()
 	var err error

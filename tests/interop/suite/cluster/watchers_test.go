@@ -40,8 +40,8 @@ func TestWatchersAndLeases(t *testing.T) {
 	t.Parallel() // It mostly waits for leases to expire.
 	mixes := []string{"ttt", "ett"}
 	if *watchersFlag > 1000 {
-		// The normal run omits etcd alone, because its behaviour is known. The long run includes
-		// it.
+		// The normal run omits the etcd-only cluster, because its behaviour is known. The long run
+		// includes it.
 		mixes = append(mixes, "eee")
 	}
 	for _, mix := range mixes {

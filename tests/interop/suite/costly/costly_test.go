@@ -199,7 +199,7 @@ func (r *run) logIn(data Data, ranges int) {
 	r.probes.Token = login.Token
 }
 
-// send makes each request while the probes run. Each watch must receive one revision of it.
+// send makes each request while the probes run. Each watch must receive one revision per request.
 func (r *run) send(requests []Request, watches []*pb.WatchCreateRequest) {
 	only, err := regexp.Compile(os.Getenv("COSTLY_ONLY"))
 	r.check(err)

@@ -33,7 +33,7 @@ func (d Data) value(n int) []byte {
 	return fmt.Appendf(make([]byte, d.ValueBytes-8, d.ValueBytes), "%08x", uint32(n)*2654435761)
 }
 
-// Within returns the number of keys whose values have at most this size together.
+// Within returns how many values fit into this number of bytes, up to the number of keys.
 func (d Data) Within(bytes int) int {
 	return min(d.Keys, bytes/d.ValueBytes)
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// smallBytes is the size of messages that are always kept.
+// smallBytes is how many bytes at the start of a message are always kept.
 const smallBytes = 4 << 10
 
 // Raw is a reply that is not decoded. Decoding millions of pairs would take CPU time from the member.

@@ -77,7 +77,7 @@ func shapes(d Data) []shape {
 	return all
 }
 
-// compares returns comparisons over all keys that are true, so that none short-circuits.
+// compares returns comparisons that cover all keys and are all true, so that none short-circuits.
 func compares(count int, target pb.Compare_CompareTarget) []*pb.Compare {
 	compare := &pb.Compare{Key: First, RangeEnd: End, Target: target, Result: pb.Compare_GREATER}
 	if target == pb.Compare_VALUE {

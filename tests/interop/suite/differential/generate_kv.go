@@ -32,8 +32,8 @@ func (g *generator) delete() planned {
 	return g.call(mDelete, g.deleteRequest(4), "DeleteRange")
 }
 
-// deleteRequest returns a random delete. wide is the percentage that delete all keys from a key on.
-// It is small, because an empty store tests little.
+// deleteRequest returns a random delete. wide is the percentage that get an arbitrary range end,
+// which may cover all keys. It is small, because an empty store tests little.
 func (g *generator) deleteRequest(wide int) *pb.DeleteRangeRequest {
 	r := &pb.DeleteRangeRequest{Key: g.key(), PrevKv: g.marked(30, "delete/prev_kv")}
 	switch {

@@ -33,7 +33,7 @@ type unary struct {
 	as string
 	// hasLeader adds the metadata that requires a leader.
 	hasLeader bool
-	// scrub removes values that each server chooses freely from the reply.
+	// scrub clears those fields of the reply whose values each server chooses freely.
 	scrub func(proto.Message)
 }
 

@@ -48,8 +48,8 @@ func (w watchCancel) run(_ context.Context, s *side) outcome {
 
 func (w watchCancel) String() string { return fmt.Sprintf("stream %d: cancel %d", w.slot, w.id) }
 
-// watchProgress requests progress repeatedly until there is a reply. If no reply may come, it
-// requests progress once.
+// watchProgress requests progress repeatedly until there is a reply. If the server must not reply,
+// it requests progress only once.
 type watchProgress struct {
 	slot     int
 	answered bool

@@ -50,7 +50,7 @@ type watcherLog struct {
 	notify bool
 	// parts is true while a fragmented reply is incomplete.
 	parts bool
-	// compacted is the revision in a cancellation because of a compaction, or 0.
+	// compacted is the compacted revision with which the watcher was canceled, or 0.
 	compacted int64
 }
 

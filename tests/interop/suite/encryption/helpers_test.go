@@ -178,7 +178,7 @@ func reaches(t testing.TB, s *harness.Server, wanted func(keyStatus) bool) {
 	})
 }
 
-// pair returns the marked key and value with a number. Some values need several pages.
+// pair returns the nth key and value, which contain markers. Some values need several pages.
 func pair(n int) (key, value string) {
 	value = fmt.Sprintf("%s%d", valueMarker, n)
 	if n%16 == 0 {

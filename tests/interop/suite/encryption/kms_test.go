@@ -64,7 +64,7 @@ func (p *plugin) change(change func()) {
 func (p *plugin) start(t *testing.T) {
 	p.server = service.NewGRPCService(p.socket, limit, p)
 	go func(server *service.GRPCService) { _ = server.ListenAndServe() }(p.server)
-	// The server sends its first frame when it serves.
+	// Wait for the first frame, which shows that the server is ready.
 	until(t, func() error {
 		conn, err := net.Dial("unix", p.socket)
 		if err == nil {

@@ -20,9 +20,9 @@ type state struct {
 
 // search is a state of the search for an order.
 //
-// Deletes without a reply differ only in their start, so if any order explains the history, one that
-// has them in the order of their starts does too. Trying only that order avoids a search through all
-// their subsets: a cluster without a leader refuses dozens in a second.
+// Unanswered deletes differ only in their start times. So if any order explains the history, an
+// order with these deletes sorted by start time does too. Trying only that order avoids a search
+// through all their subsets: a cluster without a leader refuses dozens in a second.
 type search struct {
 	state
 	// deletes is the number of such deletes so far.

@@ -136,7 +136,7 @@ func (x *trial) pause(t *testing.T, d time.Duration, from int) {
 	t.Logf("members, the leader first: %v; paused: %v", members, some)
 	since := x.Now()
 	x.stop(t, some)
-	// After a short pause, the other members need not have noticed it.
+	// The other members may not notice a short pause.
 	if d > time.Second {
 		x.serves(t, slices.DeleteFunc(slices.Clone(members), func(m int) bool { return slices.Contains(some, m) })...)
 	}

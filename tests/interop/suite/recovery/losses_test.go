@@ -365,7 +365,7 @@ func (h *history) keepCopy(n int) {
 func (h *history) rollBack() {
 	members := h.some(len(h.members))
 	// Only other members can reveal that a directory is old, so the chosen member must know a current
-	// one.
+	// member.
 	at := slices.IndexFunc(members, func(n int) bool {
 		old, found := h.copies[n]
 		if len(old.members) == 1 {

@@ -368,7 +368,8 @@ func (w *world) write() {
 	w.watch(up[0])
 }
 
-// insist retries a command that the cluster refuses until its members have been connected for a while.
+// insist retries a command until it succeeds. The cluster refuses some commands until its members have
+// been connected for a while.
 func (w *world) insist(args ...string) string {
 	w.Helper()
 	var said string

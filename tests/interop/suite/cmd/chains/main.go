@@ -10,9 +10,9 @@
 //	host       that the client connects to; empty if the chain is a client's
 //	trusted    certificates in base64, separated by commas
 //	presented  the same, the leaf first
-//	error      of Go; empty if it accepts the chain
+//	error      Go's error; empty if Go accepts the chain
 //	deviation  why we refuse a chain that Go accepts (deviations.go); usually empty
-//	user       the common name and the organizations of an accepted leaf, like the certificates
+//	user       the common name and the organizations of an accepted leaf, encoded like the certificates
 //	changes    what makes this chain differ from a plain one
 package main
 
@@ -64,7 +64,7 @@ func verify(trusted, presented [][]byte, host string) ([][]*x509.Certificate, er
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	}
 	for _, der := range trusted {
-		// etcd does not start with such a certificate in its file, so it never trusts one.
+		// etcd does not start if its CA file has an unparsable certificate, so it never trusts one.
 		if root, err := x509.ParseCertificate(der); err == nil {
 			options.Roots.AddCert(root)
 		}
@@ -80,7 +80,7 @@ func verify(trusted, presented [][]byte, host string) ([][]*x509.Certificate, er
 }
 
 // search returns all paths. Go gives up after 100 signatures, even if it has found a valid path, while we stop at the
-// first valid path (contract/deviations.tsv). In that case Go is asked again without each of others[from:] in turn.
+// first valid path (contract/deviations.tsv). If Go gives up, it is asked again without each of others[from:] in turn.
 func search(leaf *x509.Certificate, others []*x509.Certificate, from int, options x509.VerifyOptions) ([][]*x509.Certificate, error) {
 	options.Intermediates = x509.NewCertPool()
 	for _, other := range others {

@@ -73,7 +73,7 @@ func (c *certificate) sign(k *keys) []byte {
 	return sequence(content, algorithm, must(asn1.Marshal(asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)})))
 }
 
-// algorithm returns the identifier of the signature (RFC 4055, 5758, 8410) and the options that make it.
+// algorithm returns the signature algorithm's identifier (RFC 4055, 5758, 8410) and the options for signing.
 func (c *certificate) algorithm() ([]byte, crypto.SignerOpts) {
 	null := asn1.NullBytes
 	switch c.issuer.key.(type) {

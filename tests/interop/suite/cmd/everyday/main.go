@@ -117,7 +117,7 @@ func (l *load) fill() {
 		})
 	}
 	done.Wait()
-	// A member that is behind would send these writes to its watcher.
+	// Wait for each member to catch up. Otherwise it would send these writes to the watch that is opened next.
 	for _, client := range l.clients {
 		l.get(client)
 	}

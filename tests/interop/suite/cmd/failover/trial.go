@@ -27,8 +27,8 @@ type trial struct {
 }
 
 // repeat runs a number of trials. They take turns, so that they do not disturb each other, but the next
-// one begins as soon as the clients of this one are stuck. A cluster is reused if there are more trials
-// than clusters, so the fault must then end with a restart of the members.
+// trial begins as soon as the current trial's clients are stuck. A cluster is reused if there are more
+// trials than clusters, so the fault must then end with a restart of the members.
 func repeat(s server, with equipment, count int, fault func(*trial) (figures, error)) ([]figures, error) {
 	all := make([]*cluster, count)
 	if with == (equipment{}) {

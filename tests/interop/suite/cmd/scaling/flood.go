@@ -67,7 +67,7 @@ func flood(s *server) error {
 	return nil
 }
 
-// renew writes the lease until a time, on a connection of its own, and returns the durations.
+// renew keeps writing the lease until end, on a connection of its own, and returns each write's duration.
 func (s *server) renew(user string, end time.Time) (durations []time.Duration, err error) {
 	own := &server{url: s.url, client: newClient()}
 	defer own.client.CloseIdleConnections()

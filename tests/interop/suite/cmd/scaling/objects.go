@@ -85,7 +85,7 @@ func (s *server) underQuota(count int) (cost, error) {
 	return took, errors.Join(err, s.do("DELETE", quotas+"/all", ""))
 }
 
-// watched measures an update of a pod until its node has the event, while other nodes watch, too.
+// watched measures the time from a pod's update until its node has the event, while other nodes also watch.
 func (s *server) watched() error {
 	var costs [2]cost
 	var open []*http.Response

@@ -202,7 +202,7 @@ func (s *server) settle() {
 	}
 }
 
-// growth returns by how many bytes the server's resident memory rises at most during work.
+// growth returns the peak increase in the server's resident memory during work, in bytes.
 func (s *server) growth(work func() error) (int64, error) {
 	dir := fmt.Sprintf("/proc/%d/", s.process.Process.Pid)
 	peak := func() (bytes int64, err error) {

@@ -29,7 +29,7 @@ type Authority struct {
 	certificate *x509.Certificate
 }
 
-// NewAuthority makes one with a new key.
+// NewAuthority creates an authority with a new key.
 func NewAuthority() (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// PodsOfNode is the average in Kubernetes' largest supported cluster.
+	// PodsOfNode is the average number of pods per node in Kubernetes' largest supported cluster.
 	PodsOfNode = 30
 	namespaces = 50
 	// writers is the number of clients that fill the cluster.
@@ -25,7 +25,7 @@ const (
 type Cluster struct {
 	URL       string
 	Authority *Authority
-	// Pod returns the pod with a number.
+	// Pod returns the pod with the given number.
 	Pod func(number int) *corev1.Pod
 
 	admin    *core.CoreV1Client

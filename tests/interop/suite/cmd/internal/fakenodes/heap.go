@@ -13,7 +13,7 @@ const heapOfNode = 1 << 20
 // This one process simulates thousands of machines, and its page faults and GC pauses would count as server latency.
 func ReserveHeap(nodes int) {
 	heap := make([]byte, max(nodes, 1000)*heapOfNode)
-	// Without huge pages, the nodes are only slower.
+	// The error is ignored: without huge pages, the nodes just run more slowly.
 	_ = syscall.Madvise(heap, syscall.MADV_HUGEPAGE)
 	for at := 0; at < len(heap); at += syscall.Getpagesize() {
 		heap[at] = 1
