@@ -22,7 +22,7 @@ use types::Moment;
 use crate::{Run, key, memory::Memory, messages};
 
 const KEYS: u64 = 10_000;
-/// Number of requests that arrive together. A member with 1,000 requests in flight takes about as many.
+/// Number of requests that arrive together. A member with 1,000 requests in flight takes about this many in one turn.
 const AT_ONCE: u64 = 100;
 /// Time between two arrivals, for the core's timers.
 const STEP_NANOS: u64 = 1_000_000;

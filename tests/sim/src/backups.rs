@@ -169,7 +169,7 @@ impl World {
         }
     }
 
-    /// Whether the newest revision can be restored. It must, once all faults have ended.
+    /// Whether the newest revision can be restored. This must hold once all faults have ended.
     pub(crate) fn is_backed_up(&self) -> bool {
         let Some(backups) = &self.backups else { return true };
         // Reading everything is slow, so check the listing first.

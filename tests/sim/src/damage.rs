@@ -215,8 +215,7 @@ impl World {
         }
     }
 
-    /// Before the end of a run, disks work again where possible, and members that are still hurt are
-    /// excluded.
+    /// Before the end of a run, undoes disk damage where possible, and marks members that are still hurt as broken.
     pub(crate) fn end_damage(&mut self) {
         for place in 0..self.machines.len() {
             let machine = &self.machines[place];

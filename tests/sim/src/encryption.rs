@@ -87,7 +87,7 @@ impl Randomness for Secrets {
 #[derive(Debug)]
 pub(crate) struct KeyService {
     secrets: Arc<Secrets>,
-    /// The numbers of its key-encryption keys; the last key is used for wrapping. Empty while it does not answer.
+    /// The numbers of its key-encryption keys; the last key is used for wrapping. Empty during an outage.
     keys: Mutex<Vec<u64>>,
 }
 
@@ -317,7 +317,7 @@ impl World {
     }
 }
 
-/// The number of the one data key that the files have.
+/// Checks that the files use only the current data key, and returns its number.
 fn has_one_key(
     machine: &Machine,
     disk: SimDisk,

@@ -12,7 +12,7 @@ use crate::{
 const CRASH_IOS_MAX: u64 = 300;
 /// A planned read error happens within this many reads, which is about the number of reads at startup.
 const START_READS: u64 = 60;
-/// How often an unstable partition changes.
+/// How many times an unstable partition changes.
 const FLAPS: u64 = 8;
 
 impl World {

@@ -2,8 +2,8 @@
 //! quickly, and the tails of the members' logs diverge.
 //!
 //! In half of the cases, leaders are lost after about the time that a few messages take. In the others, two
-//! consecutive leaders are disconnected with their first entry, so that they compete later. The third leader
-//! is disconnected with its first commit, before any other member has learned of it.
+//! consecutive leaders are disconnected right after their first entry, so that they compete later. The third leader
+//! is disconnected right after its first commit, before any other member has learned of it.
 
 use crate::{
     options::MILLIS,

@@ -235,7 +235,7 @@ impl Load {
         pb::AlarmRequest { action: action as i32, member_id, alarm: alarm as i32 }
     }
 
-    /// An id that some lease may have.
+    /// The id of a lease that may exist.
     pub(crate) fn lease(&mut self) -> i64 {
         if self.leases.is_empty() { 1 } else { *self.random.pick(&self.leases) }
     }

@@ -45,7 +45,7 @@ fn range_of(lock: u64) -> (Bytes, Bytes) {
 impl World {
     pub(crate) fn plan_lockers(&mut self) {
         for number in 0..self.options.lockers {
-            // At least two clients for each lock.
+            // Up to three clients share each lock.
             self.lockers.push(Locker { lock: number as u64 / 3, ..Locker::default() });
             let at = 3 * SECOND + self.load.random.below(SECOND);
             self.heap.plan(at, Event::Client { client: LOCKERS + number });

@@ -39,7 +39,7 @@ pub(crate) struct Machine {
     pub(crate) config: Config,
     /// See [`Options::small_steps`].
     pub(crate) small_steps: bool,
-    /// The configured flags, while `config` is changed because the member replaces a lost member.
+    /// The original flags, saved while `config` holds those for replacing a lost member.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
     /// The disk as opened at the last start, with the keys of an encrypted member.
@@ -80,8 +80,8 @@ pub(crate) struct Machine {
     pub(crate) hurt: Option<Hurt>,
     /// Whether it was ever hurt. One repair may not have found all of the damage.
     pub(crate) was_hurt: bool,
-    /// A bad read made a start set the database aside, and another fault ended that start. The next one finishes
-    /// the repair.
+    /// Whether a start set the database aside after a bad read, and was then interrupted by another fault. The
+    /// next start finishes the repair.
     pub(crate) repair_interrupted: bool,
     /// The damaged bytes, as long as they have not been overwritten.
     pub(crate) damages: Vec<Damage>,

@@ -19,7 +19,7 @@ pub fn choose_no_mutant() {
     choose(None);
 }
 
-/// Enables that bug for the rest of the process. Returns `false` when it does not exist.
+/// Enables the named bug for the rest of the process. Returns `false` when it does not exist.
 pub fn choose_mutant(name: &str) -> bool {
     #[cfg(feature = "mutants")]
     if let Some(mutant) = Mutant::ALL.into_iter().find(|mutant| format!("{mutant:?}") == name) {

@@ -109,7 +109,7 @@ pub(crate) struct Network {
     /// A member to which no appends are delivered, and until when. Appends have their own connection, which
     /// can be blocked while others work.
     stuck: (usize, u64),
-    /// Until when an append is delayed on each connection.
+    /// For each connection, the time until which an append is delayed.
     held: BTreeMap<(usize, usize), u64>,
     /// No forwarded proposal arrives before this time.
     proposals_held: u64,
@@ -168,7 +168,7 @@ impl Network {
         self.proposals_held = until;
     }
 
-    /// Ends all cuts and losses of single connections.
+    /// Restores all connections that are cut or lossy.
     pub(crate) fn mend(&mut self) {
         self.cut.clear();
         self.lossy.clear();

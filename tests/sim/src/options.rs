@@ -236,7 +236,7 @@ impl Options {
         others.chain(faults).chain(ops).collect()
     }
 
-    /// Disables that part. The other options do not change.
+    /// Disables the named part. The other options do not change.
     pub fn leave_out(&mut self, part: &str) {
         match part {
             "membership" => self.membership = false,

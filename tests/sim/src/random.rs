@@ -34,7 +34,7 @@ impl Random {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True with a probability of `parts` in a million.
+    /// True with a probability of `parts_per_million` in a million.
     pub(crate) fn chance(&mut self, parts_per_million: u64) -> bool {
         parts_per_million > 0 && self.below(1_000_000) < parts_per_million
     }

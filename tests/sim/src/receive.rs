@@ -1,5 +1,5 @@
-//! Receives a database like a real transport: it is complete, checked and synced before raft gets the
-//! message.
+//! Receives a database as a real transport does: the file is complete, checked and synced before raft gets
+//! the message.
 
 use std::{io, path::Path, sync::Arc};
 

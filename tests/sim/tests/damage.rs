@@ -31,7 +31,7 @@ fn row(members: usize, kind: FaultKind, seeds: RangeInclusive<u64>) -> Row {
             think: 200_000_000,
             snapshot_count: if seed % 2 == 0 { 50 } else { 10_000 },
             catchup_entries: 50,
-            // With one seed, each size and each kind of damage is encrypted at least once.
+            // Even with one seed, each cluster size and each kind of damage runs with encryption at least once.
             encryption: match (seed as usize + members / 2 + kind as usize) % 2 {
                 0 => Encryption::On,
                 _ => Encryption::Off,

@@ -93,7 +93,7 @@ fn packages_have_what_dpkg_reads() {
 #[test]
 fn a_purge_leaves_the_data_of_another_etcd() {
     let script = String::from_utf8(release().read("packaging/deb/mainstay-etcd/postrm").unwrap()).unwrap();
-    // Runs the script in a temporary root directory with a single program.
+    // Runs the script in a temporary root directory, with only `rm` on the PATH.
     let script = script
         .replace("/run/systemd/system", "ROOT/systemd")
         .replace("/usr/bin/etcd", "ROOT/etcd")

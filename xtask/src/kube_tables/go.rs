@@ -19,7 +19,7 @@ pub(super) struct Package {
     pub(super) registered: Vec<String>,
 }
 
-/// In all expressions of types here, a declared type is written `IMPORT_PATH.Name`.
+/// In all type expressions here, a declared type is written `IMPORT_PATH.Name`.
 #[derive(Debug, Default)]
 pub(super) struct Declaration {
     /// The type that this one is defined as; `None` for a struct.

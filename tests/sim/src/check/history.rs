@@ -1,5 +1,5 @@
-//! Checks linearizability without a search: each answer contains a revision. The answer must be what the
-//! model contains there, and the revision must lie between the call and its answer.
+//! Checks linearizability without a search: each answer contains a revision. The answer must match the model at that
+//! revision, and the revision must have been current between the call and its answer.
 
 use std::collections::BTreeMap;
 

@@ -95,7 +95,7 @@ impl Members {
     }
 }
 
-/// The membership from one entry on.
+/// The membership as of one log entry.
 #[derive(Debug)]
 struct Stand {
     /// The index of the entry.
@@ -148,8 +148,8 @@ impl MemberLog {
         }
     }
 
-    /// An answer must equal the log's result at some position after `index`; for a change, directly after its
-    /// entry.
+    /// An answer must equal the log's result at some position after `index`; for a membership change, the
+    /// position must be directly after the change's entry.
     pub(crate) fn check(&self, index: u64, ask: &Ask, answer: &Answer) -> Checked {
         let made = |list: &[pb::Member], fits: &dyn Fn(&Change) -> bool| {
             let behind = self.since(index).filter(|stand| stand.from > index);

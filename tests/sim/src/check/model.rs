@@ -261,7 +261,7 @@ impl Model {
         range::answer(request, self.pairs(&request.key, &request.range_end, at))
     }
 
-    /// The correct answer to a transaction or deletion without changes when the store is at `revision`.
+    /// The correct answer to a transaction or deletion that changes nothing, with the store at `revision`.
     pub(crate) fn read_only(&mut self, ask: &Ask, revision: i64) -> Answer {
         match ask {
             Ask::Range(request) => Answer::Range(self.range(request, revision)),

@@ -15,7 +15,8 @@ use crate::trace::digest;
 struct Shown {
     /// The member's latest raft state; `None` if it has reported none since its last start.
     figures: Option<RaftFigures>,
-    /// The highest term in a message that must not be sent before its term is durable.
+    /// The highest term in its vote requests, vote responses and append responses. These may only be sent once
+    /// their term is durable.
     promised_term: u64,
     /// The last position that the member has confirmed as durable, and the term at that time.
     promised_log: (u64, u64),
@@ -137,7 +138,7 @@ impl RaftChecks {
             if leader != now.leader {
                 return violation(format!("{leader:x} and {:x} lead in term {}", now.leader, now.term));
             }
-            // A vote may arrive after a later term already has a leader, whose commits this leader need not know about.
+            // A delayed vote can elect this leader after a later term has a leader. It may then lack later commits.
             let newest = self.newest_term_led() == now.term;
             if new && newest && now.leader == id && now.last_index < self.committed() {
                 return violation(format!(

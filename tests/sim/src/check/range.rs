@@ -17,7 +17,7 @@ pub(crate) fn bounds(key: &Bytes, range_end: &Bytes) -> (Bound<Bytes>, Bound<Byt
     (Bound::Included(key.clone()), end)
 }
 
-/// Whether a range contains that key.
+/// Whether a range contains the key `wanted`.
 pub(crate) fn contains(key: &Bytes, range_end: &Bytes, wanted: &[u8]) -> bool {
     match range_end.as_ref() {
         [] => key == wanted,

@@ -33,7 +33,7 @@ pub(crate) struct Watched {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stream {
     Open,
-    /// It was cancelled, because its start was compacted up to this revision.
+    /// It was cancelled, because the history was compacted up to this revision, past its start.
     Compacted(i64),
     /// The permission was missing.
     Refused,

@@ -46,8 +46,8 @@ impl Load {
         }
     }
 
-    /// Operations that do not write any key twice, because `rpc` refuses such transactions. `written` are the
-    /// keys so far.
+    /// Operations that do not write any key twice, because `rpc` refuses transactions that do. `written`
+    /// holds the keys written so far.
     fn ops(&mut self, seen: Seen, written: &mut Vec<Bytes>, depth: u32) -> Vec<RequestOp> {
         let mut ops = Vec::new();
         for _ in 0..self.random.below(5) {
