@@ -10,7 +10,7 @@ use kube_model::{
 
 use crate::prelude::*;
 
-/// The finalizers that need no domain in any kind.
+/// The finalizers that every kind accepts without a domain.
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
 const MANAGER_MAX: usize = 128;
 const SUBRESOURCE_MAX: usize = 256;

@@ -53,7 +53,7 @@ pub(crate) trait Strategy: 'static {
     /// Completes a new object, whose status has been reset.
     fn prepare_create(_new: Self::Mut<'_>, _cx: &Context<'_>) {}
 
-    /// Completes an update, in which the fields that the rules reset have been restored.
+    /// Completes an update. The fields in `Rules::resets` already have their stored values again.
     fn prepare_update(_new: Self::Mut<'_>, _old: Self::Object<'_>, _cx: &Context<'_>) {}
 
     fn warnings(

@@ -34,7 +34,7 @@ type Compiler<'c> = &'c dyn Fn(Schema<'_>, ValidationRule<'_>) -> Result<Program
 
 #[derive(Debug)]
 struct Rule {
-    /// An error if the store was written by a server that knows more syntax.
+    /// An error if the rule was stored by a server that supports more syntax than this one.
     program: Result<Program, String>,
     message: Option<Program>,
     uses_old: bool,
@@ -122,7 +122,7 @@ struct Stopped;
 struct Values<'v> {
     new: &'v Value,
     old: Option<&'v Value>,
-    /// Whether it is nested in an unchanged value. This can be known even when `old` is not.
+    /// Whether `new` is nested in an unchanged value. This can be known even when `old` is not.
     is_same: bool,
 }
 

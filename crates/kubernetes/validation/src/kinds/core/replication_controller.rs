@@ -63,7 +63,7 @@ impl Strategy for ReplicationControllers {
         _: &Context<'_>,
         w: &mut Warnings,
     ) {
-        // After an update, Kubernetes warns of the template that was replaced.
+        // On an update, Kubernetes warns about the old template, not the new one.
         let template = old.map_or(new.spec().template(), |old| old.spec().template());
         workload::warn(new.metadata(), old.map(|old| old.metadata()), template, w);
     }

@@ -24,7 +24,7 @@ const OTHERS: &[&str] = &[
     "services.nodeports",
 ];
 
-/// Each scope with the standard resources that it can limit, and whether a selector can ask for more than its presence.
+/// Each scope, the standard resources that it can limit, and whether a selector may use operators other than `Exists`.
 const SCOPES: [(&str, &[&str], bool); 7] = [
     ("Terminating", OF_PODS, false),
     ("NotTerminating", OF_PODS, false),
@@ -109,7 +109,7 @@ fn is_known(scope: &str) -> bool {
     SCOPES.iter().any(|(known, ..)| *known == scope)
 }
 
-/// Whether no object can be in all of the scopes.
+/// Whether the scopes exclude each other, so that no object can match all of them.
 fn conflict(scopes: &BTreeSet<&str>) -> bool {
     scopes
         .iter()

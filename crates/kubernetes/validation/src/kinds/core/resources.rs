@@ -46,7 +46,8 @@ pub(crate) fn is_native(name: &str) -> bool {
     !name.contains('/') || name.contains("kubernetes.io/")
 }
 
-/// Whether this is an extended resource, such as a device plugin's. A quota must be able to name its requests.
+/// Whether this is an extended resource, such as a device plugin's. The name must stay valid with the prefix
+/// `requests.`, which quotas add.
 pub(crate) fn is_extended(name: &str) -> bool {
     !is_native(name)
         && !name.starts_with("requests.")
@@ -88,7 +89,7 @@ pub(crate) fn container_name(at: &Path, resource: &str, e: &mut Errors) {
 
 pub(crate) fn amount(name: &str, amount: Quantity<'_>, e: &mut Errors) {
     e.check(amount).not_negative();
-    // Amounts count in thousandths, rounded up.
+    // The amount is first rounded up to thousandths.
     let is_whole = rounded(amount.get()) % quantity::ONE == 0;
     e.check(amount).that(is_whole || !(COUNTED.contains(&name) || is_extended(name)), "must be an integer");
 }

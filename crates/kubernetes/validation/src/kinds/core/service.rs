@@ -1,4 +1,4 @@
-//! Services. The server allocates their cluster IPs and node ports, after [`complete`] and before they are prepared.
+//! Services. The server allocates their cluster IPs and node ports after [`complete`] and before it prepares the write.
 
 mod families;
 mod ports;

@@ -70,7 +70,7 @@ pub(crate) fn warn_of_name(metadata: ObjectMeta<'_>, used: &str, w: &mut Warning
     }
 }
 
-/// Warns of the name of a new workload, and of its template whenever it has a new generation.
+/// Warns about the name and the template of a new workload, and about the template again when the generation changes.
 pub(crate) fn warn(
     metadata: ObjectMeta<'_>,
     old: Option<ObjectMeta<'_>>,

@@ -37,7 +37,7 @@ fn extended_resource(field: Text<'_>, e: &mut Errors) {
         .that(name.contains('/'), "a name must be a domain-prefixed path, such as 'example.com/my-prop'")
         .that(!name.contains("kubernetes.io/"), "must not have \"kubernetes.io/\" domain")
         .that(!name.starts_with("requests."), "must not have \"requests.\" prefix");
-    // Quotas name the resource with this prefix.
+    // Quotas add the prefix `requests.`, so the name must stay valid with it.
     Format::QualifiedName
         .problems(&format!("requests.{name}"))
         .into_iter()

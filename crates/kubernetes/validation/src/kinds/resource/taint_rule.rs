@@ -21,7 +21,7 @@ impl Strategy for TaintRules {
         rule.spec().taint().time_added().set_default(Moment::now());
     }
 
-    /// Eviction delays are measured from the time at which the taint got its effect.
+    /// Eviction delays are measured from `timeAdded`, so it is reset if `effect` changes and `timeAdded` does not.
     fn prepare_update(mut rule: DeviceTaintRuleMut<'_>, old: DeviceTaintRule<'_>, cx: &Context<'_>) {
         let (taint, before) = (rule.read().spec().taint(), old.spec().taint());
         if !taint.effect().same(before.effect()) && taint.time_added().same(before.time_added()) {

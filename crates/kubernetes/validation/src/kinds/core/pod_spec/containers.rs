@@ -145,7 +145,8 @@ fn resize_policy(container: Container<'_>, scope: &Scope<'_>, e: &mut Errors) {
     }
 }
 
-/// Validates the uses of the pod's claims. A claim is used as a whole, or each of its requests at most once.
+/// Validates the uses of the pod's claims. A container uses either a whole claim or single requests of it, and each at
+/// most once.
 pub(super) fn claims(resources: ResourceRequirements<'_>, scope: &Scope<'_>, e: &mut Errors) {
     let mut used: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for claim in resources.claims() {

@@ -57,7 +57,7 @@ fn term(term: PodAffinityTerm<'_>, e: &mut Errors) {
     e.check(term.topology_key()).format(Format::QualifiedName);
 }
 
-/// Validates the keys whose values in the pod's own labels are added to a selector.
+/// Validates label keys. The pod's own labels with these keys are added to the selector.
 fn label_keys(keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Errors) {
     if !selector.is_set() {
         e.check(keys).forbidden("must not be specified when labelSelector is not set");

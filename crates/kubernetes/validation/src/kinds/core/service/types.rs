@@ -85,7 +85,7 @@ pub(super) fn drop_fields_of_former_type(mut service: ServiceMut<'_>, old: Servi
             spec.load_balancer_class().clear();
         }
     }
-    // Clients would still use the addresses of the former load balancer.
+    // Otherwise clients would keep using the addresses of the former load balancer.
     service.status().load_balancer().ingress().clear();
 }
 

@@ -39,7 +39,7 @@ impl Subresource for Status {
     fn prepare(mut claim: ResourceClaimMut<'_>, old: ResourceClaim<'_>, _: &Context<'_>) {
         let mut status = claim.status();
         if !status.read().allocation().same(old.status().allocation()) {
-            // Skipping operations on nodes is off by default.
+            // The feature for skipping node operations is disabled by default.
             status
                 .allocation()
                 .devices()

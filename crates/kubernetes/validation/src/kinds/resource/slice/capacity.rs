@@ -42,7 +42,7 @@ fn request_policy(policy: CapacityRequestPolicy<'_>, capacity: Quantity<'_>, e: 
     }
 }
 
-/// Fractions are off by default, so amounts count in whole units, rounded away from zero.
+/// Fractional amounts are disabled by default, so amounts are rounded away from zero to whole units.
 fn units(amount: Quantity<'_>) -> i128 {
     (amount.get() + amount.get().signum() * (quantity::ONE - 1)) / quantity::ONE
 }
