@@ -169,8 +169,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Compares the hashes that compactions have stored, newest first, until one could be compared with all
-    /// members.
+    /// Compares the hashes that compactions have stored, newest first. Stops at the first hash that can be compared
+    /// with all members.
     async fn watch_compactions(&self, interval: Option<Duration>) {
         // The newest revision that was compared with all members.
         let checked = std::cell::Cell::new(0);

@@ -74,7 +74,7 @@ impl Doubt {
 pub(crate) enum Confirmed {
     /// No member has data.
     New,
-    /// A member has data, or may have.
+    /// A member has data, or may have data.
     NotNew,
     /// The process must stop.
     Stopped,

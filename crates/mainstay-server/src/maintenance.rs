@@ -150,7 +150,7 @@ impl Maintainer {
                 return Ok(());
             }
         }
-        // An alarm for an id that is not a member can be cleared without checking a database size.
+        // Alarms for ids that are not members stay active, because they do not depend on any database size.
         for id in alarmed.iter().filter(|id| members.iter().any(|member| member.id == id.0)) {
             let (action, alarm) = (AlarmAction::Deactivate.into(), AlarmType::Nospace.into());
             let reply = self

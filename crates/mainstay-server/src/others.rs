@@ -61,7 +61,7 @@ pub(crate) struct Others {
     own_urls: Vec<String>,
     /// Its peer URLs.
     own_peer_urls: Vec<String>,
-    /// The cluster that was asked so far. All steps must go to the same cluster.
+    /// The cluster that earlier requests went to. All steps must go to the same cluster.
     cluster: Cell<Option<ClusterId>>,
 }
 

@@ -114,8 +114,8 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
     spelling::make_alike(config, &theirs);
     let own = &config.advertise_peer_urls;
     peer::check_joinable(&cluster, own, config.release, plan.way.clone(), config.request_timeout())?;
-    // Otherwise, when this member reads the log, it would refuse entries that the others have accepted,
-    // possibly its own addition.
+    // With more learners than its own limit allows, this member would refuse log entries that the others have accepted,
+    // possibly the entry that adds it.
     if learners.len() > config.learners_max {
         return Err(Rejection::TooManyLearners.into());
     }
@@ -234,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    /// Starts a member of a cluster with a learner at `new`. Returns its URL.
+    /// Starts a fake member whose cluster has a learner at `new`. Returns the fake member's URL.
     fn member(new: &str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

@@ -151,7 +151,7 @@ fn named(dir: PathBuf) -> PathBuf {
     if dir.file_name().is_some() { dir } else { dir.canonicalize().unwrap_or(dir) }
 }
 
-/// Converts a setting to a size in memory. Larger values mean no limit.
+/// Converts a setting to a `usize`. Values that do not fit mean no limit.
 fn size(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

@@ -113,7 +113,7 @@ pub(crate) fn replace(
     }
 }
 
-/// Executes the next step. Returns the members when this one can start.
+/// Executes the next step. Returns the member list once this member can start.
 fn advance(
     others: &Others,
     config: &node::Config,

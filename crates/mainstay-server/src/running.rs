@@ -79,7 +79,7 @@ impl Running {
     pub(crate) fn from_plan(plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
         let storage = &setup.storage;
         let Plan { node: mut config, peers, checks, network } = plan;
-        // Members that start together would wait for each other if their listeners were open already.
+        // Asks before opening the listeners. Otherwise members that start together would wait for each other.
         if let Some(plan) = peers.as_ref().filter(|_| !config.join_existing) {
             peers::ask_cluster(&mut config, plan)?;
         }

@@ -9,9 +9,9 @@ use std::{
 
 use config::{Url, same_places};
 
-/// Replaces the URLs in `config` with the URLs of the `running` members that the member joins, and the advertised URLs
-/// with the spelling in `--initial-cluster`. As in etcd, a joining member advertises the URLs that are listed for its
-/// name, whatever the flag contains.
+/// Respells the URLs in `config`: `--initial-cluster` as the `running` members spell it, if this member joins them, and
+/// the advertised URLs as in `--initial-cluster`. As in etcd, a joining member advertises the URLs that are listed for
+/// its name, whatever `--initial-advertise-peer-urls` says.
 pub(crate) fn make_alike(config: &mut node::Config, running: &[Vec<String>]) {
     let mut pairs: Vec<(String, String)> = pairs(&config.initial_cluster);
     if config.join_existing {

@@ -14,7 +14,7 @@ pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// Clones share the request.
 #[derive(Clone, Debug, Default)]
 pub struct Stop {
-    /// Whether it is a kill; `None` until it is requested.
+    /// Whether the stop is a kill; `None` until a stop is requested.
     state: Arc<(Mutex<Option<bool>>, Condvar)>,
     /// Set when a stop is requested, for code that polls instead of blocking.
     pub(crate) flag: Arc<AtomicBool>,
@@ -53,8 +53,8 @@ impl Stop {
         waited.unwrap_or_else(PoisonError::into_inner).0.is_some()
     }
 
-    /// Waits for the request, or until `ended` returns `true`, which is called twice a second. Returns whether the request
-    /// was made.
+    /// Waits until a stop is requested or `ended` returns `true`. Calls `ended` twice a second. Returns whether a stop
+    /// was requested.
     pub fn wait(&self, mut ended: impl FnMut() -> bool) -> bool {
         while !self.comes_within(WATCH_INTERVAL) && !ended() {}
         self.came()

@@ -78,8 +78,8 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
-/// Makes the allocator reserve address space in small steps if it is limited (`ulimit -d`, `ulimit -v`). Otherwise it
-/// could take nearly all of it at once, and leave none for thread stacks.
+/// If the address space is limited (`ulimit -d`, `ulimit -v`), makes the allocator reserve it in small steps. Otherwise
+/// the allocator could take nearly all of it at once, and leave none for thread stacks.
 extern "C" fn reserve_within_limits() {
     if [Resource::Data, Resource::As].into_iter().any(|resource| getrlimit(resource).current.is_some()) {
         mi_option_set_default(ARENA_RESERVE, LIMITED_ARENA_KIB);

@@ -38,8 +38,8 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>, run_server: RunServer) -
     }
 }
 
-/// Runs a program that only accepts text. etcdctl and Mainstay's own commands also accept keys, values and
-/// file names with any bytes.
+/// Runs a program that only accepts UTF-8 arguments. In contrast, etcdctl and Mainstay's own commands accept any bytes
+/// in keys, values and file names.
 fn as_text(args: &[String], run: impl FnOnce(&[String]) -> ExitCode) -> ExitCode {
     match args.iter().find(|argument| !words::is_text(argument)) {
         None => run(args),

@@ -288,7 +288,7 @@ fn custom_resources_can_be_created_changed_and_deleted() {
     assert_eq!(first["spec"], json!({"title": "Emma", "copies": 1}));
     assert_eq!(api.admin_asks("POST", BOOKS, "json", &book(json!("Emma"))).0, 409);
 
-    // First changes only the status, then replaces the object with an old revision.
+    // First changes only the status, then tries to replace the object with a stale copy.
     let (code, read) = api.admin_asks(
         "PATCH",
         &format!("{BOOKS}/first/status"),

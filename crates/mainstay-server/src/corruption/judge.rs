@@ -27,7 +27,7 @@ pub(super) struct Own {
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// All compared members are equal. Contains their number.
+    /// All compared members have the same hash. Contains the number of those members.
     Equal(usize),
     /// Not all members could be compared.
     Incomplete,

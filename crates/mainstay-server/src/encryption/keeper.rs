@@ -25,7 +25,7 @@ const AGAIN: Duration = Duration::from_secs(300);
 /// Polls the key source, adopts new keys and starts rotations.
 pub(super) struct Keeper {
     encryption: Encryption,
-    /// Whether the member is stopping. It is locked while keys are changed.
+    /// Whether the member is stopping. The mutex is held while keys are changed.
     stopped: Arc<Mutex<bool>>,
     next_check: Instant,
     /// The problem, and when it was logged.

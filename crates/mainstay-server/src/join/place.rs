@@ -155,7 +155,8 @@ fn hold(ip: IpAddr, client_port: u16) -> Option<Held> {
     ports.into_iter().map(|port| TcpListener::bind((ip, port)).ok()).collect()
 }
 
-/// The stored address of this member, or a newly chosen address. With `peers`, it also determines the peer URLs.
+/// The stored address of this member, or a newly chosen address. `peers` is true if the address will also be used for
+/// the peer URLs.
 fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     let member = &settings.member;
     let config =

@@ -7,7 +7,8 @@ use std::{
 
 use telemetry::log;
 
-/// Less free space is not worth a defragmentation, unless the quota is small: the next writes would use it again.
+/// Minimum free space that is worth a defragmentation, unless the quota is small. The next writes would use up a
+/// smaller amount anyway.
 const FREE_BYTES_MIN: u64 = 16 << 20;
 /// Pauses after defragmentations that reclaimed too little, for example because a snapshot was being sent.
 const RETRY_FIRST: Duration = Duration::from_secs(1);
@@ -107,7 +108,7 @@ pub(super) enum Room {
     Known(Size),
     /// It is running, but does not report its size.
     Unknown,
-    /// It has not answered for this time.
+    /// It has not answered for this long.
     Silent(Duration),
 }
 
