@@ -72,7 +72,7 @@ pub(crate) fn take(
         answer => answer,
     };
     let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;
-    // Without a quorum, the data of any member is better than none, and the seal marks it.
+    // Without a quorum, any member's data is better than none. The seal records that there was no quorum.
     if !without_quorum {
         check_current(revision, now.revision)?;
     }

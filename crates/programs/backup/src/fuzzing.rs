@@ -1,4 +1,5 @@
-//! Exposes the decoders of this crate to `tests/fuzz`. Each function uses what it has decoded as the product does.
+//! Exposes the decoders of this crate to `tests/fuzz`. Each function then uses the decoded data the way the product
+//! does.
 
 use std::{collections::BTreeMap, io::Read, sync::LazyLock};
 

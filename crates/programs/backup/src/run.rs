@@ -229,7 +229,7 @@ async fn hold(
     let waits = async {
         tokio::time::sleep(PAUSE_MIN).await;
         report(Event::Waits);
-        // If the target rejected the lock holder, it would have released the lock by the end of this pause.
+        // A lock holder that the target rejects releases the lock before this pause ends.
         tokio::time::sleep(PAUSE_MAX).await;
         monitor.forget_refusal();
         std::future::pending::<()>().await;

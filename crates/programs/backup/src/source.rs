@@ -25,7 +25,7 @@ const HASH_PATIENCE: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     pub(crate) client: Client,
-    /// Whether the member answers from its own data, which may be behind, and nothing is written.
+    /// If set, the member answers from its own data, which may be behind, and nothing is written to the cluster.
     pub(crate) is_without_quorum: bool,
 }
 

@@ -189,7 +189,8 @@ impl Undo {
         Journal::open(Private::open()?.journal(self.header(client).await?.cluster_id, &self.prefix))
     }
 
-    /// The differences of an unfinished undo, as they were confirmed. Only the target, the prefix and the key are used.
+    /// The differences of an unfinished undo, as they were confirmed. Only the fields `target`, `prefix` and `key` are
+    /// used.
     ///
     /// # Errors
     /// `Misused` if there is no unfinished undo; the errors of a restore; `Cluster`.

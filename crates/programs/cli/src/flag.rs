@@ -1,4 +1,4 @@
-//! The names and types of the flags. Each command declares its own with a description and a default.
+//! The names and types of the flags. Each command declares its own flags, with a description and a default.
 
 use cmdline::typed::{Bool, Int, List, Nanos, Text};
 

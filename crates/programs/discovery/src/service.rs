@@ -12,8 +12,8 @@ use types::MemberId;
 
 use crate::registry::{self, Keys, Registry};
 
-/// The backoff between attempts doubles, up to 2^n seconds for this n. The number of attempts is unlimited, because
-/// the service may start later.
+/// How many times the backoff between attempts doubles: it grows to 2^8 seconds. The number of attempts is unlimited,
+/// because the service may start later.
 const BACKOFF_DOUBLINGS_MAX: u32 = 8;
 /// Delay after a watch ends, before the members are read again.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Listing {
     pub(crate) objects: Vec<(Name, Listed)>,
     pub(crate) documents: Documents,
-    /// Why a document could not be read. It counts as damaged, although it may be intact.
+    /// Why a document could not be read. That document counts as damaged, although it may be intact.
     pub(crate) unread: Option<String>,
 }
 

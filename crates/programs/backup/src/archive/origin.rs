@@ -77,7 +77,7 @@ impl Archive {
     }
 }
 
-/// Adds the keys that changed least often, because they are the most likely to still have their rows.
+/// Adds the keys that changed least often, because they are the most likely to be unchanged in the cluster.
 fn add_keys(records: &[Record<'_>], keys: &mut BTreeSet<Vec<u8>>) {
     let mut versions = BTreeMap::new();
     for record in records {

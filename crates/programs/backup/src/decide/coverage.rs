@@ -160,7 +160,7 @@ impl Coverage {
         if self.ranges.is_empty() {
             return Verdict::Empty;
         }
-        // A time in the future proves nothing either: one of the clocks is wrong.
+        // A time far in the future does not count as recent, because one of the clocks must be wrong.
         let is_recent = |time: Time| time.0.abs_diff(self.checked.0) <= lag_max;
         if self.gaps.last().is_some_and(|gap| gap.is_lost && gap.is_last) {
             Verdict::Incomplete

@@ -117,7 +117,7 @@ pub enum Record<'a> {
     },
     /// The name and the backup for which the delta was written.
     Stamp(Stamp),
-    /// A note of a later release.
+    /// A note that a later release wrote and this one does not understand.
     Unknown,
 }
 

@@ -20,8 +20,9 @@ pub struct Retention {
     pub points: Option<u64>,
 }
 
-/// The time against which the age of restore plans is measured. `known` is an earlier time, since which a monotonic
-/// clock has counted `elapsed` milliseconds. Without this limit, a forward clock jump would expire all plans.
+/// The time against which the age of restore plans is measured: `now`, capped at `known` plus the `elapsed`
+/// milliseconds that a monotonic clock has counted since then. Without the cap, a forward clock jump would expire all
+/// plans.
 pub(crate) fn judged_at(now: Time, known: Option<Time>, elapsed: u64) -> Time {
     known.map_or(now, |known| now.min(Time(known.0.saturating_add(elapsed))))
 }

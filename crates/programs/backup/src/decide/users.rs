@@ -68,8 +68,8 @@ impl Changes {
                 && change.unchanged.zip(time).is_none_or(|(unchanged, time)| unchanged < time)
         };
         let changes = self.0.iter().filter(is_before).filter(|change| change.version > base.users());
-        // When a writer starts, it records every change that is not in a full backup yet a second time, with an earlier
-        // revision. So the latest revision is preferred.
+        // A starting writer records each change again, with an earlier revision, if no full backup contains it yet. So
+        // the record with the latest revision is preferred.
         let Some(last) = changes.max_by_key(|change| (change.version, change.since)) else {
             return UsersFrom::Base;
         };

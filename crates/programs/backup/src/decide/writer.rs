@@ -95,7 +95,7 @@ pub struct Question {
 /// The state of the cluster.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// A time after the answer, so the revision existed at that time.
+    /// A time taken after the answer arrived, so the revision existed at that time.
     pub time: Time,
     /// Its newest revision, from a linearizable read.
     pub revision: i64,
@@ -156,7 +156,7 @@ impl Writer {
     pub fn new(begin: Begin, now: Millis) -> Writer {
         let Begin { lineage, next, full, repairs, state, schedule, check_every, time } = begin;
         let seen = |state: State| Moments { from: state.time, until: state.time, revision: state.revision };
-        // A writer resumes after the newest full backup, so there can be a gap before that.
+        // A writer resumes after the newest full backup, so changes before that backup may be missing.
         let since = full.as_ref().map(|full| {
             let reached = state.filter(|state| state.revision >= full.revision());
             reached.and_then(|state| state.since).unwrap_or(full.revision())

@@ -57,7 +57,8 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Del
 impl DeltaMetadata {
     /// Collects the information about users from the records of a delta.
     pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
-        // Deltas without stamps come from the first release, which did not check the users whenever it recorded a time.
+        // Deltas without stamps come from the first release, in which a recorded time does not imply that the users
+        // were checked.
         let is_checked = matches!(records.last(), Some(Record::Stamp(_)));
         for record in records {
             self.users.add(record);

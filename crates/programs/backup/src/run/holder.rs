@@ -37,7 +37,7 @@ pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own
             blocking(move || activity(&target)).await
         };
         match (looked, &seen) {
-            // If the target also fails here, the holder may not be at fault.
+            // If this process cannot read the target either, the holder may not be at fault.
             (Err(_), _) => seen = None,
             (Ok(activity), Some((last, since))) if activity == *last => {
                 if since.elapsed() >= STUCK && relieve(client, target, name, own).await.unwrap_or(false) {

@@ -106,8 +106,8 @@ impl Monitor {
     pub(super) async fn run(&self, target: &Target, report: &Report) -> Infallible {
         let mut inspector = Inspector::new(target);
         let every = Duration::from_millis(inspector.every());
-        // Wait for the cluster's id, or another cluster's backup could pass the inspection. The wait has a timeout,
-        // because the cluster may be down.
+        // Wait for the cluster's id, because without it another cluster's backup could pass the inspection. The wait
+        // has a timeout, because the cluster may be down.
         let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
         let mut reported = None;
         let mut tell = |found: Inspection| {

@@ -119,7 +119,7 @@ impl Store for Directory {
         // Does not copy the permissions: archives are often read-only, but the copy must be writable.
         let mut from = File::open(self.path.join(name))?;
         if to.is_clear() {
-            // The kernel copies between two files.
+            // Without encryption, the kernel can copy directly from file to file.
             return io::copy(&mut from, &mut make_file(&to.path)?).map(drop);
         }
         io::copy(&mut BufReader::with_capacity(COPY_BYTES, from), &mut to.create()?).map(drop)

@@ -272,8 +272,8 @@ impl Target {
         }
         let body = self.packing.pack(&mut &delta[..], Vec::new());
         let body = body.map_err(|error| Error::Misused(format!("changes cannot be packed: {error}")))?;
-        // Writers that cannot decrypt the delta need the checksums. For unencrypted deltas, they can be computed from the
-        // contents.
+        // Writers that cannot decrypt the delta need the checksums. For an unencrypted delta, writers compute the
+        // checksums from its contents.
         let mask = self.packing.mask.as_ref().filter(|_| form.age);
         packed::write(&delta, form, &body, mask).map_err(Error::Damaged)
     }

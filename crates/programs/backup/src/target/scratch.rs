@@ -55,7 +55,7 @@ impl Drop for Scratch {
 pub(super) fn sweep() -> io::Result<()> {
     for entry in fs::read_dir(std::env::temp_dir())?.flatten() {
         let path = entry.path();
-        // Skips links and directories of other users.
+        // Skips symbolic links, and directories that belong to other users.
         let is_ours = entry.file_name().to_string_lossy().starts_with(SCRATCH)
             && fs::symlink_metadata(&path)
                 .is_ok_and(|about| about.is_dir() && is_own(&about) && is_left(&about));

@@ -154,7 +154,7 @@ impl Leases<'_> {
 mod tests {
     use super::{Action::*, Outcome::*, *};
 
-    /// Leases below 0 have expired.
+    /// In this test, a negative id stands for an expired lease.
     #[test]
     fn leases_decide_what_is_left_out() {
         let pair = |(value, lease): (&'static str, i64)| KeyValue {

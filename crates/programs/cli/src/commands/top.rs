@@ -212,7 +212,7 @@ fn rows_of(busy: &Busy) -> Vec<Row> {
     methods.chain(prefixes).chain(clients).chain(slowest).collect()
 }
 
-/// The settings of the command with a token, with which pages can be fetched as its user.
+/// The command's settings, plus a token for fetching pages as the command's user.
 pub(super) async fn as_user(context: &Context) -> Done<Settings> {
     let settings = context.settings()?;
     let token = Client::open(&settings).await?.token();

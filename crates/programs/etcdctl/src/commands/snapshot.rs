@@ -118,7 +118,7 @@ pub(crate) async fn save(mut context: Context) -> Done {
     }
 }
 
-/// The warning that etcdctl prints since version 3.5.
+/// The warning that etcdctl has printed since version 3.5.
 fn deprecated(command: &str) {
     tell(&format!("Deprecated: Use `etcdutl snapshot {command}` instead.\n\n"));
 }

@@ -1,11 +1,11 @@
 //! Finds the changes that are too recent to be reduced. Their age is measured by the times that writers have recorded,
-//! because clocks can jump and writers can stop for weeks. Neither event should age the last good state.
+//! because clocks can jump and writers can stop for weeks. Neither should make the last good state count as old.
 
 use super::Catalogue;
 use crate::decide::time::{HOUR, Time};
 
-/// Cap on the milliseconds counted between two recorded times. If changes are less frequent than this, they are kept
-/// for longer than the configured period.
+/// Maximum number of milliseconds that are counted between two recorded times. If changes are further apart than this,
+/// they are kept for longer than the configured period.
 const APART: u64 = HOUR;
 
 impl Catalogue {

@@ -112,7 +112,7 @@ impl Authorizer {
     }
 }
 
-/// The settings for a credentials file. With both supported types, the library never queries the metadata service.
+/// The settings for a credentials file. Neither supported type makes the library query the metadata service.
 fn of_file(path: &Path, text: &str) -> Result<GoogleCloudStorageBuilder, String> {
     let shown = path.display();
     let file: serde_json::Value =

@@ -203,7 +203,8 @@ impl Objects {
         let id = client.create_multipart(&path).await.map_err(self.failed(Action::Write))?;
         let sent = self.send_parts(&path, &id, file, piece).await;
         if sent.is_err() {
-            // Frees the space of the uploaded parts. The first error is returned, and `abort_unfinished` tries again.
+            // Frees the space of the uploaded parts. If this fails, `abort_unfinished` tries again later. The caller
+            // gets the upload's error.
             let _ = client.abort_multipart(&path, &id).await;
         }
         sent

@@ -210,7 +210,7 @@ impl Failure {
     pub(super) fn of_credentials(source: &str, error: object_store::Error) -> Failure {
         let failure = Failure::from(error);
         let text = format!("no credentials from {source}: {failure}");
-        // The request has been retried already.
+        // The request for credentials was already retried, so a temporary error becomes permanent here.
         if failure.may_pass() { Failure::Invalid(text) } else { Failure::Unauthorized(text) }
     }
 

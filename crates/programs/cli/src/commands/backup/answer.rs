@@ -19,7 +19,7 @@ pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
         verdict if verdict.loses_writes() => Tone::Bad,
         _ => Tone::Warn,
     };
-    // The texts may come from a member.
+    // The texts are escaped, because they may come from a member.
     let screen = Screen::of_stdout();
     let line = |text: &String| format!("{}\n", screen.hang("  ", &shown(text.as_bytes())));
     let next = Some(format!("do: {}", summary.next)).filter(|_| !summary.next.is_empty());

@@ -226,8 +226,7 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
             Ok(reply) => break u64::try_from(reply.count).unwrap_or_default(),
             Err(error) => error,
         };
-        // If authentication is enabled, the member refuses this request. The refusal also shows that it
-        // works.
+        // If authentication is enabled, the member refuses this request. The refusal still shows that the member works.
         if error.reason() == Some(Reason::NoUser) {
             return Ok(restored.keys);
         }

@@ -7,7 +7,7 @@ use client::{Endpoint, Settings, fetch};
 use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
 
-/// Timeout for the pages of a member. It is short because `status` must also work while members are down.
+/// Timeout for fetching a member's HTTP pages. It is short because `status` must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Lag in milliseconds above which a backup counts as late, for members that run Mainstay's first release.
 const LAG_MAX: u64 = 60_000;

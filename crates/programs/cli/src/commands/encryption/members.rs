@@ -44,7 +44,7 @@ pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Vec
     ask(settings, seen.iter().map(Member::of).collect(), PATIENCE).await
 }
 
-/// Replaces the reports of the members that have not failed yet.
+/// Fetches a new report from each member, except those for which an error is already recorded.
 pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, patience: Duration) -> Vec<Member> {
     let settings = Settings { dial_timeout: patience, request_timeout: Some(patience), ..settings.clone() };
     let mut asked = JoinSet::new();

@@ -113,13 +113,13 @@ fn newest(directory: &Path, descends: bool) -> io::Result<Option<SystemTime>> {
     Ok(found)
 }
 
-/// Whether a file begins like a database and is not shorter than its first page says, or is compressed, encrypted or
-/// archived.
+/// Whether a file may be a snapshot: it is compressed, encrypted or archived, or it begins like a database and is at
+/// least as long as its first page says.
 fn is_snapshot(path: &Path, bytes: u64) -> io::Result<bool> {
     let mut head = Vec::new();
     File::open(path)?.take(512).read_to_end(&mut head)?;
     let is_tar = head.get(TAR.0..).is_some_and(|rest| rest.starts_with(TAR.1));
-    // Binary OpenPGP has no signature.
+    // Binary OpenPGP files have no magic number.
     let is_pgp = path.extension().is_some_and(|end| end == "gpg") && !head.is_empty();
     let word = |at: usize| Some(u32::from_le_bytes(*head.get(at..)?.first_chunk()?));
     let size = word(PAGE_SIZE_AT).zip(word(PAGES_AT)).map(|(page, pages)| u64::from(page) * u64::from(pages));

@@ -18,7 +18,7 @@ use crate::fail::{Done, Failed};
 /// Maximum size of the file in bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const CLUSTERS_MAX: usize = 2000;
-/// Default for the maximum age of the newest snapshot file: a day, and some time to make it.
+/// Default for the maximum age of the newest snapshot file: a day, plus time to take the snapshot.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
 const KEYS: [&str; 11] = [
     "name",
@@ -34,7 +34,7 @@ const KEYS: [&str; 11] = [
     "instance-credentials",
 ];
 
-/// A cluster of the file.
+/// A cluster that the file lists.
 #[derive(Clone, Debug)]
 pub(super) struct Cluster {
     pub(super) name: String,

@@ -164,7 +164,8 @@ fn answer(kind: &'static str, text: String) -> Answer {
     response.into()
 }
 
-/// Targets in the format of Prometheus' file and HTTP discovery: one group for each cluster, or two while it changes to TLS.
+/// Targets in the format of Prometheus' file and HTTP discovery: one group for each cluster, or two for a cluster that
+/// is migrating to TLS.
 pub(super) fn discovery(reports: &[Report]) -> Value {
     let group = |report: &Report, secure: bool| {
         let targets = report.targets.iter().filter(|target| target.secure == secure);
