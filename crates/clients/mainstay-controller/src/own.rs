@@ -43,7 +43,7 @@ impl Own {
         below.map(|(_, revision)| *revision).max().unwrap_or_default()
     }
 
-    /// The last revision that may have changed a key below any prefix. There may be no event for it.
+    /// The last revision that may have changed keys under any prefix. An informer may receive no event for it.
     pub(crate) fn anywhere(&self) -> Revision {
         self.anywhere
     }

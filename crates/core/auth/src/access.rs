@@ -92,8 +92,8 @@ impl Auth {
     /// Checks one permission.
     ///
     /// # Errors
-    /// Returns `UserEmpty` without credentials, `OldRevision` or `PermissionDenied`; for administrative
-    /// permissions `UserNotFound` if the user was deleted.
+    /// Returns `UserEmpty` (no credentials), `OldRevision` or `PermissionDenied`. For administrative permissions,
+    /// returns `UserNotFound` if the user was deleted.
     pub fn check(
         &self,
         subject: &Subject,

@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(RangeSet::union([range("d", "b"), range("d", "d")]), RangeSet::default());
     }
 
-    /// Keys of up to two of the letters `\0`, `a` and `b`, which include all boundaries between neighbours.
+    /// Keys of one or two bytes from `\0`, `a` and `b`. These include adjacent keys, such as `a` and `a\0`.
     fn key() -> impl Strategy<Value = Vec<u8>> {
         prop::collection::vec(prop::sample::select(b"\0ab".to_vec()), 1..=2)
     }

@@ -44,7 +44,7 @@ impl Auth {
 
     /// Grants a permission for a range, or replaces the existing one for exactly this range.
     ///
-    /// Like in etcd, only the first permission with the same start key is compared, so another range with the
+    /// As in etcd, only the first permission with the same start key is compared, so another range with the
     /// same start may be added twice (contract/semantics.md 7.13).
     ///
     /// # Errors

@@ -72,7 +72,7 @@ impl ConfChange {
     /// Decodes the conf change of an entry.
     ///
     /// # Errors
-    /// Returns `Malformed` if the type is unknown, or if a required context is not a member in JSON.
+    /// Returns `Malformed` if the type is unknown, or if a required context is not a JSON-encoded member.
     pub fn from_wire(wire: &raftpb::ConfChange) -> Result<ConfChange, ClusterError> {
         let number = wire.r#type.unwrap_or(0);
         let kind = ConfChangeType::try_from(number)
@@ -121,7 +121,7 @@ impl ConfChange {
     }
 }
 
-/// The member in the conf change's context, and whether the change is a promotion. Like in etcd, a missing id is read
+/// The member in the conf change's context, and whether the change is a promotion. As in etcd, a missing id is read
 /// as 0.
 fn context(wire: &raftpb::ConfChange) -> Result<(Member, bool), ClusterError> {
     let json = MemberJson::parse(wire.context.as_deref().unwrap_or_default())

@@ -28,8 +28,7 @@ pub enum Rejection {
     TooManyLearners,
 }
 
-/// Errors in entries or rows. All but `Rejected` stop every member that runs this binary; etcd panics
-/// instead.
+/// Errors in entries or rows. All but `Rejected` stop every member that runs this binary; etcd panics in these cases.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
     /// A refusal, not a failure.

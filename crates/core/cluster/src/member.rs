@@ -20,7 +20,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates an initial or added member. Its id is computed like in etcd (contract/semantics.md 8.1): SHA-1
+    /// Creates an initial or added member. Its id is computed as in etcd (contract/semantics.md 8.1): SHA-1
     /// of the sorted peer URLs, `token`, and `unix_secs` as a decimal number. Initial members use the cluster
     /// token and no time, and added members use no token but the time.
     pub fn new(name: &str, peer_urls: &[String], token: &str, unix_secs: Option<i64>) -> Member {
@@ -80,7 +80,7 @@ impl Member {
     }
 }
 
-/// A member in JSON from any source. Fields may be missing or null, and unknown ones are ignored.
+/// A JSON-encoded member from any source. Fields may be missing or null, and unknown ones are ignored.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 pub(crate) struct MemberJson {

@@ -102,7 +102,7 @@ impl Cluster {
     /// After `Rejected`, the caller must apply a conf change with the node id 0 to raft and answer the
     /// proposer. After `Malformed`, it must stop.
     pub fn validate(&self, wire: &raftpb::ConfChange) -> Result<ConfChange, ClusterError> {
-        // Like in etcd, a removed id is refused before the context is examined.
+        // As in etcd, a removed id is refused before the context is examined.
         if self.removed.contains(&MemberId(wire.node_id.unwrap_or(0))) {
             return Err(Rejection::IdRemoved.into());
         }
@@ -272,8 +272,8 @@ impl Cluster {
         &self.downgrade
     }
 
-    /// Whether enough started voters remain for the new quorum after a voter is added. A single started voter
-    /// may always add another (contract/semantics.md 8.3).
+    /// Whether enough started voters remain for the new quorum after a voter is added. A cluster with only one voter
+    /// may always add a second, once the first has started (contract/semantics.md 8.3).
     pub fn may_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         (started == 1 && voters == 1) || started >= quorum(voters + 1)

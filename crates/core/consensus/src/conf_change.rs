@@ -163,7 +163,7 @@ impl From<ConfChangeV2> for AnyConfChange {
     }
 }
 
-/// Writes the name in `raftpb`.
+/// Writes the name that `raftpb` uses.
 impl fmt::Display for ChangeKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -188,7 +188,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// Writes the name in `raftpb`.
+/// Writes the name that `raftpb` uses.
 impl fmt::Display for Transition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

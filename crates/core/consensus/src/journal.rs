@@ -39,7 +39,7 @@ impl fmt::Display for Level {
 pub struct LogLine {
     /// The severity.
     pub level: Level,
-    /// The text. Like in etcd, ids are in lower-case hexadecimal.
+    /// The text. As in etcd, ids are in lower-case hexadecimal.
     pub text: String,
 }
 

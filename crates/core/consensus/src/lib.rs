@@ -10,8 +10,8 @@
 //!
 //! # The driver
 //! With asynchronous storage writes ([`Config::async_storage_writes`], the default), entries are sent to
-//! followers before the local write starts. An entry counts towards the quorum only after it is durable, also
-//! on the leader:
+//! followers before the local write starts. An entry counts towards the quorum only after it is durable, even on the
+//! leader:
 //! ```
 //! # use consensus::*;
 //! # use bytes::Bytes;
@@ -75,12 +75,11 @@
 //!
 //! # Differences from upstream
 //! Messages that no correct member sends cause errors, while upstream panics or accepts them. A leader that
-//! is the only voter also commits an entry of its term before it answers reads, because its commit index may
-//! be older than its last crash. Waiting reads are dropped when the leader steps down; readers retry anyway.
-//! A candidate that is removed while votes are counted does not become leader. The driver may bind proposals to
-//! a term ([`RawNode::propose_in_term`]), and apply entries before its own write has completed
-//! ([`RawNode::apply_unstable`]). Two settings save messages: [`Config::acknowledge_commits`] and
-//! [`Config::reader_confirms`].
+//! is the only voter also commits an entry of its term before it answers reads, because a crash may have left its
+//! commit index stale. Waiting reads are dropped when the leader steps down; readers retry anyway. A candidate that is
+//! removed while votes are counted does not become leader. The driver may bind proposals to a term
+//! ([`RawNode::propose_in_term`]), and apply entries before its own write has completed ([`RawNode::apply_unstable`]).
+//! Two settings reduce the number of messages: [`Config::acknowledge_commits`] and [`Config::reader_confirms`].
 
 mod conf_change;
 mod config;

@@ -101,7 +101,8 @@ impl<S: LogStore> RawNode<S> {
     /// after that work is durable. [`RawNode::persisted`] does this for all such messages.
     ///
     /// # Errors
-    /// Returns `UnknownPeer` if this node was removed in the meantime, and `Malformed` for other messages.
+    /// Returns `UnknownPeer` if this node was removed in the meantime, and `Malformed` for a message that this node
+    /// would not send to itself.
     pub fn step_own(&mut self, message: Message) -> Result<(), Error> {
         self.input(|raft| raft.step_own(message))
     }

@@ -70,8 +70,8 @@ impl Timers {
     }
 
     /// Returns up to `limit` checkpoints that are due, earliest first. Leases with more than `interval`
-    /// remaining get another checkpoint scheduled. `granted_secs` returns the full TTL, because a lease that was just
-    /// renewed needs no checkpoint.
+    /// remaining get another checkpoint scheduled. `granted_secs` returns the full TTL. It is used to skip leases that
+    /// were just renewed, which need no checkpoint.
     pub(crate) fn take_checkpoints(
         &mut self,
         now: Moment,

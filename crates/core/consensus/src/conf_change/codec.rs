@@ -1,6 +1,6 @@
 //! The payloads of conf change entries: `raftpb.ConfChange` and `raftpb.ConfChangeV2` in protobuf.
 //!
-//! Written by hand, because this crate has no other use for protobuf. Like in etcd 3.7, the type and the
+//! Written by hand, because this crate has no other use for protobuf. As in etcd 3.7, the type and the
 //! member are always written, and other fields only if they are not zero. Unknown fields are skipped.
 
 use bytes::{BufMut, Bytes, BytesMut};

@@ -13,7 +13,7 @@ pub(super) fn remote(message: &Message, own: u64) -> Result<(), Error> {
     if message.from == NO_NODE || RESERVED_IDS.contains(&message.from) {
         return refuse("a reserved sender");
     }
-    // A forwarded request may return to the member that received it, and has no term.
+    // A forwarded request needs no term, and may come back to the member that first received it.
     if !message.kind.is_forwarded_request() {
         if message.from == own {
             return refuse("itself as sender");

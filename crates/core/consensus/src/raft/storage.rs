@@ -86,7 +86,7 @@ impl<S: LogStore> Raft<S> {
                 );
             }
         }
-        // The contents of a snapshot are committed in any term.
+        // A snapshot contains only committed state, so its acknowledgement is valid in any term.
         if let Some(index) = ack.snapshot {
             core.log.stable_snapshot_to(index);
             self.applied_to(index, 0, 0);

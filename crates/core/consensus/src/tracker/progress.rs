@@ -34,7 +34,7 @@ impl fmt::Display for Flow {
 pub struct Progress {
     /// The highest index that the follower has acknowledged as durable.
     pub matched: u64,
-    /// The first index to send next. Invariant: `matched < next`; the entries between them are in flight.
+    /// The index of the next entry to send. Invariant: `matched < next`; the entries between them are in flight.
     pub next: u64,
     /// How entries are sent.
     pub flow: Flow,
@@ -150,8 +150,8 @@ impl Progress {
         true
     }
 
-    /// Records the rejection of the append after `rejected`, with the follower's hint about where the logs may
-    /// match. Returns `false` if it is outdated.
+    /// Records that the follower rejected the entries after index `rejected`. `hint` is where the logs may match.
+    /// Returns `false` if the rejection is outdated.
     pub(crate) fn retreat(&mut self, rejected: u64, hint: u64) -> bool {
         if self.flow == Flow::Replicate {
             if rejected <= self.matched {

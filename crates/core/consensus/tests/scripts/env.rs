@@ -221,7 +221,7 @@ impl Env {
         Ok(())
     }
 
-    /// Delivers or drops messages to these receivers, of one kind or all. Returns their number.
+    /// Delivers or drops the messages to these receivers, optionally only of one kind. Returns the number of messages.
     pub(crate) fn deliver(&mut self, receivers: &[(u64, bool)], kind: Option<&str>) -> usize {
         let mut count = 0;
         for &(id, drop) in receivers {

@@ -33,7 +33,7 @@ fn grant_checks_id_and_ttl() {
         (1, 9, Err(LeaseError::Exists(LeaseId(1)))),
         (0, 9, Err(LeaseError::NotFound(LeaseId(0)))),
         (5, TTL_SECS_MAX + 1, Err(LeaseError::TtlTooLarge { ttl_secs: TTL_SECS_MAX + 1 })),
-        // Like in etcd, the TTL is checked before the id.
+        // As in etcd, the TTL is checked before the id.
         (1, i64::MAX, Err(LeaseError::TtlTooLarge { ttl_secs: i64::MAX })),
     ] {
         assert_eq!(leases.grant(LeaseId(id), ttl).map(|granted| granted.ttl_secs), expected, "{id} {ttl}");

@@ -86,7 +86,7 @@ impl Leader {
             self.start_read(core, request);
         } else if self.early_reads.len() < READS_WAITING_MAX {
             // Before its first commit, this leader may not know all committed entries (Raft thesis 6.4). That
-            // is also true for a single voter, because its commit index may be older than its last crash.
+            // is also true for a single voter, because a crash may have left its commit index stale.
             self.early_reads.push_back(request);
         }
     }
