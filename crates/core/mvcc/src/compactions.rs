@@ -11,8 +11,7 @@ pub(crate) struct Compaction {
     pub(crate) queued: Option<Target>,
     /// The last finished compaction; -1 before the first.
     pub(crate) finished: i64,
-    /// Once this many operations are committed, the backend contains none of the rows that the compaction `finished`
-    /// deleted.
+    /// Once this many operations are committed, all deletes of the last finished compaction are in the backend.
     pub(crate) finished_ops: u64,
     /// Whether a hash job is running on another thread.
     pub(crate) hashing: bool,
@@ -64,8 +63,7 @@ impl Compaction {
         self.finished
     }
 
-    /// Once this many operations are committed, the backend contains none of the rows that the finished compaction
-    /// deleted.
+    /// Once this many operations are committed, all deletes of the last finished compaction are in the backend.
     pub(crate) fn finished_ops(&self) -> u64 {
         self.finished_ops
     }

@@ -30,8 +30,8 @@ pub enum HashKv {
 pub enum HashStep {
     /// More steps are needed.
     Working(Box<HashPlan>),
-    /// The plan continues when the compaction is finished and its deletes are committed: at least the first
-    /// `ops` operations, or more if it is not finished yet.
+    /// The plan continues when the compaction is finished and its deletes are committed. That requires the first `ops`
+    /// operations to be committed, or more if the compaction is not finished yet.
     Waiting {
         /// The plan for the next attempt.
         plan: Box<HashPlan>,

@@ -4,8 +4,8 @@
 pub(crate) const LEAF_ENTRIES_MAX: usize = 64;
 /// Maximum size of a leaf with several entries, in bytes, so that an insert never moves more than this.
 pub(crate) const LEAF_BYTES_MAX: usize = 16 * 1024;
-/// Maximum number of children of an inner node. A million keys need two levels of inner nodes. In tests, small trees
-/// have several levels, too.
+/// Maximum number of children of an inner node. A million keys need two levels of inner nodes. Tests use a lower limit,
+/// so that small trees have several levels too.
 pub(crate) const INNER_CHILDREN_MAX: usize = if cfg!(test) { 32 } else { 256 };
 /// A node with fewer entries or children is merged with a neighbour if both fit into one.
 pub(crate) const NODE_ENTRIES_MIN: usize = 16;
@@ -13,12 +13,12 @@ pub(crate) const NODE_ENTRIES_MIN: usize = 16;
 /// Maximum number of keys in one call of [`Store::expect`](crate::Store::expect). A CPU can have about this many memory
 /// loads in flight.
 pub const EXPECTED_KEYS_MAX: usize = 16;
-/// An index with fewer keys stays in the CPU cache anyway.
+/// An index with at most this many keys stays in the CPU cache and needs no prefetching.
 pub(crate) const CACHED_KEYS_MAX: u64 = 4096;
 
 /// Maximum number of rows that are sorted before they are added to the index at startup. With a million keys in random
-/// order, a batch then has about four keys per leaf. In tests (but not in measurements), small stores have several
-/// batches, too.
+/// order, a batch then has about four keys per leaf. Tests (but not measurements) use a lower limit, so that small
+/// stores need several batches too.
 pub(crate) const BATCH_CHANGES_MAX: usize = if cfg!(all(test, debug_assertions)) { 50 } else { 1 << 16 };
 /// Such a batch is also full when its keys and records take this much memory, in bytes.
 pub(crate) const BATCH_BYTES: usize = 3 << 20;

@@ -39,7 +39,7 @@ pub struct Store {
     pub(crate) spare_changes: Vec<Change>,
 }
 
-/// Transactions with more changes have a list of their own.
+/// Maximum capacity of a list of changes that is kept for reuse.
 const SPARE_CHANGES_MAX: usize = 16;
 
 impl Store {

@@ -20,7 +20,7 @@ pub(crate) fn fetch_stored(snapshot: &Snapshot, rev: Revision, row_len: u32) -> 
     check_len(rev, row_len, row)
 }
 
-/// Like [`fetch_stored`], but `None` if the row is not in the page cache.
+/// Like [`fetch_stored`], but `None` if the row is not in the backend's page cache.
 pub(crate) fn stored_at_hand(
     snapshot: &Snapshot,
     rev: Revision,

@@ -407,7 +407,7 @@ impl State {
         authorized.map_err(Rejection::Auth)
     }
 
-    /// Refuses operations that an active alarm forbids, for all callers. Like in etcd, alarms are checked
+    /// Refuses operations that an active alarm forbids, for all callers. As in etcd, alarms are checked
     /// before permissions.
     fn refuse_alarmed(&self, operation: &EntryOperation<'_>) -> Result<(), Rejection> {
         if self.alarms.is_empty() {

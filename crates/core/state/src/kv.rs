@@ -1,4 +1,4 @@
-//! Puts and deletes, single or in transactions. Keys are stored in `mvcc`, and their leases in `lease`.
+//! Puts and deletes, on their own or in transactions. Keys are stored in `mvcc`, and their leases in `lease`.
 
 use bytes::Bytes;
 use lease::{LeaseError, Leases};
@@ -32,7 +32,7 @@ pub(crate) struct KvTxn<'a> {
     leases: &'a mut Leases,
     limits: &'a Limits,
     pub(crate) counts: Counts,
-    /// Rows that are missing in the reply. `None` if no caller waits; they are then never read, because one
+    /// Rows that are missing in the reply. `None` if no caller waits; they are then never read, because otherwise one
     /// request with many ranges would use time and memory on all members, and again after each restart.
     unread: Option<&'a mut Unread>,
 }
@@ -162,7 +162,7 @@ impl<'a> KvTxn<'a> {
         }
         match self.leases.attach(key, lease) {
             // The lease may have been revoked without deleting this key, if the key was not reattached on restore
-            // (contract/semantics.md 14.3). Like in etcd, the pair keeps the lease id.
+            // (contract/semantics.md 14.3). As in etcd, the pair keeps the lease id.
             Ok(()) | Err(LeaseError::NotFound(_)) => Ok(()),
             Err(other) => Err(other.into()),
         }

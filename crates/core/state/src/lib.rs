@@ -77,7 +77,7 @@ pub struct State {
     storage_version: Option<Version>,
     /// Writes that are not in a batch yet, except the writes that `store` queues itself.
     writes: Vec<Write>,
-    /// Whether an entry was applied since the last batch, which has changed the consistent index.
+    /// Whether the consistent index has changed since the last batch, because an entry was applied.
     touched: bool,
     /// The part of the next entry that is already applied, if the whole entry would take too long.
     partial: Option<Box<partial::Partial>>,
@@ -114,7 +114,7 @@ pub struct RangeAnswer {
     pub rows: RangeRows,
     /// Whether the limit has truncated the result.
     pub more: bool,
-    /// Number of keys in the range at that revision, regardless of limit and filters.
+    /// Number of keys in the range at the requested revision, regardless of limit and filters.
     pub count: i64,
     /// The store's revision during the request.
     pub revision: i64,

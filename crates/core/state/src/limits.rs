@@ -27,7 +27,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Number of index entries that a slice visits. Some of them are not keys at the slice's revision.
+    /// Number of index entries that a slice visits. Some of their keys may not exist at the slice's revision.
     pub(crate) fn slice_looks(&self) -> usize {
         4 * self.slice_rows
     }

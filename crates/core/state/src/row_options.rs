@@ -67,8 +67,8 @@ impl RowOptions {
         self.limit
     }
 
-    /// Maximum number of rows to list. One extra row beyond the limit determines the `more` flag. Without a sort order,
-    /// the limit applies before rows are sorted by a target, like in etcd.
+    /// Maximum number of rows to list. One extra row beyond the limit determines the `more` flag. As in etcd, if the
+    /// request has a sort target but no sort order, the limit applies before sorting.
     pub(crate) fn rows_max(self) -> usize {
         let in_order = self.order == SortOrder::None || self.leaves_order();
         if in_order && !self.has_filters() { self.limit.saturating_add(1) } else { usize::MAX }

@@ -103,7 +103,7 @@ impl Sorter {
         }
     }
 
-    /// Sets the next rows, in key order. `values` has the same rows if they are sorted by value.
+    /// Sets the next rows, in key order. When sorting by value, `values` provides the same rows with their values.
     pub(crate) fn add(&mut self, slice: Vec<RowRef>, values: Option<Rows>, is_last: bool) {
         (self.slice, self.values, self.is_last_slice) = (slice.into_iter(), values, is_last);
     }

@@ -74,7 +74,7 @@ pub enum PartialReply<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) store: &'a Store,
-    /// The current state, for later reads.
+    /// The point in the store's history that deferred reads must see.
     pub(crate) at: At,
     pub(crate) limits: &'a Limits,
 }

@@ -80,8 +80,7 @@ pub struct Hub {
     job: Option<(JobId, Job)>,
     /// Number of the last read.
     last_job: JobId,
-    /// Whether the last read was for previous rows of recent changes. The next read is then for other
-    /// watchers.
+    /// Whether the last read was for previous rows of recent changes. If so, a read of history has priority next.
     fetched_recent: bool,
     /// Whether the last read of history was for the watcher that is furthest behind.
     sweeps: bool,

@@ -160,7 +160,7 @@ fn tombstones_stay_at_the_compacted_revision_only() {
         assert_eq!(harness.rows_on_disk().len(), left, "compacted at {compact_at}");
         harness.check_all();
         harness.check_settled();
-        // A watch from the compacted revision on still gets the delete, before and after a restart.
+        // A watch that starts at the compacted revision still gets the delete, before and after a restart.
         if compact_at == 3 {
             harness.crash();
             let rows = harness.store.history(3, 9).unwrap().next_rows(9, 1000).unwrap();
@@ -195,7 +195,7 @@ fn the_revision_survives_compaction_of_everything_and_a_restart() {
     assert_eq!(harness.rows_on_disk().len(), 1, "the tombstone at 8");
     harness.crash();
     assert_eq!(harness.store.revision(), 8);
-    // If that row were deleted too, the revision of the compaction would be enough.
+    // Even without that row, the store recovers its revision from the revision of the compaction.
     let mut db = open_db(&SimDisk::new());
     let rev = |main: i64| Revision::new(main, 0).encode().to_vec().into();
     db.apply(&Op { bucket: bucket::META, key: "finishedCompactRev".into(), value: Some(rev(8)) }).unwrap();

@@ -24,7 +24,7 @@ use crate::{
 pub(super) struct Gathering {
     /// Times of their releases.
     pub(super) due: BTreeSet<(Moment, Slot)>,
-    /// Number of revisions since the last time that no stream had gathered events.
+    /// Number of revisions since `due` was last empty.
     revisions: usize,
     /// Total size of their rows.
     bytes: usize,

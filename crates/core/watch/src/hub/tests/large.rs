@@ -8,7 +8,7 @@ use crate::{Create, Limits};
 
 const KEYS: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 
-/// A world with values of 1,000 bytes, in which the deletion of all keys is large.
+/// A world with values of 1,000 bytes, in which deleting all keys creates a large revision.
 fn filled(large_replies_bytes_max: usize) -> World {
     let limits = Limits { large_rows: 2, prev_bytes_max: 1, stream_bytes_max: 3_000, ..Limits::default() };
     let mut world = World::new(Limits { large_replies_bytes_max, ..limits });

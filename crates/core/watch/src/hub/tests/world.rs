@@ -224,7 +224,7 @@ impl World {
     }
 
     fn start(&mut self, read: Read) {
-        // After a reset the hub has forgotten the running read.
+        // This may replace a running read, because the hub forgets that read on a reset.
         self.read = Some(read);
     }
 }
