@@ -80,7 +80,7 @@ pub struct Authenticators {
 }
 
 impl Authenticators {
-    /// `allows_anonymous` says whether requests without credentials have a user.
+    /// `allows_anonymous` says whether requests without credentials are accepted as the anonymous user.
     pub fn new(mut file: TokenFile, accounts: ServiceAccounts, allows_anonymous: bool) -> Authenticators {
         file.audiences = accounts.audiences().to_vec();
         let accounts = Arc::new(accounts);
@@ -111,7 +111,7 @@ impl Authenticators {
     /// Asks a webhook about tokens that no earlier authenticator recognizes.
     ///
     /// # Errors
-    /// When its file cannot be used.
+    /// When the webhook's configuration file cannot be used.
     pub fn add_webhook(&mut self, settings: &ReviewerSettings) -> std::result::Result<(), FileError> {
         self.of_tokens
             .push(Arc::new(webhook::TokenWebhook::open(settings, self.accounts.audiences().to_vec())?));
@@ -123,8 +123,8 @@ impl Authenticators {
         self.front_proxy = front_proxy;
     }
 
-    /// The user that a proxy names, if the proxy is allowed to. Its certificate must have been verified against the
-    /// proxy CAs.
+    /// The user that a proxy names in the headers, if that proxy is allowed. The proxy's certificate must have been
+    /// verified against the proxy CAs.
     pub fn named_by(&self, proxy: &Names, headers: &HeaderMap) -> Option<User> {
         self.front_proxy.user(proxy, headers).map(authenticated)
     }
@@ -132,7 +132,7 @@ impl Authenticators {
     /// The user of a request. A valid certificate takes precedence over a token.
     ///
     /// # Errors
-    /// `Unauthorized` if all credentials are invalid, and without credentials if anonymous requests are disabled.
+    /// `Unauthorized` if all credentials are invalid, or if there are none and anonymous requests are disabled.
     pub async fn authenticate(
         &self,
         cluster: &dyn Cluster,

@@ -91,7 +91,7 @@ pub(super) struct Attributes<'a> {
     pub(super) classes: &'a Compiled<Value>,
     /// The namespace of the object. For a namespace, this is its own name.
     pub(super) namespace: &'a str,
-    /// `generateName`, which errors show until there is a name.
+    /// `generateName`, shown in errors while the object has no name.
     name_prefix: String,
     namespace_object: OnceCell<Result<Value>>,
     /// The object before the first change by a policy or a webhook.

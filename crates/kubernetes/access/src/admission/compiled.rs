@@ -20,7 +20,7 @@ pub(super) struct Compiled<T> {
 }
 
 struct State<T> {
-    /// The last change of the resource that `all` includes.
+    /// The resource's `last_change` when `all` was built.
     change: Option<i64>,
     /// Sorted by name.
     all: Arc<[Arc<T>]>,

@@ -17,7 +17,7 @@ use crate::{authorization::Decision, subjects::account_user, words::listed};
 /// The variables of an evaluation.
 pub(super) type Names<'v> = [(&'v str, Val<'v>)];
 
-/// An expression of a stored object, whose types were checked when it was written.
+/// An expression from a stored object. It was type-checked when the object was written.
 #[derive(Clone, Debug)]
 pub(super) struct Expression {
     pub(super) source: String,

@@ -135,7 +135,7 @@ impl Matcher {
         if rules.iter().any(|rule| rule.fits(attributes, attributes.resource)) {
             return Some(None);
         }
-        // Other versions have the same resource name, so most rules can be ruled out without looking them up.
+        // Other versions have the same resource name, so most rules can be ruled out without looking up those versions.
         let names_it =
             |wanted: &String| wanted.starts_with('*') || wanted.starts_with(&attributes.resource.plural);
         if self.exact || !rules.iter().any(|rule| rule.resources.iter().any(names_it)) {

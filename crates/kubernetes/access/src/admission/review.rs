@@ -97,7 +97,7 @@ pub(super) fn request(versioned: &Versioned<'_>) -> Value {
     request
 }
 
-/// The kind of the written object. For some subresources it differs from the resource.
+/// The kind of the written object. For some subresources it differs from the resource's kind.
 fn kind_of(resource: &Resource, subresource: &str) -> Value {
     match resource.subresource(subresource).filter(|part| !part.version.is_empty()) {
         Some(part) => json!({"group": part.group, "version": part.version, "kind": part.kind}),

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::authorization::Decision;
 
-/// The status code that is logged for a request without a response. As after a timeout, its write may have
+/// The status code that is logged for a request without a response. As with a timeout, the request's write may have
 /// been stored.
 const ABANDONED: u16 = 504;
 /// Longest name from a request body that is logged, in characters. The name has not been validated yet.

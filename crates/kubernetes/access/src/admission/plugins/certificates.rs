@@ -1,5 +1,6 @@
-//! `CertificateApproval`, `CertificateSigning`, `ClusterTrustBundleAttest` and `CertificateSubjectRestriction`: to approve or
-//! sign a request, or to publish a trust bundle, a user needs the right to do so for its signer.
+//! `CertificateApproval`, `CertificateSigning`, `ClusterTrustBundleAttest` and `CertificateSubjectRestriction`: to
+//! approve or sign a request, or to publish a trust bundle, a user needs that permission on the signer that the object
+//! names.
 
 use kube_model::{
     api::certificates_v1::{CertificateSigningRequest, ClusterTrustBundle},

@@ -85,7 +85,7 @@ pub(super) fn restrict(attributes: &Attributes<'_>, object: &mut Value, old: Opt
             check(is_own, "can only access CSINode with the same name as the requesting node")
         }
         Some(BuiltIn::SLICES) => {
-            // The node of a slice cannot be changed.
+            // Updates need no check, because a slice's node is immutable.
             let (verb, slice) = match attributes.operation {
                 Operation::Create => ("create", object),
                 Operation::Delete => ("delete", old),

@@ -167,7 +167,7 @@ impl Invocation<Mutating> {
 fn apply(versioned: &Versioned<'_>, object: &Value, mut config: Value) -> std::result::Result<Value, String> {
     let untyped = |why: String| format!("failed to convert patch object to typed object: {why}");
     let (api_version, kind) = type_of(object);
-    // As in Kubernetes, merging works only for the kinds of resources, not for subresource kinds such as `Scale`.
+    // As in Kubernetes, merging works only for a resource's own kind, not for subresource kinds such as `Scale`.
     let (catalog, (group, version)) =
         (versioned.attributes().cluster.catalog(), split_api_version(api_version));
     let mut resources = catalog.version(group, version).into_iter().flat_map(|version| &version.resources);

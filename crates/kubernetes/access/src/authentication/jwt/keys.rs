@@ -14,7 +14,7 @@ use telemetry::log;
 use super::signatures;
 use crate::outbound::Endpoint;
 
-/// The shortest time between two fetches. Anybody can send tokens that name unknown keys.
+/// Minimum time between two fetches, because any client can trigger one with a token that names an unknown key.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Keys older than this are fetched again, so that a key that the issuer has withdrawn stops working.
 const AGE_MAX: Duration = Duration::from_secs(600);

@@ -1,4 +1,4 @@
-//! What a node may do to pods: create mirror pods, and update the status of, evict and delete its own pods.
+//! What a node may do to pods: create mirror pods, evict and delete its own pods, and update their status.
 
 use kube_model::{
     api::core_v1::{Pod, PodSpec, Volume},
