@@ -17,7 +17,8 @@ pub(crate) const PEER_URLS: &str = "x-peerurls";
 /// neither send nor read it.
 pub(crate) const FILE_SUM: &str = "x-mainstay-file-crc32c";
 
-/// Set when a request is refused for its cluster id and comes from a removed member's id. Only Mainstay sends it.
+/// Set when a request is refused because of its cluster id, and the sender has the id of a removed member. Only
+/// Mainstay sends it.
 pub(crate) const SUCCESSOR: &str = "x-mainstay-successor";
 /// Set in the response to a member list request if the server has no log and waits for the other initial members. Only
 /// Mainstay sends it.

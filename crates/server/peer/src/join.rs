@@ -126,8 +126,8 @@ pub fn running_cluster(
 }
 
 /// Chooses among member lists. Prefers one in which the member with the URLs `own` has an id that no list marks as
-/// started. Other lists are outdated or belong to another cluster. Failing that, a list that marks the member as
-/// started reveals that its log is lost.
+/// started. Other lists are outdated or belong to another cluster. The second choice is a list that marks the member as
+/// started, which reveals that the member's log is lost.
 fn to_join(listings: Vec<Listing>, own: &[String]) -> Option<Listing> {
     let started: Vec<MemberId> =
         listings.iter().flat_map(|listing| listing.cluster.started.clone()).collect();

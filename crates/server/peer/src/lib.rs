@@ -77,7 +77,7 @@ pub use transport::Transport;
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A connection without traffic for this long is considered dead, unless [`Config`] allows more. Heartbeats are always
-/// sent three times per this interval, because other members may not have a longer timeout.
+/// sent three times within this interval, because other members might use this timeout even if ours is longer.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The two endless responses that a member requests from another.

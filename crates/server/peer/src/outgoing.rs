@@ -142,8 +142,7 @@ pub(crate) fn prepare(image: &impl Image) {
     let _ = image.read_at(0, &mut vec![0; PIECE_BYTES]);
 }
 
-/// Sends a snapshot. `report` is dropped when this ends or when the task is aborted, which reports the
-/// result.
+/// Sends a snapshot. `report` reports the result when it is dropped: on return, or when the task is aborted.
 pub(crate) async fn send(
     shared: Arc<Shared>,
     peer: Arc<Peer>,

@@ -26,7 +26,7 @@ use crate::errors::Reason;
 const PASSWORD_BYTES_MAX: usize = 72;
 /// Maximum number of waiting jobs; further ones are refused.
 const QUEUE_MAX: usize = 1024;
-/// Maximum number of remembered combinations.
+/// Maximum number of cached pairs of password and hash.
 const VERIFIED_MAX: usize = 16 << 10;
 
 type Job = Box<dyn FnOnce() + Send>;

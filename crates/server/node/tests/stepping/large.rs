@@ -72,7 +72,7 @@ fn a_large_list_ends_although_new_ones_arrive() {
     assert_eq!(answer.expect("it is answered").unwrap().count(), 9_000);
 }
 
-/// Entries wait for a deletion of many keys. Renewals of leases do not, and neither do reads of the state before it.
+/// Later entries wait while many keys are deleted. Lease renewals and reads of the earlier state do not wait.
 #[test]
 fn a_large_deletion_lets_other_calls_run_in_between() {
     let (mut world, all) = with_many_keys();
@@ -159,7 +159,7 @@ fn calls_wait_longer_than_a_second_for_a_large_deletion() {
     assert_eq!(poll(&port, &mut promotion), Some(Err(unknown)));
 }
 
-/// A lease loses its keys part by part, so they must not be listed in between.
+/// A lease loses its keys in batches, so they must not be listed until the deletion has finished.
 #[test]
 fn the_keys_of_a_lease_are_not_listed_during_a_large_deletion() {
     let mut world = World::new();

@@ -36,7 +36,7 @@ fn a_paused_leader_renews_no_lease_once_it_knows_another_leader() {
     assert_eq!(poll(&port, &mut late), Some(Err(Error::NotPrimary)));
 }
 
-/// Messages that were missed during a pause need not arrive in the first turn after it.
+/// Messages that were missed during a pause may arrive later than the first turn after the pause.
 #[test]
 fn a_paused_leader_asks_before_it_renews() {
     let mut world = World::new();
@@ -92,7 +92,7 @@ fn a_former_leader_keeps_no_renewals_waiting() {
     world.lead();
     let port = world.member.handle().port();
     let ttl = world.grant(&port, 2);
-    // The others follow, but take no entries, so the revocation is not committed.
+    // The followers answer heartbeats but not appends, so the revocation is not committed.
     let mut heartbeats =
         |message: &Message| answer(message).filter(|_| message.kind == MessageKind::Heartbeat);
     for _ in 0..=20 * ttl {

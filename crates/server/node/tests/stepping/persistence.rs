@@ -198,7 +198,7 @@ fn a_side_file_that_cannot_be_written_is_reported_once() {
         world.lead();
         world.settle();
         assert_eq!(warnings.load(Ordering::Relaxed), 0);
-        // The rows follow the write and the sync of the log.
+        // The side file is written third, after the write and the sync of the log.
         disk.fail_at(disk.io_count() + 2, Fault::Eio);
         for _ in 0..20 {
             put_at_once(&mut world, 1, 1);
@@ -268,7 +268,7 @@ fn kept_after_a_batch(world: &mut World) -> Option<usize> {
 
 const ALONE: &str = "a=http://a:2380";
 
-/// As long as the log begins with its first entry, a new member can do without a database, as in etcd.
+/// While the log still has its first entry, a new member can catch up without a raft snapshot, as in etcd.
 #[test]
 fn no_entries_that_nobody_lacks_are_kept_once_the_first_is_gone() {
     let kept = |mut world| [(); 3].map(|()| kept_after_a_batch(&mut world));

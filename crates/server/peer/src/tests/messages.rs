@@ -143,7 +143,7 @@ fn a_late_failure_of_a_request_is_forgotten_while_the_streams_work() {
 #[test]
 fn a_member_that_cannot_be_sent_to_stays_inactive_although_it_sends() {
     let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
-    // It cannot connect to `a`, so only the streams that `a` has opened carry messages.
+    // `b` cannot connect to `a`, so only the streams that `a` has opened carry messages.
     b.transport.set_peers(vec![PeerAddress { id: a.id, urls: vec!["http://127.0.0.1:1".into()] }]);
     a.knows(&[&b]);
     b.wait_streams(&a);

@@ -94,7 +94,8 @@ impl Call {
         self.send_in_time(framed, true).await
     }
 
-    /// Like [`Call::answer`], for the body of a range. Returns a body that [`Call::send_body`] must send.
+    /// Like [`Call::answer`], for the body of a range. If the body cannot be sent now, it is returned for
+    /// [`Call::send_body`].
     ///
     /// # Errors
     /// Returns why the call must end.

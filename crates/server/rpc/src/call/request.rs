@@ -25,8 +25,8 @@ const WEIGHED_BYTES_MIN: usize = 512;
 /// If a decoded transaction would need more memory than this, its operations are counted before decoding.
 const COUNTED_WEIGHT_MIN: usize = 4 << 20;
 
-/// A parsed request, and its encoded message if that should be kept for the log of slow calls. If there is no message,
-/// the handler passes it to [`Call::keep_request`] itself.
+/// A parsed request, and its encoded message if that should be kept for the log of slow calls. With `None`, the handler
+/// must pass the message to [`Call::keep_request`] itself.
 type Read<Q> = (Q, Option<Bytes>);
 
 /// How a request is parsed for its handler.

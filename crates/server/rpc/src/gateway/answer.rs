@@ -62,7 +62,7 @@ pub(super) async fn stream(running: Running, reply: Type, share: Rc<Share>) -> R
             Err(Some(status)) => {
                 let mut response = errors::page(errors::http_status(status.code), &status);
                 *response.body_mut() = errors::whole(errors::line(&status));
-                // This header is set only for errors that replace the whole answer.
+                // Errors that are sent as a line of a stream do not carry this header.
                 response.headers_mut().remove(http::header::WWW_AUTHENTICATE);
                 return response;
             }

@@ -18,7 +18,8 @@ const PREFIX: &str = "grpc-metadata-";
 /// Returns the error status if the headers are invalid.
 pub(super) fn parse(headers: &HeaderMap) -> Result<Head, Status> {
     let mut head = Head { from_gateway: true, ..Head::default() };
-    // The header itself, or the metadata of that name. A `token` in the metadata has priority.
+    // Taken from the HTTP header `Authorization`, or from metadata of that name. A `token` in the metadata has
+    // priority.
     let mut authorization = headers.get(http::header::AUTHORIZATION);
     for (name, value) in headers {
         let bytes = value.as_bytes();

@@ -262,7 +262,7 @@ async fn the_memory_budget_refuses() {
     assert_eq!(collect(first.unwrap()).await.outcome, refused);
 }
 
-/// Small replies count too, when the client does not read many of them.
+/// Small replies count too, because a client may leave many of them unread.
 #[tokio::test]
 async fn the_memory_budget_counts_small_replies() {
     let mut config = config();

@@ -322,7 +322,7 @@ impl WatchOutput {
     pub(crate) fn ready(&mut self) -> Option<WatchFrame> {
         match self {
             WatchOutput::Member(output) => output.ready().map(WatchFrame::Member),
-            // Each scripted frame is awaited.
+            // Scripted frames are never ready at once; the caller must await each one.
             WatchOutput::Script(_) => None,
         }
     }

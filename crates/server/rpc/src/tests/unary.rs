@@ -58,7 +58,7 @@ async fn a_short_range_waits_for_its_rows() {
     assert_eq!(found.kvs.len(), 2);
 }
 
-/// A request for each method that passes validation.
+/// For each method, a request that passes validation.
 fn valid_request(method: Method) -> Vec<u8> {
     match method {
         Method::Put | Method::DeleteRange | Method::Range => put("a", "").encode_to_vec(),

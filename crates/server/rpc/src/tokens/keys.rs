@@ -111,8 +111,8 @@ fn der_of<T>(
     parsed.map(Some).ok_or_else(|| KeyError::NoKey(option, method.into()))
 }
 
-/// The content of the first block of a PEM file, whatever its label, as Go reads keys. Only encrypted PEM
-/// blocks have headers.
+/// The content of the first block of a PEM file, whatever its label, as in Go. A block with headers is refused, because
+/// only encrypted blocks have them.
 fn first_block(text: &[u8]) -> Option<Vec<u8>> {
     pem::parse(text).ok().filter(|block| block.headers().iter().next().is_none()).map(pem::Pem::into_contents)
 }

@@ -42,7 +42,7 @@ pub(super) async fn time_to_live(thread: &Thread, request: &Parts, body: PeerBod
     let LeaseTimeToLiveRequest { id, keys } = asked;
     let asked = LeaseTimeToLiveRequest { id, keys };
     match thread.member.lease_time_to_live(Caller::internal(), asked).await {
-        // An existing lease never has a TTL of 0.
+        // An existing lease never has a granted TTL of 0.
         Ok(reply) if reply.granted_ttl == 0 => lease_not_found(),
         Ok(reply) => {
             let reply = LeaseTimeToLiveResponse { header: Some(ResponseHeader::default()), ..reply };

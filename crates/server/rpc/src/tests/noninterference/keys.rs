@@ -17,7 +17,7 @@ pub(super) enum Store {
 
 /// The names that a test uses.
 pub(super) struct Keys {
-    /// Names with any permission. They are the same in both stores.
+    /// Names that the user may read or write. They are the same in both stores.
     pub(super) shown: Vec<Vec<u8>>,
     /// Names with a permission to read.
     pub(super) readable: Vec<Vec<u8>>,

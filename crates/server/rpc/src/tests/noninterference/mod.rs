@@ -1,10 +1,9 @@
 //! Non-interference: keys that a user may not read have no influence on any answer to that user.
 //!
-//! Two members get the same requests from root, which differ only in the names and values of keys that are
-//! hidden from a user; their lengths are equal. Both must answer all requests of that user with the same
-//! bytes, over gRPC and the JSON gateway, with and without credentials. This includes errors and the events
-//! of watches. Also, no request of the user may change a key without a permission to write it, not even its
-//! revision.
+//! Root sends the same requests to two members, except that keys hidden from a user have different names and values, of
+//! equal length. Both members must answer all requests of that user with the same bytes, over gRPC and the JSON
+//! gateway, with and without credentials. This includes errors and the events of watches. Also, without permission to
+//! write a key, the user must not be able to change that key or even its revision.
 //!
 //! Only fields that depend on clocks (the remaining time of a lease) or on the layout of the file (`Status`)
 //! are ignored. Keys that the user may write but not read have equal names and different values, because the

@@ -41,7 +41,7 @@ const CAREFUL_PERCENT: usize = 65;
 type Bounds = (i64, i64);
 
 impl Asker<'_> {
-    /// A generator that uses only keys with a permission, or any keys.
+    /// A copy of this generator, with `careful` chosen at random.
     pub(super) fn in_some_mood(&self, rng: &mut Rng) -> Asker<'_> {
         Asker { careful: rng.chance(CAREFUL_PERCENT), ..*self }
     }
