@@ -17,8 +17,8 @@ use crate::{
     thread::{Clock, earlier},
 };
 
-/// Maximum number of idle workers that a connection keeps. Streams may last for days, so their connection
-/// must not keep the workers of its busiest moment.
+/// Maximum number of idle workers that a connection keeps. Streams may keep a connection open for days, and it must not
+/// hold on to all the workers from its peak load.
 const IDLE_MAX: usize = 64;
 /// After this time without calls, a connection drops all its workers.
 const IDLE_TIME: Duration = Duration::from_secs(10);

@@ -25,7 +25,8 @@ use crate::wire::Socket;
 /// producer must not call a waker while holding a lock that polling needs.
 pub type DirectBody = Pin<Box<dyn Body<Data = Bytes, Error = io::Error> + Send>>;
 
-/// If more bytes are ready, the producer leaves the write to the network thread, so that both work in parallel.
+/// If more than this many bytes are ready, the producer leaves the write to the network thread, so that both work in
+/// parallel.
 const SMALL_BYTES: u64 = 32 << 10;
 const LINE_END: &[u8] = b"\r\n";
 /// The longest first line of a chunk: 16 hexadecimal digits and the line end.
@@ -100,7 +101,7 @@ type Chunk = Chain<Chain<Cursor<[u8; SIZE_LINE_BYTES]>, Bytes>, &'static [u8]>;
 
 /// A piece with its framing (RFC 9112, 7.1). An empty piece ends the body; `None` gives no bytes.
 fn chunk(piece: Option<Bytes>) -> Chunk {
-    // The line is written from its end, and sent from `start`.
+    // The size line is filled in backwards; only `line[start..]` is sent.
     let (mut line, mut start, mut end) = ([0; SIZE_LINE_BYTES], SIZE_LINE_BYTES, &[][..]);
     if let Some(piece) = &piece {
         (start, end) = (start - LINE_END.len(), LINE_END);

@@ -138,7 +138,7 @@ pub fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
 
 /// Whether an HTTP/2 request is meant for a gRPC method rather than a web page.
 pub fn wants_grpc(headers: &HeaderMap) -> bool {
-    // etcd accepts this text anywhere in the value, too.
+    // As in etcd, `application/grpc` may appear anywhere in the value.
     headers
         .get(http::header::CONTENT_TYPE)
         .is_some_and(|value| value.as_bytes().windows(16).any(|window| window == b"application/grpc"))

@@ -35,7 +35,7 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// For another request of a connection. The connection and each of its open requests have a clone of
+    /// Creates the memory account for a new request. The connection and each of its open requests have a clone of
     /// `open`.
     pub(crate) fn new(share: &Rc<Share>, open: &Rc<()>) -> Memory {
         let is_only = Rc::strong_count(open) == 1;

@@ -1,4 +1,4 @@
-//! Limits how long the answer to a client's bandwidth probe waits for replies to go out with.
+//! Limits how long the answer to a client's bandwidth probe is held back to be sent together with replies.
 
 use std::{pin::Pin, task::Context, time::Duration};
 
@@ -12,7 +12,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct ProbeTimer {
     /// The id of the waiting probe, and its deadline.
     waiting: Option<(u64, Instant)>,
-    /// It may still run for an earlier probe, which is cheaper than a timer for each.
+    /// May still be set for an earlier probe. Letting it run is cheaper than starting a timer for each probe.
     timer: Option<(Pin<Box<Sleep>>, Rare)>,
 }
 

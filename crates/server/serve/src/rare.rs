@@ -28,7 +28,7 @@ impl Rare {
             return Poll::Pending;
         }
         let polled = event.poll(cx);
-        // A task that has used up its budget is woken for another turn, and not by the event.
+        // If the task has used up tokio's coop budget, it is only rescheduled, and the event will not wake it.
         self.is_registered = polled.is_pending() && coop::has_budget_remaining();
         polled
     }

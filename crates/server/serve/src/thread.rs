@@ -193,7 +193,7 @@ impl Thread {
 
 /// Returns each phase of a shutdown once.
 pub(crate) struct Phases {
-    /// Reports a change once any shutdown phase has begun since this value was created.
+    /// Never marked as seen, so `has_changed` stays true after the first phase change since this value was created.
     started: watch::Receiver<Phase>,
     rare: Rare,
     next: Pin<Box<dyn Future<Output = (Phase, watch::Receiver<Phase>)>>>,

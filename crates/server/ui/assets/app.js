@@ -30,14 +30,14 @@ const PAGES = [
 ];
 /** The pages whose API calls need a quorum. */
 const NEED_QUORUM = ['Leases', 'Access'];
-/** The badge is also updated when the state of the cluster changes. */
+/** Interval between badge updates. The badge is also updated when the state of the cluster changes. */
 const BADGE_PERIOD = 30_000;
 
 /** @param {string} id */
 const find = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 let shown = new AbortController();
-/** The title of the open page. Links within a page do not clear it. */
+/** The title of the open page. Following a link within the same page does not clear the page. */
 let current = '';
 /** The names of this member and its cluster, as they were last seen. @type {{ member: string, cluster: string } | null} */
 let where = null;

@@ -11,7 +11,7 @@ import { counted, number, plain, prose, sentence, size, time, when } from './tex
 /** @typedef {{ time: number, revision: number, bytes: number, compared: boolean }} Full */
 /** @typedef {{ first: number, last: number, from: number | null, until: number | null }} Span revisions that can be restored, and the times at which they were the newest */
 /** @typedef {{ what: string, first: number, last: number, times: number }} Trouble */
-/** @typedef {{ time: number, revision: number, took: number, equal: boolean | null, compared: number | null, failed: string | null }} Drill `took` is in milliseconds, until a member served */
+/** @typedef {{ time: number, revision: number, took: number, equal: boolean | null, compared: number | null, failed: string | null }} Drill `took` is the time in milliseconds until the restored member was serving */
 /**
  * The content of the target. If it cannot be read, only `error` is set.
  * @typedef {{ fulls: Full[], count: number, bytes: number, damaged: { name: string, reason: string }[], spans: Span[], drill?: Drill | null, error?: string }} Stock

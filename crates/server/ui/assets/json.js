@@ -1,5 +1,5 @@
-// Formats JSON with one line per member. It works on the text instead of parsed values, so that numbers keep all digits and
-// members keep their order.
+// Formats JSON with one line per field or element. It works on the text instead of parsed values, so that numbers keep
+// all digits and fields keep their order.
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 const STEP = '  ';

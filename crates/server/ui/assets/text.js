@@ -18,7 +18,7 @@ const code = (hidden) => {
 };
 
 /**
- * A text with invisible characters escaped; with `lines`, except for line breaks and tabs.
+ * A text with invisible characters escaped. With `lines`, line breaks and tabs are left as they are.
  * @param {string} text
  * @param {boolean} [lines]
  * @returns {DocumentFragment}
