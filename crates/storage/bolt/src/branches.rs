@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 use crate::{format::PageId, page::Page};
 
 /// Number of slots, a power of two. With pages of 4 KiB, they keep at most 4 MiB in memory, most of which is
-/// also in the cache.
+/// also in the page cache.
 const SLOTS: usize = 1024;
 
 /// Branches by page number. Every search passes through the same few branches, and finds them here without a
 /// lock and without changing a reference count. They are kept as long as the state exists. If two branches
-/// map to the same slot, the second one is always taken from the cache.
+/// map to the same slot, the second one is always looked up in the page cache instead.
 #[derive(Default)]
 pub(crate) struct Branches {
     /// Allocated when the first branch is added, because many states are never read, and small trees have no branches.

@@ -43,14 +43,14 @@ struct Shard {
     hand: usize,
     /// Total length of the pages. Invariant: at most `bytes_max`.
     bytes: usize,
-    /// The current size of the shard, at most `bytes_max`.
+    /// The current capacity of the shard in bytes, at most `bytes_max`.
     size: usize,
     bytes_max: usize,
     /// Pages that were missed since they were written. Each page maps to one slot, which it shares with other pages.
     missed: Vec<PageId>,
 }
 
-/// A meta page, which is never cached.
+/// Marks an empty slot. Page 0 is a meta page, which is never cached.
 const VACANT: PageId = 0;
 
 #[derive(Debug, Default)]

@@ -32,9 +32,9 @@ pub struct Problem {
     pub what: String,
 }
 
-/// Reads every page that the snapshot refers to from disk, and returns all faults: pages that are referred to
-/// twice or are out of bounds, invalid elements, keys that are out of order or outside the range in the
-/// parent page, wrong checksums, and free pages that are in use.
+/// Reads every page of the snapshot from disk, and returns all faults: pages that are referred to twice or are out of
+/// bounds, invalid elements, keys that are out of order or outside the range in the parent page, wrong checksums, and
+/// free pages that are in use.
 pub fn check(snapshot: &Snapshot) -> Vec<Problem> {
     check_state(snapshot.store(), snapshot.meta()).0
 }

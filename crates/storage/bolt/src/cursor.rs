@@ -155,8 +155,8 @@ impl Cursor {
         Ok(Some((entry.key, entry.value)))
     }
 
-    /// Returns the value of `key` and moves past it, if it is on the same leaf as the entry before the position,
-    /// and `distance` entries after that one. Otherwise returns `None`, and does not move. Costs much less than
+    /// Returns the value of `key` and moves past it, if `key` is on the current leaf, `distance` entries after the
+    /// entry that precedes the position. Otherwise returns `None`, and does not move. Costs much less than
     /// [`seek`](Cursor::seek).
     pub fn value_near(&mut self, distance: i64, key: &[u8]) -> Option<&[u8]> {
         let Step { page, index } = self.path.last_mut()?;

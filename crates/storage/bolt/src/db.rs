@@ -52,8 +52,8 @@ impl Default for Options {
 /// The type of lock on the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Lock {
-    /// No other process has the file open. Over NFS, this lock is not available for reading, because the file
-    /// is not open for writing.
+    /// No other process has the file open. Over NFS, this lock is not available in read-only mode, because it needs a
+    /// file that is open for writing.
     Exclusive,
     /// No other process has the file open for writing. This is bbolt's lock for reading.
     #[default]

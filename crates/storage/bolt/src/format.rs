@@ -1,7 +1,7 @@
 //! Numbers and offsets of the bbolt file format (docs/format/bolt.md; upstream: internal/common).
 //!
 //! bbolt writes integers in the byte order of the machine. All machines on which etcd and Mainstay run are
-//! little-endian, so this is always used.
+//! little-endian, so this crate always uses little-endian.
 
 /// The number of a page: its byte offset divided by the page size.
 pub(crate) type PageId = u64;
@@ -40,8 +40,8 @@ pub(crate) const KEY_LEN_MAX: usize = 32768;
 /// bbolt's `MaxValueSize`, in bytes.
 pub(crate) const VALUE_LEN_MAX: usize = (1 << 31) - 2;
 
-/// Greater than the depth of any valid tree with 2^64 pages and at least two children per branch. This ends a
-/// search in a loop of page references.
+/// Greater than the depth of any valid tree with 2^64 pages and at least two children per branch. This stops a search
+/// if page references form a cycle.
 pub(crate) const TREE_DEPTH_MAX: usize = 64;
 
 /// A bucket whose only leaf has at most this many bytes is stored inline (a quarter of a page, as in bbolt).

@@ -88,7 +88,7 @@ pub struct BucketStats {
 }
 
 impl BucketStats {
-    /// Adds other statistics. The depth is the greater of both.
+    /// Adds other statistics. The depth is the greater of the two.
     pub fn add(&mut self, other: &BucketStats) {
         self.branch_pages += other.branch_pages;
         self.branch_overflows += other.branch_overflows;

@@ -131,8 +131,8 @@ impl Node {
 
     /// Whether `item` may be appended to this leaf, or must begin the next one.
     ///
-    /// Within one page, entries are appended while they fit. Large entries leave much of a page unused, so up
-    /// to [`APPENDED_PAGES_MAX`] pages are used until at most an eighth is wasted.
+    /// Within one page, entries are appended while they fit. Large entries leave much of a page unused, so the leaf
+    /// grows until at most an eighth of its space is wasted, up to [`APPENDED_PAGES_MAX`] pages.
     pub(crate) fn takes_appended(&self, item: &Item, page_size: usize) -> bool {
         let grown = self.size + item.size();
         if grown <= page_size || self.count() == 0 {

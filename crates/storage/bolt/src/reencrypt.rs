@@ -17,7 +17,7 @@ use crate::{
 
 /// A step examines at most this many times the pages that it may rewrite.
 const EXAMINED_PER_REWRITTEN: u64 = 8;
-/// Number of pages whose keys are read at once.
+/// Number of pages whose data key numbers are read at once.
 const READ_PAGES: u64 = 32;
 /// The first pass waits while the replaced pages held by readers exceed both the output of this many steps
 /// and a sixteenth of the file. Otherwise a slow reader would make the file twice as large.
@@ -112,7 +112,7 @@ impl Db {
             let run = Run { start: self.sweep.next, len: READ_PAGES.min(end - self.sweep.next) };
             for page in self.old_pages(run)? {
                 if page < self.sweep.next {
-                    // An overflow page of the run before.
+                    // An overflow page of the previous run.
                     continue;
                 }
                 self.sweep.next = page;

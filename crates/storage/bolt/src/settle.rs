@@ -8,8 +8,8 @@ use crate::{
     tree::{Tree, dirty},
 };
 
-/// A changed node that fills less than this part of a page is merged even if the neighbour must be read for
-/// that (25 % in bbolt by default).
+/// A changed node that fills less than `1 / SMALL_PART` of a page is merged even if its neighbour must be read first
+/// (25 % in bbolt by default).
 const SMALL_PART: usize = 4;
 
 /// Changes a tree into the form in which it can be written.
@@ -72,7 +72,7 @@ impl Settler<'_> {
         }
         result = result.and(self.merge_small(edges));
         split_large(edges, self.page_size);
-        // Also after an error, because the sizes must be correct in any case.
+        // The size is updated even after an error, because it must always be correct.
         node.size = PAGE_HEADER_LEN + edges.iter().map(Edge::size).sum::<usize>();
         result
     }

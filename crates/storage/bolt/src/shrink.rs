@@ -155,7 +155,7 @@ impl Db {
         Ok(Tail::Stays)
     }
 
-    /// Moves the runs after the longest gap before `tail`, until the gap is large enough for `tail`. Returns
+    /// Widens the longest gap below `tail` by moving the runs that follow the gap, until `tail` fits into it. Returns
     /// the number of moved pages. The commit that moves them does not use the gap itself.
     fn widen_hole(&mut self, plan: &Plan, tail: Run) -> Result<u64, BoltError> {
         // Not the gap directly before `tail`, because `tail` would overlap its own new position.
