@@ -97,7 +97,7 @@ impl Space {
         self.spared = Some(run);
     }
 
-    /// Puts the unused rest of the batch and the excluded run back into the free set.
+    /// Puts the unused part of the batch, and the excluded run, back into the free set.
     pub(crate) fn finish_batch(&mut self) {
         if let Some(run) = self.spared.take() {
             self.free.insert(run);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     /// Regression test: while an old snapshot exists, each commit that shrinks the file must skip all pages
-    /// that were moved before. This used to examine all runs for each one.
+    /// that were moved before. Skipping them used to examine every run.
     #[test]
     fn pending_pages_are_skipped_in_one_step() {
         const END: PageId = 1 << 17;

@@ -327,7 +327,7 @@ fn killed_and_then_power_cut() {
 const META_TXID: u64 = 64;
 
 /// A commit may overwrite pages to which only the older meta page refers. So if the newer meta page is lost after a
-/// kill, the result must be reported damage or a consistent state, never a mix of two states.
+/// kill, the result must be a damage error or a consistent state, never a mix of two states.
 #[test]
 fn killed_and_then_the_newest_meta_page_is_lost() {
     let options = options(1024, 1 << 20, true);

@@ -175,7 +175,7 @@ fn a_missing_side_file_is_created_again() {
     }
 }
 
-/// Commits that change and move pages of the previous state.
+/// Makes commits that change and move pages of the previous state.
 fn go_on(disk: &SimDisk, model: &mut Model) {
     let mut db = try_open(disk).unwrap();
     for n in 0..4 {
@@ -192,7 +192,7 @@ fn a_complete_older_copy_is_accepted() {
     let old = disk.contents(Path::new(DB_PATH)).unwrap();
     go_on(&disk, &mut last.clone());
     disk.damage(Path::new(DB_PATH), |bytes| *bytes = old.clone()).unwrap();
-    // It is refused if a page is missing.
+    // The copy is refused if a page is missing.
     let leaves = (2..old.len() / PAGE_SIZE).filter(|page| old[page * PAGE_SIZE + 8] == 2);
     let refused = leaves.filter(|leaf| {
         let torn = copy_of(&disk);
@@ -223,8 +223,8 @@ fn an_older_meta_page_is_damage_not_an_older_state() {
     assert!(matches!(read_all(&disk), Err(BoltError::Damaged { .. })));
 }
 
-/// A disk that did not store all synced data has lost the last commit and the meta pages, which are written
-/// most often, but has kept some earlier commits.
+/// The disk did not store all synced data. It lost the last commit and the latest writes of the meta pages,
+/// which are written most often, but kept some earlier commits.
 #[test]
 fn a_file_without_its_newest_pages_is_not_an_older_copy() {
     let (disk, [_, mut model]) = sample();

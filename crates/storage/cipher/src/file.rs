@@ -206,7 +206,7 @@ impl EncryptedFile {
     /// Writes the stored bytes of `count` blocks again. Unlike re-encrypting them, this cannot be torn by a power loss.
     ///
     /// # Errors
-    /// Like [`EncryptedFile::read_blocks`]; then nothing is written.
+    /// Like [`EncryptedFile::read_blocks`]. A block that cannot be read is not written, nor are later ones.
     pub fn write_again(&self, first: u64, count: u64) -> io::Result<()> {
         for block in first..first + count {
             let stored = self.raw.read_vec_at(STRIDE, offset_of(block))?;
@@ -257,7 +257,7 @@ impl EncryptedFile {
         }
         let Some((_, cipher)) = last else {
             if data_key < self.keys.current() {
-                // A key is only removed when no block needs it, so this is a write that the disk has lost.
+                // A key is only removed when no block needs it, so the disk must have lost a later write.
                 return Err(unauthentic.into());
             }
             let what = format!("the file needs data key {data_key}, which the key ring lacks");

@@ -225,8 +225,8 @@ pub(crate) fn cut(wal: &mut Wal) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Renames a file or directory, and syncs that. If the sync fails, the rename is undone: a later sync would
-/// not make it durable, but the next start would rely on the new name.
+/// Renames a file or directory, and syncs its parent directory. If the sync fails, the rename is undone: a
+/// later sync would not make it durable, but the next start would rely on the new name.
 fn rename_durably(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), WalError> {
     disk.rename(from, to).doing("rename to", to)?;
     let synced = disk.sync_dir(parent(to)).doing("sync", parent(to));

@@ -23,14 +23,14 @@
 //! passes the records to `collect`, which determines the state from which raft starts. After a failed write
 //! or sync the log is poisoned, and the process must exit.
 //!
-//! If the side file still lists the lost records of a damaged log, it can be repaired byte by byte with the
-//! same entries from other members ([`mend`]).
+//! If the side file still lists the lost records of a damaged log, the log can be repaired byte by byte with
+//! the same entries from other members ([`mend`]).
 //!
 //! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
 //! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
 //!
 //! This crate does not handle threads (the [`SegmentPreparer`] runs on a thread of the caller), clocks, retries of
-//! failed syncs, and fetching entries from other members.
+//! failed syncs, or fetching entries from other members.
 
 mod ahead;
 mod collect;

@@ -38,8 +38,8 @@ impl Wal {
         Wal::open_from(disk, dir, options, 0)
     }
 
-    /// Like [`Wal::open`], with the same result, but faster if the start point is at index `start` or later,
-    /// as the caller expects: the payload of earlier entries is verified but not kept.
+    /// Like [`Wal::open`], with the same result, but faster if the start point is at or after `start`, the
+    /// index that the caller expects. The payload of earlier entries is verified but not kept.
     ///
     /// # Errors
     /// Like [`Wal::open`].

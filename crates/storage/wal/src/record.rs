@@ -127,8 +127,8 @@ impl Record {
     }
 }
 
-/// Decodes an entry strictly. The type of a record is not covered by its checksum, so a hard state must not
-/// be mistaken for an entry because of one changed bit. An old-style conf change without a payload would be
+/// Decodes an entry strictly. The type of a record is not covered by its checksum, so a lenient decoder could
+/// mistake a hard state for an entry after one bit flip. An old-style conf change without a payload would be
 /// ambiguous, but no member proposes one.
 ///
 /// Normal entries up to index `known` may be returned without their payload.

@@ -48,7 +48,7 @@ impl Wal {
         std::mem::take(&mut self.side_sync)
     }
 
-    /// Runs these syncs on this thread. The next [`SideSync`] reports a failure.
+    /// Runs the side files' pending syncs on this thread. Any failure is reported by the next [`SideSync`].
     pub fn sync_side(&mut self) {
         self.side_sync.failure = self.take_side_sync().run().err();
     }

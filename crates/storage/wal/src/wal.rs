@@ -159,8 +159,8 @@ impl Wal {
         self.start().map_or(0, |(index, _)| index)
     }
 
-    /// The index of that record, and the sequence number of its segment. It is the valid record with the
-    /// highest index, as in [`Recovered::start`](crate::Recovered::start).
+    /// The index of the snapshot record from which a restart begins, and the sequence number of its segment.
+    /// It is the valid record with the highest index, as in [`Recovered::start`](crate::Recovered::start).
     pub(crate) fn start(&self) -> Option<(u64, u64)> {
         let commit = self.hard_state().commit;
         self.snapshots.iter().copied().filter(|(index, _)| *index <= commit).max_by_key(|(index, _)| *index)

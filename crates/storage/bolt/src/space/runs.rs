@@ -66,9 +66,9 @@ impl FreeRuns {
         Some(start)
     }
 
-    /// The start of the lowest run of at least `len` pages; `None` only when there is none. One class also
-    /// contains shorter runs, and only its lowest few runs are examined. If none of them is long enough, the
-    /// result is the shortest sufficient run, which may not be the lowest.
+    /// The start of the lowest run of at least `len` pages; `None` only when there is none. The size class of
+    /// `len` may also contain shorter runs, and only its lowest few runs are examined. If none of them is
+    /// long enough, the result is the shortest sufficient run, which may not be the lowest.
     pub(crate) fn lowest_fit(&self, len: u64) -> Option<PageId> {
         if len == 0 {
             return None;

@@ -148,7 +148,7 @@ fn a_new_key_replaces_the_old_one_despite_a_power_cut_at_any_io() {
     }
 }
 
-/// Rotates once for each position of a fault that `inject` plans, until the fault comes too late.
+/// Repeats the re-encryption while `inject` plans a fault at each disk call in turn, until the fault no longer fires.
 fn no_old_key_survives(inject: impl Fn(&SimDisk, u64)) {
     let keys = encrypt();
     let (start, _) = sample(&opts());

@@ -7,8 +7,8 @@ use crate::common::*;
 use vfs::RealDisk;
 use wal::{Wal, WalOptions};
 
-/// Time to encode, checksum and write an entry of `len` bytes in batches of `count`, without syncs, in
-/// nanoseconds.
+/// Time to encode, checksum and write an entry of `len` bytes in batches of `count`, and separately the time
+/// to sync it, in nanoseconds per entry.
 fn measure(count: u64, len: usize, side: bool) -> (f64, f64) {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let options =

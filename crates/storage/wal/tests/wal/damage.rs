@@ -202,7 +202,7 @@ fn a_zeroed_sector_of_synced_data_is_detected() {
     }
     println!("zeroed sectors without a side file: {without}");
     // A zeroed sector can only look like an interrupted write if it is not followed by an entry, a hard state and
-    // one more record. In the middle of the log, it always is.
+    // one more record. In the middle of the log, those records always follow.
     assert_eq!((without.wrong, without.harmless), (0, 0), "{without}");
     assert!(without.torn <= 3, "{without}");
     assert!(without.detected >= sectors - 3, "{without}");

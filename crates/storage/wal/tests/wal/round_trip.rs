@@ -133,7 +133,7 @@ proptest! {
                     wal.purge(1, naive.state.commit).unwrap();
                 }
                 Op::Reopen => {
-                    // A failure of the side file would be dropped with the log.
+                    // Check for side file errors now, because dropping the log would discard them.
                     wal.take_side_sync().run().unwrap();
                     drop(wal);
                     let (again, recovered) = open(&disk, &options).unwrap();
