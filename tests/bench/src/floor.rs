@@ -86,7 +86,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
 }
 
 /// The connections to another process. In etcd's peer protocol, each one carries messages in one direction only,
-/// so TCP cannot add its acknowledgements to replies.
+/// so TCP cannot piggyback its acknowledgements on replies.
 struct Peer {
     incoming: Wire,
     outgoing: Wire,

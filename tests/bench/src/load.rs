@@ -141,7 +141,7 @@ pub(crate) fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Runs `load` on this thread, with connections to all targets in turn.
+/// Runs `load` on this thread, with connections spread round-robin over the targets.
 pub(crate) fn run(targets: &[Target], load: &Load) -> Result<Outcome> {
     blocking(drive(targets, *load))
 }

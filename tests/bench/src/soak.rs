@@ -214,7 +214,7 @@ async fn drive(
             minutes.borrow_mut()[minute].add_resident(cluster.resident_peak()?);
             cluster.reset_peak()?;
         }
-        // Like kube-apiserver, which compacts up to the revision of its last compaction.
+        // Like kube-apiserver, which compacts up to the revision that was current at its last compaction.
         if tick % (plan.compaction_secs * 1000) == 1000 {
             let (client, revision) = (client.clone(), std::mem::replace(&mut compactable, newest.get()));
             let compact = CompactionRequest { revision, physical: false }.encode_to_vec();

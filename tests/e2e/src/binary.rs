@@ -9,9 +9,9 @@ use std::{
 
 /// The path of the `mainstay` binary.
 ///
-/// `MAINSTAY_BIN` can name another binary. Otherwise it is in Cargo's target directory, above the running test's
-/// directory. Cargo builds binaries only for tests of their own package, so it is built here, once per test process.
-/// That is quick if it is up to date, and a test never runs an outdated binary.
+/// `MAINSTAY_BIN` can name another binary. Otherwise the binary is in Cargo's target directory, above the running
+/// test's directory. Cargo builds binaries only for tests of their own package, so this function builds it, once
+/// per test process. The build is quick if nothing has changed, and ensures that no test runs an outdated binary.
 ///
 /// # Panics
 /// Panics if the build fails.
@@ -34,7 +34,7 @@ fn build() -> PathBuf {
     let profile_dir = test.ancestors().nth(2).expect("target/PROFILE/deps/TEST");
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--quiet", "--package", "mainstay", "--bin", "mainstay"]).current_dir(crate::root());
-    // These describe the test's package. Build scripts watch them, so their crates would be compiled again.
+    // These variables describe the test's package. Build scripts watch them, so passing them on would cause rebuilds.
     for (name, _) in env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             cargo.env_remove(name);

@@ -84,7 +84,7 @@ impl Client {
         Client { runtime: Rc::new(runtime), sender, address, metadata: HeaderMap::new() }
     }
 
-    /// The same connection with a metadata field for each call.
+    /// A client on the same connection that adds this metadata field to every call.
     ///
     /// # Panics
     /// Panics if the field is not a valid header.

@@ -35,7 +35,7 @@ fn cluster() -> Cluster {
 }
 
 /// A disk may be mounted late. While the cluster has no quorum, no member is replaced, and the cluster needs
-/// this log to have a quorum again.
+/// this log in order to regain its quorum.
 #[test]
 fn a_log_that_reappears_is_used() {
     let mut cluster = cluster();

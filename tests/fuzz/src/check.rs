@@ -6,7 +6,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{Target, meter};
 
-/// Maximum CPU time of a decoder. It is higher in debug builds, which are slower by about this factor.
+/// Maximum CPU time of a decoder. It is four times as high in debug builds, which are about that much slower.
 pub const CPU_MAX: Duration = Duration::from_millis(if cfg!(debug_assertions) { 50 * 4 } else { 50 });
 
 /// A defect of a target that an input has revealed.

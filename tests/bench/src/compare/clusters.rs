@@ -14,7 +14,7 @@ use crate::{
     process::Cluster,
 };
 
-/// Ways for a member to receive missed entries: a description, the flags that cause it, and whether the
+/// Ways for a member to receive missed entries: a description, the flags that select it, and whether the
 /// member needs a snapshot. The running members must never need one, because etcd then keeps its log for half
 /// a minute.
 const WAYS: [(&str, &[&str], bool); 2] = [

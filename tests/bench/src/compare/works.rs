@@ -136,7 +136,7 @@ impl Bench<'_> {
         self.start_with(self.dir, self.plan.members, &[])
     }
 
-    /// Starts a cluster with another number of members, in another directory, and with more flags.
+    /// Starts a cluster with the given directory, number of members and additional flags.
     pub(super) fn start_with(&self, dir: &Path, members: usize, flags: &[&str]) -> Result<Cluster> {
         fs::create_dir_all(dir)?;
         let Bench { command, authority, core, .. } = *self;

@@ -59,7 +59,7 @@ impl State {
             ..Default::default()
         });
         let line = |kv| {
-            // The description of a key shows only the beginning of a long value.
+            // A key's description shows only the beginning of a long value, so add a checksum.
             let sum = |kv: &proto::mvccpb::KeyValue| {
                 kv.value.iter().fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(u32::from(*byte)))
             };

@@ -54,7 +54,7 @@ fn invalid_objects() -> Vec<(&'static str, Value)> {
 fn stored_invalid_objects_can_be_read_changed_and_deleted() {
     let stored = kubernetes::with_invalid_objects();
     if compat::recording().is_some_and(|release| release == kubernetes::LENIENT_RELEASE) {
-        // That release accepts them as valid, so it cannot pass the rest of the test.
+        // That release accepts the invalid objects, so it cannot pass the rest of the test.
         return kubernetes::store_objects(&stored, invalid_objects());
     }
     let (dir, expected) = (stored.unpack(), stored.expected());

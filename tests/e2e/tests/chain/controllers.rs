@@ -1,4 +1,4 @@
-//! The controllers. For each spec (a desired value) they write one key with the result, and one of them is the elected
+//! The controllers. For each spec (a desired value) they write one key with the result. One controller is the elected
 //! leader.
 
 use std::{sync::Arc, time::Duration};

@@ -52,7 +52,8 @@ fn the_next_endpoint_replaces_a_learner() {
     });
 }
 
-/// Users with a certificate have no token to renew. When users change, their request is retried.
+/// A client that authenticates by certificate has no token to renew. If a change to users makes its request
+/// fail, the request is retried.
 #[test]
 fn a_request_with_outdated_permissions_is_repeated() {
     with_server(&[], async |_| {

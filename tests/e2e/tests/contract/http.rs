@@ -308,7 +308,7 @@ fn content_subtypes() {
         let answer =
             client.exchange(http::Method::POST, "/etcdserverpb.KV/Range", &headers, &framed).unwrap();
         assert_eq!(answer.headers["content-type"], kind);
-        // Replies that consist only of headers repeat it, too.
+        // Replies that consist only of headers repeat the subtype, too.
         let answer = client.exchange(http::Method::POST, "/none/none", &headers, &framed).unwrap();
         assert_eq!(answer.headers["content-type"], kind);
     }

@@ -358,8 +358,8 @@ fn failed_calls_count_as_sent() {
     assert_eq!(server.metrics().value("grpc_server_msg_sent_total", &put), 2.0);
 }
 
-/// There is one series per alarm. A cleared alarm stays at 0, while upstream increments it each time the alarm
-/// is raised.
+/// There is one series per alarm. It is 1 while the alarm is active, and remains with the value 0 once the
+/// alarm is cleared. Upstream instead increments the series each time the alarm is raised.
 fn alarms_are_shown() {
     let server = Server::start(&[]);
     let client = server.client();

@@ -68,7 +68,7 @@ fn old_servers_receive_no_progress_requests() {
         let client = connect(relay.address()).await;
         assert!(client.server_version().await.unwrap().starts_with("3.4."));
         let cache = Cache::open(&client, "app/").await.unwrap();
-        // A write below the prefix arrives as a change, also for waiting readers.
+        // A write below the prefix arrives as a change, and wakes waiting readers.
         let next = cache.any().revision().next();
         let (seen, written) = tokio::join!(cache.at_least(next), client.put("app/a", "1"));
         assert_eq!((seen.unwrap().len(), written.unwrap()), (1, next));

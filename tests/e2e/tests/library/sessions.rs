@@ -68,8 +68,8 @@ fn a_revoked_lease_is_reported_as_lost() {
         session.lost().await;
         assert!(session.is_lost());
         assert!(matches!(client.put("a", "1").lease(&session).await, Err(Error::LeaseNotFound)));
-        // A task that waits for a lock of another task with the same session gets an error. It does not wait
-        // forever.
+        // Locking with a lost session fails instead of waiting forever, even if the same session already
+        // holds the lock.
         for name in ["m", "free"] {
             assert!(matches!(session.lock(name).await, Err(Error::Lost { .. })), "{name}");
         }

@@ -120,7 +120,7 @@ fn invalid_certificates_are_refused() {
     let listeners = secure.listeners();
     for (case, identity, reason) in cases(&secure) {
         secure.assert_refused(case, &listeners, &client(identity.as_ref()), reason);
-        // Versions have different handshakes, so the older one is tested on one listener.
+        // TLS 1.2 has a different handshake, so it is tested too, on one listener only.
         secure.assert_refused(case, &listeners[..1], &client_of(identity.as_ref(), &[&TLS12], &[]), reason);
     }
     // Go's library also accepts the certificate of the authority itself, if the client has its key.

@@ -42,8 +42,8 @@ pub(crate) const WAL: Target = Target {
 };
 
 /// Reads use a window of 1 MiB, or of the segment's length if that is less. A record uses 64 bytes besides
-/// its data. Opening writes to the disk, which is in memory too: a copy of a torn segment, and zeros up to
-/// the next sector.
+/// its data. Opening the log writes to the disk, which is in memory too: a copy of a torn segment, and zeros
+/// up to the next sector.
 fn wal_memory(input: &[u8]) -> usize {
     64 * input.len() + (2 << 20)
 }

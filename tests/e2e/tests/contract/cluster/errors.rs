@@ -160,7 +160,7 @@ fn a_lost_quorum() {
         assert_eq!(client.fails(range("k")), promised("ErrGRPCTimeout"));
         return assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
     }
-    // It was still the leader when it got the first write, unless the machine is very slow.
+    // The member was still the leader when it got the first write, unless the machine is very slow.
     assert!(
         [promised("ErrGRPCTimeoutDueToConnectionLost"), promised("ErrGRPCNoLeader")].contains(&first),
         "{first:?}"

@@ -141,7 +141,7 @@ fn a_lost_lease_hands_the_lock_over() {
     assert_eq!(third.message().key, format!("l/{last:x}"));
 }
 
-/// contract/semantics.md 12.1: whether the key exists is checked when its turn comes, not earlier.
+/// contract/semantics.md 12.1: a waiter's key is checked for existence only when the waiter's turn comes.
 fn a_lost_key_is_reported() {
     let server = Server::start(&[]);
     let client = server.client();

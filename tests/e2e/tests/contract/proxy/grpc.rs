@@ -117,7 +117,7 @@ fn serializable_ranges_come_from_the_cache() {
     assert_eq!(get(&client, "k").as_deref(), Some("2"), "only serializable reads may return an old value");
     put_ok(&client, "k", "3");
     assert_eq!(client.ok(local()).kvs[0].value, "3");
-    // The member creates the key of a lock.
+    // A lock's key is created by the member, not through the proxy, but the cached range must still show it.
     let locks = || pb::RangeRequest { serializable: true, range_end: text("l0"), ..range("l/") };
     assert_eq!(client.ok(locks()).count, 0);
     client.ok(proto::v3lockpb::LockRequest { name: text("l"), lease: 0 });
