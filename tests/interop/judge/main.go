@@ -61,7 +61,7 @@ const (
 
 func main() {
 	flag.Parse()
-	// The judge allocates much and keeps little.
+	// The judge allocates a lot of memory, but retains little of it.
 	debug.SetGCPercent(400)
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "judge:", err)

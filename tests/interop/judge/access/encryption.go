@@ -53,7 +53,7 @@ func (d dice) providers() list {
 	})
 }
 
-// encryptionFile is valid: names come before the wildcards that cover them.
+// encryptionFile returns a valid configuration: names come before the wildcards that cover them.
 func encryptionFile(seed uint64) object {
 	d := diceFor(seed, "encryption file")
 	var names []string
@@ -90,7 +90,8 @@ func encryptionFamily() family {
 			found.Result, clear = unseal(stored)
 			return found
 		}
-		// Each form is written into the store and read through the API. The original value is restored immediately.
+		// The value is stored under each encryption key and as plaintext, and then read through the API. The
+		// original value is restored immediately.
 		reads := steps(len(keyNames)+1, func(index int) step {
 			read := get(path + "/one")
 			read.inspect = func(s *server, done *exchange) verdict {

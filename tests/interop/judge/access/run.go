@@ -183,7 +183,7 @@ func (s *server) sendOnce(id string, next step) *exchange {
 		done.verdict = s.classOf(response.Header)
 		return done
 	}
-	// Some paths answer with plain text, and a watch with several objects. Their bodies are not judged.
+	// Some paths answer with plain text, and a watch answers with several objects. Such bodies are not judged.
 	if all, err := io.ReadAll(response.Body); err == nil {
 		_ = json.Unmarshal(all, &done.response)
 	}

@@ -23,7 +23,7 @@ func tokenOf(user string) string {
 	return "token-" + user
 }
 
-// tokenFile has the administrator and two users for each scenario. They share a group.
+// tokenFile has the administrator and two users for each scenario. A scenario's two users share a group.
 func tokenFile(families ...family) string {
 	lines := tokenOf("") + ",admin,1,system:masters\n"
 	for _, f := range families {

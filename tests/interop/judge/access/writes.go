@@ -134,7 +134,7 @@ func (s admissionScenario) selectors(rules list) object {
 	s.maybe(5, selectors, "objectSelector", object{"matchExpressions": list{term()}})
 	s.maybe(3, selectors, "matchPolicy", "Exact")
 	for _, rule := range rules {
-		// A namespace selector does not confine other cluster-scoped resources.
+		// A namespace selector does not confine cluster-scoped resources other than namespaces.
 		if rule := rule.(object); confining == "namespaceSelector" && rule["resources"].(list)[0] != "namespaces" && rule["resources"].(list)[0] != "namespaces/status" {
 			rule["scope"] = "Namespaced"
 		}

@@ -1,5 +1,5 @@
 // Package cases generates what the judge sends: valid objects, objects with one mistake, and
-// sequences of writes. It knows nothing of servers, and no rule of validation.
+// sequences of writes. It knows nothing about servers or validation rules.
 package cases
 
 import (
@@ -39,7 +39,7 @@ type Request struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	Query  string `json:"query,omitempty"`
-	// Media is the body's content type; JSON if empty. Protobuf is also asked for in the reply.
+	// Media is the body's content type; JSON if empty. A protobuf request also asks for a protobuf reply.
 	Media string `json:"media,omitempty"`
 	// The body is Body, or the object that the server has at the path From, after Edits.
 	Body  any         `json:"body,omitempty"`

@@ -213,7 +213,7 @@ func (c *Corpus) Kinds() []string {
 	return slices.Compact(kinds)
 }
 
-// Missing returns those of the kinds that have no example.
+// Missing returns the given kinds that have no example.
 func (c *Corpus) Missing(kinds []string) []string {
 	return slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return kind == CustomKind || c.examples[kind] != nil })
 }

@@ -161,7 +161,7 @@ func (c *Corpus) mapMistakes(s *site, object tree.Map) []mistake {
 	return list
 }
 
-// numbered makes a copy of a list's item that differs in its name.
+// numbered returns a copy of a list item, with the number appended to its name.
 func numbered(item any, number int) any {
 	if text, ok := item.(string); ok {
 		return fmt.Sprint(text, number)

@@ -76,7 +76,7 @@ type designer struct {
 }
 
 // shape returns a schema. Rules may refer to the old value only where `correlated` holds: not below a
-// list without keys. Below any list or map rules would quickly exceed the CEL cost limit.
+// list without keys. Below any list or map, rules would quickly exceed the CEL cost limit.
 func (d *designer) shape(depth int, correlated bool) shape {
 	switch choice := d.random.IntN(12); {
 	case depth == 0 || choice > 5:

@@ -65,7 +65,7 @@ func (s *story) patch(media, subresource string, body any) Request {
 	return request
 }
 
-// site chooses a site that the object's own path can write.
+// site chooses a site that can be written through the main resource, without a subresource.
 func (s *story) site(wanted func(*site) bool) *site {
 	for range 200 {
 		at := pick(s.random, s.e.sites)

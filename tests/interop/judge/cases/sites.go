@@ -10,7 +10,7 @@ import (
 // site is a place for a mistake: a value of an object, or a field that the object could have.
 type site struct {
 	path tree.Path
-	// general is the path without indexes and keys of maps.
+	// general is the path without list indexes and map keys.
 	general string
 	// field is `type.field`, with `[]` after it for an item of a list or a value of a map.
 	field string

@@ -27,7 +27,7 @@ type Reply struct {
 	Time      time.Time `json:"time"`
 }
 
-// Aborted is the code of a request at which the server panicked.
+// Aborted is the code of a request that made the server panic.
 const Aborted = 599
 
 // Accepted reports whether the request succeeded.
@@ -81,7 +81,7 @@ type session struct {
 	read map[string]any
 	// versions has the last resource version of each UID.
 	versions map[string]string
-	// created has the paths of objects to remove; outer has those that the setup will remove.
+	// created has the paths of objects to remove; outer has those that the setup created, which are removed with it.
 	created, outer []string
 }
 

@@ -38,7 +38,7 @@ type Difference struct {
 	Real, Ours string
 }
 
-// Tally counts for each aspect the requests at which it was compared, and those that differed.
+// Tally counts, for each aspect, how many requests were compared and how many of them differed.
 type Tally struct {
 	Cases, Requests int
 	// Blocked counts cases that did not run, because a server refused their setup.

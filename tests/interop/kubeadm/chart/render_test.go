@@ -215,7 +215,7 @@ func TestOnlyAnInstallationMayMakeACluster(t *testing.T) {
 }
 
 func TestNetworkPolicyAllowsOnlyWhomItNames(t *testing.T) {
-	// For each port, the number of peers. Members and jobs are two of them.
+	// The expected number of allowed peers for each port. On the client port, members and jobs count as two.
 	for lists, expected := range map[string]map[float64]int{
 		"": {2379: 2, 2380: 1},
 		"clients: [{podSelector: {}}], metrics: [{namespaceSelector: {}}]": {2379: 3, 2380: 1, 2381: 1},

@@ -76,7 +76,7 @@ func (c cluster) expect(text, input string, args ...string) {
 func (c cluster) replace(name, program string) {
 	image := "node.test/" + name + ":" + filepath.Base(program)
 	c.ImportAs(image, name, program)
-	// The kubelet would take a temporary file in that directory for another manifest.
+	// The kubelet would mistake a temporary file in the manifest directory for another manifest.
 	c.Node.Run("sh", "-c", `sed "s|image: .*|image: $0|" "$1" >/etc/kubernetes/new && mv /etc/kubernetes/new "$1"`, image, manifest(name))
 	c.Await(image, func() error {
 		_, err := c.Try("", "cmp", program, "/proc/"+c.process(c.Hosts[0], name)+"/exe")
@@ -123,7 +123,8 @@ func (c cluster) use(port int) {
 	c.expect("no relationship found", "", kubelet, "get", "secret", "second")
 	c.expect("not allowed to modify labels", "", kubelet, "label", "node", "node", "node-restriction.kubernetes.io/a=b")
 	c.expect("front-proxy-client", "", "get", "configmap", "extension-apiserver-authentication", "--namespace=kube-system", "--output=yaml")
-	// Without this label, the controller manager would one day remove a token that is in use.
+	// A legacy token must get the label legacy-token-last-used when it is used. Otherwise the controller
+	// manager would eventually remove it.
 	legacy := fmt.Sprint("legacy-", port)
 	c.Apply(`---
 {apiVersion: v1, kind: Secret, type: kubernetes.io/service-account-token, metadata: {name: ` + legacy + `, annotations: {kubernetes.io/service-account.name: default}}}`)

@@ -26,7 +26,7 @@ func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 	for i, name := range []string{"second", "third"} {
 		c.Join(name, "--control-plane", "--certificate-key="+words[len(words)-1], "--apiserver-advertise-address="+node.AddressOf(i+1))
 	}
-	// kubeadm ties the kubelet of such a node to its own API server, so the pods need another node.
+	// kubeadm ties the kubelet of a control plane node to its own API server, so the pods need another node.
 	c.Join("worker")
 	c.kill(c.Hosts[2], "kube-apiserver")
 	c.expectEndpoints(c.Hosts[:2]...)
@@ -55,7 +55,7 @@ func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 
 const podsOfJob = 3
 
-// runJob needs the controller manager, the scheduler and a kubelet.
+// runJob runs a job to completion, which needs the controller manager, the scheduler and a kubelet.
 func (c cluster) runJob(name string) {
 	job := fmt.Sprintf(`---
 {apiVersion: batch/v1, kind: Job, metadata: {name: %s}, spec: {completions: %[2]d, parallelism: %[2]d, template: {spec: {

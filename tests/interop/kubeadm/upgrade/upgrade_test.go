@@ -1,4 +1,4 @@
-// Package upgrade tests that `kubeadm upgrade` replaces etcd by the image with the tag that the manual prescribes.
+// Package upgrade tests that `kubeadm upgrade` replaces etcd with our image, tagged as the manual prescribes.
 package upgrade
 
 import (

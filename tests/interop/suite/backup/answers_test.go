@@ -45,8 +45,8 @@ type offered struct {
 }
 
 // TestAnswers damages real backups at random, and asks every command and page whether they can be
-// restored. All must give one answer, and it must be what `restore` achieves. BACKUP_CASES is the
-// number of cases, and BACKUP_SEED the seed of the first case.
+// restored. All must give the same answer, and it must match what `restore` achieves. BACKUP_CASES
+// is the number of cases, and BACKUP_SEED the seed of the first case.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	key := filepath.Join(t.TempDir(), "key")
@@ -340,7 +340,7 @@ func status(t testing.TB, endpoints string) report {
 	return parse[[]struct{ Backup report }](t, stdout)[0].Backup
 }
 
-// page requests a page of a member as its web page does.
+// page requests a path from a member in the same way as the member's web UI.
 func page(t testing.TB, member *harness.Server, path string) string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(harness.Context(t, time.Minute), "GET", "http://"+member.Addr+path, nil)
