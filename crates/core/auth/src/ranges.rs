@@ -211,7 +211,7 @@ mod tests {
             } else {
                 all_keys().iter().filter(|key| asked.contains(key)).all(|key| granted(key))
             };
-            // Keys above all boundaries represent the open end. A range that ends below them is not open.
+            // The keys above all boundaries stand for the open end: only open ranges contain them.
             prop_assert_eq!(set.covers(&asked), naive, "{:?} {:?}", grants, asked);
         }
     }

@@ -65,7 +65,7 @@ pub fn most(schema: &Value) -> u64 {
             (REQUEST - 2) / (item + 1)
         }),
         "object" => values(schema).map_or(0, |values| {
-            // A key has at least its quotation marks, a colon and a comma.
+            // Each entry counts six bytes besides its value, for the quoted key, a colon and a comma.
             limit(words(schema).max_properties()).unwrap_or_else(|| (REQUEST - 2) / (least(values) + 6))
         }),
         "string" => match (words(schema).format().get(), length) {

@@ -313,7 +313,7 @@ func (b *bench) askMember(t *testing.T, name string, victim *sample, answers map
 		Backup report
 	}](t, stdout)[0]
 	if fleet.Backup.Verdict == "" && fleet.Health == "red" {
-		// `fleet` has also looked for snapshot files.
+		// `fleet` gives no verdict if it finds no backup: it treats the location as a directory of snapshot files.
 		fleet.Backup.Verdict = "empty"
 	}
 	if (fleet.Health == "green") != (fleet.Backup.Verdict == "current") {

@@ -173,7 +173,8 @@ fn key_names_of_leases() {
     assert_eq!(root.ok(ask(true)).keys.len(), 2);
 }
 
-/// CVE-2018-16886: a certificate with the gateway's name gives no permissions.
+/// CVE-2018-16886: a call that claims to come from the gateway gets no permissions. `rpc`'s TLS tests check that the
+/// certificate of such a call is ignored.
 fn names_of_the_gateway() {
     let server = server();
     let client = server.client();
