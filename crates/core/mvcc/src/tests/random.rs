@@ -12,7 +12,7 @@ use crate::{Keys, MvccError, Pin, Walk};
 #[derive(Clone, Debug)]
 pub(super) enum Act {
     Txn(Vec<TxnOp>),
-    /// Compacts to `part` / 256 of the way from the compacted revision to two above the newest.
+    /// Compacts at a revision in or near the readable range. `pick` derives that revision from the number.
     Compact(u8),
     Step(usize),
     RunJob,

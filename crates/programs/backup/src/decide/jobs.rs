@@ -24,7 +24,7 @@ pub struct Job(pub(crate) Content);
 /// The content that a job writes.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
-    /// A delta. `safe` is the time and revision up to which everything is stored once it is written.
+    /// A delta. Once it is written, everything up to the time and revision in `safe` is stored.
     Delta { name: DeltaName, delta: Arc<Builder>, safe: Option<(Time, i64)> },
     /// A delta that replaces several smaller ones, `parts`, which are then removed.
     Joined { name: DeltaName, delta: Arc<Builder>, parts: Vec<DeltaName> },

@@ -25,7 +25,7 @@ impl Ask {
     }
 }
 
-/// Generates requests from the names of a test.
+/// Generates requests for the keys that a test uses.
 pub(super) struct Asker<'a> {
     pub(super) keys: &'a Keys,
     pub(super) head: i64,
@@ -157,8 +157,8 @@ impl Asker<'_> {
             6 => Ask::new(Method::Resign, &election::ResignRequest { leader }),
             _ => {
                 let mut ask = if rng.chance(50) { self.read(rng) } else { self.write(rng) };
-                // The result would depend on the clock if a lease expired during the test, or if the member
-                // chose its id.
+                // A grant is not corrupted. With another TTL the lease could expire during the test, and with id 0
+                // the member would choose the id. Either would make the result depend on the clock.
                 if ask.method == Method::LeaseGrant {
                     return ask;
                 }
