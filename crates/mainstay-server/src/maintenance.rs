@@ -175,8 +175,8 @@ impl Maintainer {
                  --quota-backend-bytes"
             }
             AutoCompaction::Periodic(_) | AutoCompaction::Revision(_) => {
-                "wait for the next automatic compaction, which keeps the history of --auto-compaction-retention; \
-                 `mainstay compact` removes that now; if that frees too little, delete keys or raise --quota-backend-bytes"
+                "wait for the next automatic compaction, which keeps the history within --auto-compaction-retention; \
+                 `mainstay compact` removes that history now; if this frees too little, delete keys or raise --quota-backend-bytes"
             }
         }
     }

@@ -60,7 +60,7 @@ async fn show(plan: &Plan) -> Result<()> {
     say(format_args!("export ETCDCTL_CERT={}", certificates.certificate.display()))?;
     say(format_args!("export ETCDCTL_KEY={}\n", certificates.key.display()))?;
     say(format_args!("see them at {}", cluster.pages().join(" ")))?;
-    say(format_args!("then for example `mainstay status`, or etcdctl; Ctrl-C stops everything"))?;
+    say(format_args!("then try `mainstay status` or etcdctl; Ctrl-C stops everything"))?;
 
     let (told, mut puts) = mpsc::channel(1024);
     let writer = Client::open(&Settings { request_timeout: Some(TRY_TIME), ..settings.clone() }).await?;

@@ -227,7 +227,7 @@ impl Archive {
         }
         let broken = match self.catalogue.broken.len() {
             0 => String::new(),
-            some => format!("; {some} are incomplete or damaged"),
+            some => format!(" that is usable ({some} incomplete or damaged)"),
         };
         Error::Missing(format!("there is no full backup at {}{broken}", self.target.url()))
     }

@@ -209,7 +209,7 @@ fn build(
         let catalogue = &archive.catalogue;
         if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
             tell(&format!(
-                "Warning: it is not certain which cluster this backup belongs to; this is the lineage {}",
+                "Warning: it is not certain which cluster this backup belongs to; restoring from lineage {}",
                 full.name.lineage
             ));
         }

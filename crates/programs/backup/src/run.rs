@@ -55,7 +55,7 @@ impl Settings {
             return Ok(());
         }
         Err(Error::Misused(
-            "old changes can only be reduced with the private key: encrypt to the private key's file, or omit points=... here, \
+            "thinning out old changes needs the private key: encrypt to the file that holds the private key, or omit points=... here, \
              and run `mainstay backup prune --to LOCATION --keep RETENTION --key-file FILE` elsewhere"
                 .to_owned(),
         ))

@@ -146,7 +146,7 @@ impl Undo {
         let earlier = Earlier::read(&private, &self.target, self.until, self.lineage.clone()).await?;
         let live = self.header(client).await?;
         if live.revision < earlier.revision && !self.other_cluster {
-            let why = format!("the cluster is at revision {}, before {}", live.revision, earlier.revision);
+            let why = format!("the cluster is at revision {}, behind the backup's revision {}", live.revision, earlier.revision);
             return Err(self.foreign(&why));
         }
         let header = Header {
@@ -204,7 +204,7 @@ impl Undo {
         let Header { lineage, revision, live_revision, .. } = journal.header.clone();
         if self.header(client).await?.revision < live_revision {
             return Err(Error::Misused(format!(
-                "the cluster is no longer at revision {live_revision} or later, so its keys differ from those \
+                "the cluster has gone back to before revision {live_revision}, so its keys differ from those \
                  shown; --restart compares them again"
             )));
         }

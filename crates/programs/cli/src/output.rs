@@ -139,7 +139,7 @@ pub(crate) fn confirm(yes: bool, plan: &str) -> Done {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        return Err(Failed::misused(format!("not done: {plan}")).next("the same with --yes"));
+        return Err(Failed::misused(format!("not done: {plan}")).next("the same command with --yes"));
     }
     tell(&format!("{plan}\nContinue? [y/N] "));
     let mut answer = String::new();

@@ -42,7 +42,7 @@ impl Recipient {
     /// Describes what is wrong with the text. The message never contains a private key.
     pub fn parse(text: &str) -> Result<Recipient, String> {
         if text.to_lowercase().starts_with(PRIVATE) {
-            return Err("this is a private key: write it to a file, and give its name".to_owned());
+            return Err("this is a private key: write it to a file, and give the file name".to_owned());
         }
         parse(text, PUBLIC).map(Recipient).ok_or_else(|| {
             format!("{text:?} is not a public key: public keys begin with age1 and have 62 characters")

@@ -33,7 +33,7 @@ impl std::fmt::Display for Broken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Broken::Compacted(next) => {
-                write!(f, "the cluster has compacted revision {next} before it was stored")
+                write!(f, "the cluster compacted revision {next} before it was stored")
             }
             Broken::OtherHistory(next) => {
                 write!(f, "the cluster has a different history before revision {next}: it was restored")

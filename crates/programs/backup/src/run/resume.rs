@@ -108,7 +108,7 @@ fn check_form(archive: &Archive) -> Result<()> {
     Err(Error::Target {
         url: archive.target.url().to_owned(),
         action: "it is encrypted".to_owned(),
-        reason: "--encrypt-to, or --backup-encrypt-to of a member, is missing; an unencrypted backup needs its own location"
+        reason: "--encrypt-to (on a member, --backup-encrypt-to) is missing; an unencrypted backup needs its own location"
             .to_owned(),
     })
 }

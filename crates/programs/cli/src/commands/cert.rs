@@ -181,7 +181,7 @@ pub(crate) async fn export(context: Context) -> Done {
 /// Checks what can be checked before any file is written.
 fn can_export(context: &Context, name: &str) -> Done {
     if name == AUTHORITY {
-        return Err(Failed::misused("the key of the authority is not exported")
+        return Err(Failed::misused("the key of the authority cannot be exported")
             .next("import ca.crt into the browser, and export the certificate of a user"));
     }
     if context.format == output::Format::Name {

@@ -46,7 +46,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let (seen, alarms) = look(&context).await?;
     let plan = format!(
         "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
-         an etcd member answers no requests meanwhile",
+         an etcd member answers no requests while it is being defragmented",
         output::count(seen.len() as i64, "member")
     );
     output::confirm(context.flags.get(flag::YES), &plan)?;

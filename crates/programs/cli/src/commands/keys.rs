@@ -110,7 +110,7 @@ pub(crate) async fn put(context: Context) -> Done {
     };
     let revision = written.map_err(|failed| match failed.reason == Some(client::Reason::TooLarge) {
         true => failed.about(format!(
-            "{} for {} is more than the members accept",
+            "{} for key {} is more than the members accept",
             size(bytes as i64),
             shown(&key)
         )),

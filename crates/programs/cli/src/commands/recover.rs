@@ -250,7 +250,7 @@ async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
         return Ok(());
     }
     let name = judge::label(&member.name, &member.id);
-    Err(Failed::new(format!("{name} answers at {url} in a new cluster, perhaps made from its own data"))
+    Err(Failed::new(format!("{name} answers at {url} in a new cluster, perhaps made from that member's data"))
         .next(format!(
             "`--join {url}` with an empty directory; or stop the new cluster, if this data is to replace it"
         )))

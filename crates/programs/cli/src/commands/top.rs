@@ -313,7 +313,7 @@ fn read_slow(one: &Value) -> Option<Slow> {
     let (key, end) = (bytes("key")?, bytes("range_end")?);
     let keys = match end.as_slice() {
         [] => shown(&key),
-        [0] => format!("{} and all after it", shown(&key)),
+        [0] => format!("{} and all later keys", shown(&key)),
         end if end == prefix_end(&key) => format!("{}*", shown(&key)),
         end => format!("{} to {}", shown(&key), shown(end)),
     };

@@ -13,11 +13,11 @@ const FROM: Flag = flag::FROM.help(WHERE);
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
     .help("if the bucket has no other credentials, get them from this instance's metadata service");
-const KEEP: Flag = flag::KEEP.help("full backups to keep; any point in time within the last N (last=N) can be restored. With points=2d this applies to two \
+const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any moment since the Nth newest can be restored. points=2d limits that to two \
      days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4");
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
-const ENCRYPT_TO: Flag = flag::ENCRYPT_TO.help("encrypt what is stored to public keys, age1..., or to the keys in a file; several are separated by commas");
+const ENCRYPT_TO: Flag = flag::ENCRYPT_TO.help("encrypt the backup to these public keys (age1...) or key files, separated by commas");
 const KEY_FILE: Flag = flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
 
 pub(super) static BACKUP: Command<Run> = Command {

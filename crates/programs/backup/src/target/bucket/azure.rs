@@ -150,7 +150,7 @@ fn credentials(
     } else {
         return Err(format!(
             "there are no credentials for it: set AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN or {CONNECTION_STRING}. The managed \
-             identity of the instance is used only with --instance-credentials, or --backup-instance-credentials of a member"
+             identity of the instance is used only with --instance-credentials, or --backup-instance-credentials on a member"
         ));
     };
     // The library only creates credential providers as part of a client.

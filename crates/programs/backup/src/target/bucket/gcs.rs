@@ -100,7 +100,7 @@ impl Authorizer {
             (None, None) => {
                 return Err("there are no credentials for it: specify the key file of a service account in \
                     GOOGLE_APPLICATION_CREDENTIALS. The service account of the instance or pod is used only with \
-                    --instance-credentials, or --backup-instance-credentials of a member"
+                    --instance-credentials, or --backup-instance-credentials on a member"
                     .to_owned());
             }
         };

@@ -176,7 +176,7 @@ impl Network {
             None => {
                 let proxy = match self.proxy(route) {
                     Some(_) => format!(
-                        "; {} is set, and NO_PROXY lists hosts that do not use it",
+                        "; {} is set; to bypass the proxy, add the host to NO_PROXY",
                         PROXIES[usize::from(route.is_secure)][0]
                     ),
                     None => String::new(),

@@ -175,7 +175,7 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
     let begun = Instant::now();
     let restored = backup::restore(&restore, &|line| output::tell(&format!("{line}\n")))?;
     let built = begun.elapsed();
-    output::tell("starting a member on it\n");
+    output::tell("starting a member on the restored data\n");
     scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key)?);
     let keys = ask(scratch, &clients, &restored).await?;
     if keys != restored.keys {

@@ -75,13 +75,13 @@ fn settings(context: &Context) -> Done<Undo> {
         let next = format!(
             "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
         );
-        return Err(Failed::misused("the state to go back to is missing").next(next));
+        return Err(Failed::misused("no time or revision to go back to was given").next(next));
     }
     let action = |word: &String| match word.trim() {
         "deleted" => Ok(Action::BringBack),
         "changed" => Ok(Action::ChangeBack),
         "created" => Ok(Action::Delete),
-        other => Err(Failed::misused(format!("--only has no {other:?}"))
+        other => Err(Failed::misused(format!("--only does not accept {other:?}"))
             .next("deleted, changed or created, separated by commas")),
     };
     let actions = flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;

@@ -29,7 +29,7 @@ pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> Str
          <main><p class=\"trouble\" id=\"silent\" role=\"alert\" hidden><code class=\"inline\">mainstay fleet</code> does not answer, \
          so the results below are old. Check that it runs.</p>\
          <section class=\"headline\" id=\"headline\"><p class=\"word {tone}\">{word}</p><h1>{headline}</h1><p class=\"lead\">{counts} \
-         Last checked at <time datetime=\"{moment}\">{shown}</time>, and again every {seconds} seconds.</p></section>\
+         Last checked at <time datetime=\"{moment}\">{shown}</time>; checks repeat every {seconds} seconds.</p></section>\
          <ul class=\"clusters\" id=\"clusters\">{cards}</ul></main></body></html>"
     )
 }

@@ -78,7 +78,7 @@ impl Credentials {
             return Err(Failure::Unauthorized(format!(
                 "there is no key for it: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ~/.aws/credentials \
                  for the profile {:?}. The role of the instance is used only with --instance-credentials, or \
-                 --backup-instance-credentials of a member",
+                 --backup-instance-credentials on a member",
                 profile.name
             )));
         };
@@ -109,7 +109,7 @@ fn in_files(profile: &Profile) -> Result<Option<Arc<AwsCredential>>, String> {
     match UNSUPPORTED.iter().find(|name| profile.sections.iter().any(|section| section.contains_key(**name)))
     {
         Some(name) => Err(format!(
-            "the profile {:?} gets its key by {name}, which is not supported: set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and \
+            "the profile {:?} gets its key through {name}, which is not supported: set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and \
              AWS_SESSION_TOKEN, or write them to ~/.aws/credentials",
             profile.name
         )),
@@ -203,7 +203,7 @@ fn container_url(variables: &Variables) -> Result<Option<String>, String> {
     if url.scheme() == "https" || (url.scheme() == "http" && (is_agent || is_loopback(host))) {
         return Ok(Some(url.into()));
     }
-    Err(format!("{name} must begin with https://, or name this machine or the agent of ECS or EKS"))
+    Err(format!("{name} must begin with https://, or point to this machine or to the ECS or EKS agent"))
 }
 
 /// AWS's service that exchanges a web identity for a key.

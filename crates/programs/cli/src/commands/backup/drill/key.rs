@@ -41,7 +41,7 @@ impl DrillKey {
         let (mut key, random) = (KeyBytes::default(), cipher::system_randomness());
         random
             .fill(&mut key)
-            .map_err(|error| Failed::new(format!("there is no key for the member: {error}")))?;
+            .map_err(|error| Failed::new(format!("cannot generate a key for the member: {error}")))?;
         Ok(DrillKey {
             source: Some(KeySource::new(Arc::new(LocalKeys::new(key, Vec::new(), random)))),
             flags: vec![format!("--encryption-key-command=echo ${VARIABLE}")],
