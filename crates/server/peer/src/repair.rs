@@ -59,7 +59,7 @@ fn answer(entries: &[Entry]) -> Bytes {
     let mut out = BytesMut::new();
     for entry in entries {
         let len = proto::raft::entry_len(entry);
-        out.put_u32(u32::try_from(len).expect("entries are far smaller"));
+        out.put_u32(u32::try_from(len).expect("entries are far smaller than 4 GiB"));
         proto::raft::encode_entry(entry, &mut out);
     }
     out.freeze()
@@ -73,10 +73,10 @@ pub(crate) fn answered(mut body: Bytes) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
     while !body.is_empty() {
         if entries.len() == NAMES_MAX {
-            return Err(format!("it has more than the {NAMES_MAX} entries that can be requested"));
+            return Err(format!("the response has more than the {NAMES_MAX} entries that can be requested"));
         }
         if body.len() < 4 {
-            return Err("it ends in the middle of a length".into());
+            return Err("the response ends in the middle of a length field".into());
         }
         let len = body.get_u32() as usize;
         if len > body.len() {

@@ -144,5 +144,5 @@ pub(crate) fn token_of(headers: &http::HeaderMap) -> Option<String> {
 /// The types of request and reply.
 fn types_of(method: Method) -> (proto::json::Type, proto::json::Type) {
     let path = format!("/{}/{}", method.service(), method.name());
-    proto::json::method(&path).expect("every method is in the tables of its messages")
+    proto::json::method(&path).expect("every method is in the JSON tables")
 }

@@ -96,7 +96,7 @@ fn unchecked<Q>(_: &Q) -> Result<(), Reason> {
 }
 
 fn wrong_reply(reply: &AuthReply) -> Reason {
-    Reason::Other(format!("unexpected reply of the member: {reply:?}"))
+    Reason::Other(format!("unexpected reply from the member: {reply:?}"))
 }
 
 /// Handles a method with one request and one reply: reads and checks the request, runs it, and answers.

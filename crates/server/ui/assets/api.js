@@ -100,7 +100,7 @@ function refused(text) {
   try {
     said = JSON.parse(text);
   } catch {
-    return new ApiError(text.trim() || 'The member has refused this without a reason.', 2);
+    return new ApiError(text.trim() || 'The member refused the request and gave no reason.', 2);
   }
   // Streams nest the error in a field of its own.
   const inner = typeof said.error === 'object' ? said.error : said;

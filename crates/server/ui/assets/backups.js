@@ -118,7 +118,7 @@ function drawStock({ target, schedule, keep, writes, stock }) {
     h('h2', {}, 'What can be restored'),
     stock.spans.length === 0 ? h('p', { class: 'note' }, 'Nothing yet.') : table('What can be restored', ['From', 'Until', 'Revisions'], stock.spans.map(({ from, until, first, last }) => [
       from === null ? '' : when(from), until === null ? '' : when(until), first === last ? number(first) : `${number(first)} to ${number(last)}`])),
-    h('p', { class: 'note' }, 'To restore any time in between into a new data directory:'),
+    h('p', { class: 'note' }, 'To restore any point in these periods to a new data directory:'),
     command(`mainstay restore --from ${location} --at "10m ago" --data-dir DIRECTORY`),
     h('h2', {}, 'The last drill'),
     stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'No drill has run yet. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took:'),
@@ -137,7 +137,7 @@ const shellWord = (word) => (/^[\w/.:@%+=,-]+$/.test(word) ? word : `'${word.rep
 function drawDrill({ time: ended, revision, took, equal, compared, failed }) {
   if (failed !== null) return h('p', { class: 'trouble' }, plain(failed), h('span', { class: 'count' }, when(ended)));
   return h('p', { class: 'note' }, when(ended), `: revision ${number(revision)} was served after ${time(took / 1000)}. `,
-    equal === null ? 'The cluster had no hash to compare with.' : `Its keys up to ${compared === null ? 'an earlier revision' : `revision ${number(compared)}`} had the cluster's hash.`);
+    equal === null ? 'The cluster had no hash to compare with.' : `Its keys up to ${compared === null ? 'an earlier revision' : `revision ${number(compared)}`} matched the cluster's hash.`);
 }
 
 /**

@@ -49,7 +49,7 @@ async function partsOf(prefix, signal) {
   const lead = `${counted(all.keys, 'key')} ${all.keys === 1 ? 'takes' : 'take'} ${size(all.bytes)}.`;
   const facts = factsOfThis();
   return [
-    heading('Space', lead, prefix === '' && facts && ` With older versions the database holds ${size(facts.db_bytes_in_use)}.`),
+    heading('Space', lead, prefix === '' && facts && ` Including older versions, the database holds ${size(facts.db_bytes_in_use)}.`),
     crumbs(prefix),
     all.keys === 0 ? empty('There are no keys here') : h('ul', { class: 'bars' }, ...bars.map(({ label, weight, href }) => bar(label, weight, all, href)),
       rest.keys > 0 && bar(next === null ? 'keys at this level' : 'all others', rest, all, null)),

@@ -65,7 +65,7 @@ pub fn check_metas(snapshot: &Snapshot) -> Vec<Problem> {
         let what = match store.file.read_exact_at(&mut page, id * store.page_size as u64) {
             Err(error) => Some(error.to_string()),
             Ok(()) if PageHeader::read(&page).id != id => {
-                Some("page names another page in its header".to_owned())
+                Some("page header has the wrong page id".to_owned())
             }
             Ok(()) if PageHeader::read(&page).flags != META_FLAG => {
                 Some("page is not a meta page".to_owned())
@@ -202,7 +202,7 @@ impl Check<'_> {
             match free.get_mut(id as usize) {
                 Some(free) if id >= FIRST_DATA_PAGE => {
                     if std::mem::replace(free, true) {
-                        self.report(id, "page is free twice");
+                        self.report(id, "page is listed twice in the freelist");
                     }
                 }
                 _ => self.report(id, "free page lies out of bounds"),

@@ -6,7 +6,7 @@ use cipher::{KeyError, Unauthentic};
 
 use crate::format::PageId;
 
-pub(crate) const UNAUTHENTIC: &str = "its authentication tag differs";
+pub(crate) const UNAUTHENTIC: &str = "its authentication tag is invalid";
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]

@@ -144,7 +144,7 @@ impl Pages {
         let Some(bytes) = self.read(id, 1)? else { return Ok(None) };
         let header = PageHeader::read(&bytes);
         if header.id != id {
-            return Err(BoltError::corrupt(id, "page names another page in its header"));
+            return Err(BoltError::corrupt(id, "page header has the wrong page id"));
         }
         if header.overflow == 0 {
             return Ok(Some(RawPage { header, bytes }));

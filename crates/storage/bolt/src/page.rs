@@ -93,7 +93,7 @@ impl Page {
         }
         let header = PageHeader::read(&bytes);
         if header.id != id {
-            return Err(corrupt("page names another page in its header"));
+            return Err(corrupt("page header has the wrong page id"));
         }
         let leaf = match header.flags {
             LEAF_FLAG => true,

@@ -135,12 +135,12 @@ impl Store {
     pub(crate) fn run_len(&self, id: PageId, head: &[u8], high_water: PageId) -> Result<u64, BoltError> {
         let header = PageHeader::read(head);
         if header.id != id {
-            return Err(BoltError::corrupt(id, "page names another page in its header"));
+            return Err(BoltError::corrupt(id, "page header has the wrong page id"));
         }
         let pages = u64::from(header.overflow) + 1;
         let plausible = plausible_pages(head, self.page_size).unwrap_or(u64::from(u32::MAX));
         if id + pages > high_water || pages > plausible.max(1) {
-            return Err(BoltError::corrupt(id, "overflow reaches too far"));
+            return Err(BoltError::corrupt(id, "page has too many overflow pages"));
         }
         Ok(pages)
     }

@@ -88,7 +88,7 @@ impl KeyRing {
         match (read_copy(disk, &first), read_copy(disk, &second)) {
             (Ok(Some(a)), Ok(Some(b))) if a.id != b.id => {
                 let what =
-                    format!("this key ring and its copy {} belong to different data", second.display());
+                    format!("this key ring and its copy {} belong to different data directories", second.display());
                 Err(KeyError::Ring { path: first, what })
             }
             (Ok(Some(a)), Ok(Some(b))) => {

@@ -66,7 +66,7 @@ pub(crate) fn next_after(
         return Ok(Next::Bad(format!("the length word {number:016x} is invalid")));
     };
     if word.frame() > remaining {
-        return Ok(Next::Bad(format!("a frame of {} bytes, but only {remaining} are left", word.frame())));
+        return Ok(Next::Bad(format!("the frame needs {} bytes, but only {remaining} are left", word.frame())));
     }
     let frame = window.bytes(offset, word.frame())?;
     let frame_crc = crc32c::crc32c(frame);
@@ -80,7 +80,7 @@ pub(crate) fn next_after(
     }
     let record = match (head.kind, key) {
         (kind, Some(key)) if kind.is_content() => match decrypt(key, offset, kind, data, known) {
-            None => return Ok(Next::Bad(format!("the authentication tag of the {kind:?} differs"))),
+            None => return Ok(Next::Bad(format!("the authentication tag of the {kind:?} record is invalid"))),
             record => record,
         },
         (RecordKind::Entry, _) => decode_entry(data, known).map(Record::Entry),
@@ -98,7 +98,7 @@ fn mismatch(head: &Head, data: &[u8], chain: Option<u32>) -> Option<String> {
         // The first record begins the running checksum.
         (RecordKind::Crc, None) => return None,
         (RecordKind::Crc, Some(chain)) => chain,
-        (_, None) => return Some("a record before the first checksum".to_owned()),
+        (_, None) => return Some("a record comes before the first checksum".to_owned()),
         (_, Some(chain)) => crc32c::crc32c_append(chain, data),
     };
     (wanted != head.crc)

@@ -214,7 +214,7 @@ impl Walk<'_> {
             Err(walk.damaged(
                 segment,
                 offset,
-                DamageCause::BadFrame(format!("no segment head: {what}")),
+                DamageCause::BadFrame(format!("invalid segment header: {what}")),
                 Vec::new(),
             ))
         };
@@ -296,7 +296,7 @@ impl Walk<'_> {
         self.done.used = used;
         let what = match bad {
             None if used == end => return Ok(()),
-            None => "a zero length word with data after it".to_owned(),
+            None => "data follows the end marker (a length word of zero)".to_owned(),
             Some(what) => what,
         };
         let is_encrypted = self.disk.keys().is_some();

@@ -184,7 +184,7 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
             ),
         };
         let text = format!(
-            "the flags create the empty cluster {}, but a member in --initial-cluster answers for cluster {}, as after a restore or a recovery; {remedy}. To create a new cluster, stop the other one first",
+            "the flags would create the empty cluster {}, but a member in --initial-cluster answers for cluster {}, as happens after a restore or a recovery; {remedy}. To create a new cluster, stop the other one first",
             own.cluster_id, running.id
         );
         return Err(BootError::OtherCluster { text, is_listed: listed.is_some() });
@@ -192,7 +192,7 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
     match listed {
         Some(id) if running.started.contains(&id) => Err(BootError::LogLost(bootstrapped(id))),
         Some(id) if id != own.node_id => Err(BootError::LogLost(format!(
-            "the flags create a cluster with member {}, but a running cluster has member {id} at the same peer URLs: start with --initial-cluster-state=existing to join it, or with --replace-lost-member",
+            "the flags would create a cluster with member {}, but a running cluster has member {id} at the same peer URLs: start with --initial-cluster-state=existing to join it, or with --replace-lost-member",
             own.node_id
         ))),
         Some(_) => Ok(()),

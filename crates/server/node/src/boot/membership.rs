@@ -27,7 +27,7 @@ pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State
     let (learners, most) = (state.cluster().learners().count(), config.learners_max);
     let old = state.storage_version().is_none_or(|version| version < DATABASE_DECIDES_SINCE);
     let remedy = match old {
-        true => format!(" If they were promoted, etcd 3.5 has not recorded that. {REMEDY}"),
+        true => format!(" If these learners were promoted, etcd 3.5 did not record it. {REMEDY}"),
         false => String::new(),
     };
     BootError::Mismatch(format!("{error}: there are {learners}, and --max-learners is {most}.{remedy}"))
@@ -41,7 +41,7 @@ pub(super) fn warn_of_v2_keys(config: &Config, disk: &dyn Disk, storage: Option<
     let writes = log.entries.iter().filter(|entry| V2Request::of_client(entry).is_some()).count();
     let keys = v2_tree(config, disk, log).map_or(0, |tree| tree.client_keys());
     if writes > 0 || keys > 0 {
-        log!(Warn, "keys of the v2 API are not served and will be lost with the files of etcd 3.5; export them with etcd 3.5 if they matter",
+        log!(Warn, "keys of the v2 API are not served and will be lost when the etcd 3.5 files are removed; export them with etcd 3.5 if they matter",
             "keys-in-snapshot" => keys, "writes-in-log" => writes as u64);
     }
 }

@@ -46,7 +46,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     match donors.voters(&request).into_iter().find(|id| *id != own && !cluster.is_removed(*id)) {
         None => Ok(()),
         Some(voter) => Err(BootError::LogLost(format!(
-            "according to {} this member is the only voter, but member {voter} is also a voter in its cluster: the directory is an old copy, and would be served as a second cluster. Start with --replace-lost-member",
+            "according to {} this member is the only voter, but member {voter} is also a voter in the running cluster: the directory is an old copy, and using it would create a second cluster. Start with --replace-lost-member",
             config.data_dir.display()
         ))),
     }

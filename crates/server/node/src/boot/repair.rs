@@ -240,7 +240,7 @@ impl Repair<'_> {
         let state = open_state(self.config, &db).map_err(|e| e.to_string())?;
         let (index, term) = (state.applied(), state.term());
         if term == 0 && index > log.start.index {
-            return Err(format!("it has no term for the entry at its index {index}"));
+            return Err(format!("the database has no term for its applied index {index}"));
         }
         let meta = SnapshotMeta { index, term, conf_state: state.cluster().conf_state() };
         Ok(Snapshot { meta, data: state.cluster().v2_snapshot().into() })
@@ -294,7 +294,7 @@ impl Repair<'_> {
             _ => {}
         });
         let Some(metadata) = metadata else {
-            return Err(Unrepaired::Why("the log no longer contains the ids of this member".into()));
+            return Err(Unrepaired::Why("the log no longer contains the member id and cluster id".into()));
         };
         for own in &self.config.advertise_peer_urls {
             urls.remove(own);

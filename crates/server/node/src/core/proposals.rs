@@ -287,7 +287,7 @@ impl Proposals {
             self.first_id = id;
         }
         // The ids between the last client's proposal and this one belong to proposals of the member itself.
-        let place = RequestIds::distance(self.first_id, id).expect("ids of one member");
+        let place = RequestIds::distance(self.first_id, id).expect("both ids come from this member");
         self.waiters.resize_with(place, || None);
         self.waiters.push_back(Some(waiter));
         self.waiting += 1;

@@ -252,7 +252,7 @@ impl Core {
     fn lose_log(&mut self, evidence: &str) {
         self.local.summary.set_lost_log();
         self.fault(format!(
-            "raft cannot continue: {evidence} (the data directory has lost writes, or is an old copy: start with --replace-lost-member, and with --initial-cluster or --join that name another member)"
+            "raft cannot continue: {evidence} (the data directory has lost writes, or is an old copy: start with --replace-lost-member, and name another member in --initial-cluster or --join)"
         ));
     }
 

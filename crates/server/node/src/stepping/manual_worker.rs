@@ -73,7 +73,7 @@ impl<H: JobHandler + Send + 'static> ManualWorker<H> {
             (None, Some(handler)) => self.away = Some(Away::begin(handler, std::mem::take(&mut self.batch))),
             (None, None) => return false,
         }
-        let away = self.away.as_mut().expect("there, or just begun");
+        let away = self.away.as_mut().expect("a turn was suspended or has just begun");
         match away.progress.recv() {
             Ok(Progress::Waits) => true,
             Ok(Progress::Done { handler, batch }) => {

@@ -230,7 +230,7 @@ impl Asker<'_> {
         let text = self.runtime.block_on(refusal(response.into_body()));
         Err(match status {
             StatusCode::NOT_FOUND => {
-                Asked::Never("this member does not support repairs (etcd members do not)".into())
+                Asked::Never("that member does not support repairs (etcd members do not)".into())
             }
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::FORBIDDEN => Asked::NotNow(text),
             _ => Asked::Never(format!("unexpected status {status}: {text}")),
