@@ -119,7 +119,7 @@ impl<R: 'static> Command<R> {
             name: "help",
             usage: "[command]",
             short: "Shows the help of a command",
-            long: "Shows the help of a command, which may be several words.",
+            long: "Shows the help of a command or of a nested subcommand.",
             group,
             action: Action::Help,
             ..Command::NEW

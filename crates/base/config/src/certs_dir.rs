@@ -125,7 +125,7 @@ impl CertsDir {
         let dir = self.dir.display();
         match found {
             [one] => Ok(one),
-            [] => Err(format!("{dir} has no NAME.crt with its NAME.key: {maker} creates both")),
+            [] => Err(format!("{dir} has no NAME.crt with a matching NAME.key: {maker} creates both")),
             several => {
                 let names: Vec<_> = several.iter().map(|identity| identity.name.as_str()).collect();
                 Err(format!("{dir} has certificates for {}: choose one with {chooser}", names.join(", ")))
@@ -174,7 +174,7 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
         let listens = values.is_set(listen).then(|| values.urls(listen));
         if let Some(plain) = listens.iter().flatten().find(|url| !url.scheme().is_tls() && !url.is_local()) {
             return Err(format!(
-                "--{listen} has {plain}, where anybody could connect without a certificate: use https://"
+                "--{listen} includes {plain}, where anybody could connect without a certificate: use https://"
             ));
         }
         if listens.is_some() && values.is_set(advertise) {

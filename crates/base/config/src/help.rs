@@ -19,11 +19,11 @@ pub fn usage() -> String {
     Print the version.
 
   etcd -h | --help
-    Print this and all flags.
+    Print help and all flags.
 
   etcd --config-file FILE
     Start a member with the settings of a YAML or JSON file. All other flags and all environment variables are
-    ignored then. Durations in the file are whole nanoseconds: 600000000000, not \"10m\".
+    then ignored. Durations in the file are whole nanoseconds: 600000000000, not \"10m\".
 
   etcd gateway start [flags]
     Forward TCP connections to a cluster.

@@ -281,7 +281,7 @@ impl<T> Reader<T> {
         let of_connection = matches!(head.kind, frame::SETTINGS | frame::PING | frame::GOAWAY);
         let of_any = head.kind == frame::WINDOW_UPDATE || head.kind > frame::CONTINUATION;
         if !of_any && of_connection != (head.stream == 0) {
-            return Err(protocol("a frame on a stream of the wrong kind"));
+            return Err(protocol("invalid stream id for this frame type"));
         }
         match head.kind {
             frame::DATA => self.data(head, payload),

@@ -106,7 +106,7 @@ impl Output {
         self.own.extend_from_slice(&Head { len, kind: frame::DATA, flags: 0, stream }.bytes());
         let before = self.own.len();
         write(&mut self.own);
-        debug_assert_eq!(self.own.len() - before, len, "data with another length");
+        debug_assert_eq!(self.own.len() - before, len, "payload length differs from `len`");
     }
 
     /// Adds DATA frames with payloads of at most `payload_max` bytes.

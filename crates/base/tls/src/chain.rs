@@ -209,7 +209,7 @@ impl Trust {
         }
         check_constrained_names(&chain, &root)?;
         if !policy::allows(&chain) {
-            return Err(refusal("its chain does not satisfy the certificate policies that it requires"));
+            return Err(refusal("its chain does not satisfy the required certificate policies"));
         }
         Ok(())
     }
@@ -241,7 +241,7 @@ fn check_constrained_names(chain: &[Certificate<'_>], root: &Certificate<'_>) ->
     }
     if below(syntax::constrains_addresses).any(syntax::has_mapped_address) {
         return Err(refusal(
-            "a CA in its chain constrains IP addresses, and an address below it is IPv4-mapped; reissue the certificate with the plain IPv4 address",
+            "a CA in its chain constrains IP addresses, and a constrained address is IPv4-mapped; reissue the certificate with the plain IPv4 address",
         ));
     }
     Ok(())
@@ -370,7 +370,7 @@ fn rejection(error: Error) -> rustls::Error {
             return refusal("the certificate that signed it is not an authority (CA:TRUE, keyCertSign)");
         }
         Error::PathLenConstraintViolated => {
-            return refusal("its chain has more intermediate CAs than a CA in it allows (pathlen)");
+            return refusal("its chain has too many intermediate CAs for a CA's limit (pathlen)");
         }
         Error::UnsupportedCriticalExtension => {
             return refusal("it or a CA in its chain has an unsupported critical extension");

@@ -38,7 +38,7 @@ pub enum Error {
     #[error("the lease does not exist: it has expired or was revoked")]
     LeaseNotFound,
     /// A lock or the leadership was lost, because its key was deleted or its session has ended.
-    #[error("{what} is lost: its key or its session has ended")]
+    #[error("{what} is lost: its key was deleted or its session has ended")]
     Lost {
         /// What was lost, such as a lock or the leadership.
         what: &'static str,

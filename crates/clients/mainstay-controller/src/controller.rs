@@ -35,7 +35,7 @@ pub trait Reconcile: Send + Sync + 'static {
     /// Called after each failure, with the pause before the next attempt. By default, this writes to standard
     /// error.
     fn failed(&self, key: &Key, error: &Failure, pause: Duration) {
-        eprintln!("{key}: {error}; again in {pause:?}");
+        eprintln!("{key}: {error}; retrying in {pause:?}");
     }
 
     /// Called when this process gains or loses the leadership. Only used with [`Controller::elected`].

@@ -116,7 +116,7 @@ impl ConfChange {
         if id == self.node_id {
             return Ok(self.change);
         }
-        let text = format!("conf change about member {} has a context about {id}", self.node_id);
+        let text = format!("conf change is for member {}, but its context names {id}", self.node_id);
         Err(ClusterError::Malformed(text))
     }
 }

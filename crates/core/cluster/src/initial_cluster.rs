@@ -52,7 +52,7 @@ pub enum InitialClusterError {
     IdZero,
     /// The running cluster has a different number of members.
     #[error(
-        "member count is unequal: the running cluster has {running}, --initial-cluster names {local}; it must name all members, this one included once it was added"
+        "member count is unequal: the running cluster has {running}, --initial-cluster names {local}; it must name all members, including this one once it has been added"
     )]
     CountUnequal {
         /// The number of members in the running cluster, followed by their peer URLs.

@@ -34,7 +34,7 @@ pub enum MvccError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Corruption {
     /// A storage key is not a revision, or is higher than a store can reach.
-    #[error("the key after revision {after} is not a revision")]
+    #[error("the row after revision {after} has a key that is not a valid revision")]
     RowKey {
         /// The last valid revision.
         after: Revision,

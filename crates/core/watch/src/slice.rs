@@ -144,7 +144,7 @@ pub enum HistoryError {
         to: i64,
     },
     /// The slice is empty, or larger than requested.
-    #[error("history was read up to {covered_to} instead of {from} to {to}")]
+    #[error("history read ended at revision {covered_to}, outside the range {from} to {to}")]
     Reach {
         /// The last revision according to the result.
         covered_to: i64,

@@ -48,7 +48,7 @@ pub(crate) async fn dial(
         None => {
             // A name can have several addresses, and some of them may not respond.
             let addresses = lookup_host((endpoint.host(), endpoint.port())).await?;
-            let none = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+            let none = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
             let socket = first(addresses.map(TcpStream::connect), none).await?;
             prepare(&socket)?;
             Box::new(socket)

@@ -24,7 +24,7 @@ pub(crate) fn of(error: &io::Error, secure: bool) -> String {
 /// The error if the server closed the connection before it sent any data.
 pub(crate) fn hung_up(secure: bool) -> &'static str {
     match secure {
-        true => "the server closed the connection; it may not use TLS (http://)",
+        true => "the server closed the connection; it might not use TLS (http://)",
         false => "the server closed the connection; it may expect TLS (https://)",
     }
 }
@@ -37,7 +37,7 @@ fn of_tls(error: &rustls::Error) -> String {
             Alert::CertificateRequired => {
                 "certificate required: the server wants a client certificate".to_owned()
             }
-            Alert::UnknownCA => "the server does not know the authority of the client certificate".to_owned(),
+            Alert::UnknownCA => "the server does not trust the CA of the client certificate".to_owned(),
             // With TLS 1.2, servers use this alert for a missing client certificate, too.
             Alert::BadCertificate => {
                 "bad certificate: the client certificate is missing or was rejected".to_owned()

@@ -28,7 +28,7 @@ pub(super) fn remote(message: &Message, own: u64) -> Result<(), Error> {
         MessageKind::ReadIndex if message.term != 0 => refuse("a term"),
         MessageKind::Append => match entries_fit(message) {
             true => Ok(()),
-            false => refuse("entries that do not follow each other"),
+            false => refuse("entries that are out of sequence"),
         },
         MessageKind::Snapshot => match snapshot_fits(message) {
             true => Ok(()),

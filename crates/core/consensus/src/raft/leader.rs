@@ -55,7 +55,7 @@ impl Leader {
             early_reads: VecDeque::new(),
         };
         let accepted = leader.append(core, vec![Entry::default()]);
-        assert!(accepted, "an empty entry counts no bytes, so it is never too much");
+        assert!(accepted, "an empty entry has size 0, so it never exceeds the limit");
         leader
     }
 
