@@ -122,7 +122,7 @@ impl Backup {
             let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));
             let error = ended.err().map(|error| error.to_string());
             if let Some(error) = &error {
-                log!(Error, "no backups are kept", "error" => error.as_str());
+                log!(Error, "this member is not taking backups", "error" => error.as_str());
             }
             // The target is no longer inspected, so the last result must not be kept.
             let coverage = Coverage::unknown(

@@ -12,8 +12,8 @@ pub enum Error {
     Failed(String),
     /// The member was not ready in time, and was stopped again.
     #[error(
-        "the member was not ready after {0:?}: a majority of its cluster must run, and its key source must answer; \
-         Config::log shows what it waits for"
+        "the member was not ready after {0:?}: a majority of members must be running, and the key source must answer; \
+         Config::log shows what the member is waiting for"
     )]
     NotReady(std::time::Duration),
 }

@@ -97,7 +97,7 @@ fn reason(stranger: &Stranger, view: &View, phase: Phase) -> Option<&'static str
     let founded_without_it = view.members.iter().any(is_absent);
     // A cluster that serves clients keeps doing so, unless it was created without the member that held the data.
     if stranger.is_successor && (phase == Phase::Starting || founded_without_it) {
-        Some("which was restored or recovered from it, and has replaced it")
+        Some("which was restored or recovered from this member's cluster and has replaced it")
     } else if founded_without_it && view.is_empty {
         Some("while this cluster is empty and was created without that member")
     } else {

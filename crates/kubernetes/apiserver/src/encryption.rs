@@ -75,7 +75,7 @@ impl Encryption {
     fn parse(file: &str) -> Result<Encryption, String> {
         let config = yaml::read(file.as_bytes())?;
         if text(&config, "kind") != KIND || text(&config, "apiVersion") != "apiserver.config.k8s.io/v1" {
-            return Err(format!("it is not an {KIND} of apiserver.config.k8s.io/v1"));
+            return Err(format!("it is not an {KIND} (apiserver.config.k8s.io/v1)"));
         }
         check_fields(&config, &["kind", "apiVersion", "resources"])?;
         let mut encryption = Encryption::default();
@@ -85,7 +85,7 @@ impl Encryption {
         let Plugins(plugins) = encryption.plugins();
         if let Some([twice, _]) = plugins.array_windows().find(|[one, next]| one.name == next.name) {
             return Err(format!(
-                "two kms providers have the name {:?}: list all its resources in one rule",
+                "two kms providers have the name {:?}: list that provider's resources in one rule",
                 twice.name
             ));
         }
@@ -119,7 +119,7 @@ impl Encryption {
                 self.0.iter().find(|(known, _)| known.plural == "*" && known.covers(plural, group))
             {
                 return Err(format!(
-                    "resource \"{pattern}\" is masked by earlier rule \"{wildcard}\": put its rule first"
+                    "resource \"{pattern}\" is masked by earlier rule \"{wildcard}\": put this rule first"
                 ));
             }
             match self.0.iter_mut().find(|(known, _)| known == pattern) {

@@ -26,7 +26,7 @@ impl Moment {
     /// As `2026-12-21T08:30:00Z`, without fractions of a second.
     pub fn text(self) -> String {
         let time = UtcDateTime::from_timespec(self.seconds.clamp(-SECONDS_MAX, SECONDS_MAX), 0);
-        let time = time.expect("the year has 32 bits");
+        let time = time.expect("the year fits in 32 bits");
         let (year, month, day) = (time.year(), time.month(), time.month_day());
         format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", time.hour(), time.minute(), time.second())
     }

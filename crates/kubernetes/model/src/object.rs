@@ -87,7 +87,7 @@ fn map_of(value: &mut Value) -> &mut Map<String, Value> {
     }
     match value {
         Value::Object(map) => map,
-        _ => unreachable!("it was made one"),
+        _ => unreachable!("the value was just made an object"),
     }
 }
 

@@ -39,5 +39,5 @@ pub fn jitter() -> u32 {
 fn random<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
     let filled = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes);
-    filled.map(|()| bytes).map_err(|_| Status::internal("the system has no random numbers"))
+    filled.map(|()| bytes).map_err(|_| Status::internal("the system's random number generator failed"))
 }

@@ -141,7 +141,7 @@ impl Cache {
         } else if self.shared().silent.load(Ordering::Relaxed) {
             // This requests progress again, so that a later call may succeed.
             self.shared().ask.notify_one();
-            "the store does not report watch progress, as with etcd's gRPC proxy: connect to its members"
+            "the store does not report watch progress, as with etcd's gRPC proxy: connect directly to the etcd members"
         } else {
             return Ok(());
         };

@@ -184,7 +184,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
         let place = ChosenAddress::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
         let Some((held, place)) = place.and_then(|place| Some((hold(ip, place.client_port)?, place))) else {
             anyhow::bail!(
-                "member {} of the cluster belongs to this machine, at {}, and is not running. If that is this member and it has lost its data directory, start with --replace-lost-member and the addresses that it had, or remove it with `mainstay member remove {:x}`, and start this member again. To add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
+                "member {} of the cluster belongs to this machine, at {}, and is not running. If that is this member and it has lost its data directory, either start with --replace-lost-member and its old addresses, or remove the member with `mainstay member remove {:x}` and start this member again. To add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
                 member.name,
                 member.peer_ur_ls.join(","),
                 member.id
@@ -218,7 +218,7 @@ fn read(path: &Path) -> io::Result<Option<ChosenAddress>> {
     file.read_exact_at(&mut bytes, 0)?;
     let place = serde_json::from_slice(&bytes).ok().and_then(|note| ChosenAddress::parse(&note));
     place.map(Some).ok_or_else(|| {
-        io::Error::other("it is not the record of a joining member; remove it, or set all addresses by flags")
+        io::Error::other("the file does not hold the name and addresses saved by --join; remove it, or set all addresses by flags")
     })
 }
 

@@ -104,7 +104,7 @@ impl Policy {
     pub(super) fn parse(text: &str) -> Result<Policy, String> {
         let policy = yaml::read(text.as_bytes())?;
         if policy["kind"] != "Policy" || policy["apiVersion"] != "audit.k8s.io/v1" {
-            return Err("it is not a Policy of audit.k8s.io/v1".to_owned());
+            return Err("it is not a Policy (audit.k8s.io/v1)".to_owned());
         }
         warn_of_others(
             &policy,

@@ -11,7 +11,7 @@ use signing::{Algorithm, KeyType, PrivateKey};
 
 use crate::files::{self, FileError};
 
-const NOT_PEM: &str = "this is not PEM, which is base64 between a line with BEGIN and a line with END";
+const NOT_PEM: &str = "this is not PEM: expected base64 between BEGIN and END lines";
 const KNOWN: &str = "only RSA keys and keys on the curves P-256 and P-384 can sign tokens";
 
 /// A private key.

@@ -37,7 +37,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Entry>, FileError> {
 fn parse(config: &Value) -> Result<Vec<Entry>, String> {
     let version = text(config, "apiVersion").strip_prefix("apiserver.config.k8s.io/");
     if text(config, "kind") != KIND || !matches!(version, Some("v1" | "v1beta1" | "v1alpha1")) {
-        return Err(format!("it is not an {KIND} of apiserver.config.k8s.io/v1"));
+        return Err(format!("it is not an {KIND} (apiserver.config.k8s.io/v1)"));
     }
     check_fields(config, &["kind", "apiVersion", "authorizers"])?;
     let all = config["authorizers"].as_array().filter(|all| !all.is_empty());

@@ -136,7 +136,7 @@ fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
         ("", _) | (_, "") => {
             let chain = CertificateDer::pem_slice_iter(&certificate).filter_map(Result::ok).collect();
             let key = PrivateKeyDer::from_pem_slice(&pem(user, "client-key")?)
-                .map_err(|_| "client-key has no key in PEM")?;
+                .map_err(|_| "client-key has no PEM-encoded key")?;
             Arc::new(
                 trust
                     .builder()?

@@ -53,7 +53,7 @@ async fn withdraw(engine: &Arc<Engine>, own: IpAddr) -> Result<()> {
 
 fn report(result: Result<()>) {
     if let Err(error) = result {
-        log!(Warn, "the endpoints of the service kubernetes may be wrong", "error" => error.message);
+        log!(Warn, "the endpoints of the kubernetes service may be wrong", "error" => error.message);
     }
 }
 

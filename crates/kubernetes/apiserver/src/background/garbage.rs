@@ -64,7 +64,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
                 // The unreadable object may be a dependent. If this owner were deleted first, the dependent would be deleted
                 // as soon as it is readable again.
                 return Err(Status::internal(format!(
-                    "{key} cannot be read, and may have to be orphaned first"
+                    "{key} cannot be read, and may be a dependent that must be orphaned first"
                 )));
             }
             for (dependent, _) in dependents {

@@ -165,7 +165,7 @@ impl Envelope {
     pub(super) fn open(&self, place: &[u8], stored: &[u8]) -> Result<Vec<u8>, String> {
         let (data, rest) = self.parts(stored).ok_or("it is not in the format of KMS v2")?;
         let secret = self.state().secrets.get(&Source(rest.encode_to_vec())).cloned();
-        let secret = secret.ok_or("the KMS plugin has not decrypted its key")??;
+        let secret = secret.ok_or("the KMS plugin has not decrypted the object's key")??;
         if rest.source_type == KEY {
             return Ok(Mode::Gcm.open(&secret, place, &data)?);
         }

@@ -28,7 +28,7 @@ pub(super) enum Mode {
 }
 
 pub(super) fn fill_randomly(bytes: &mut [u8]) -> Result<(), &'static str> {
-    SystemRandom::new().fill(bytes).map_err(|_| "the system has no random numbers")
+    SystemRandom::new().fill(bytes).map_err(|_| "the system's random number generator failed")
 }
 
 impl Mode {

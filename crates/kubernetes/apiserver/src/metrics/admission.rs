@@ -29,7 +29,7 @@ impl Admission {
                 "apiserver_admission_step_admission_duration_seconds",
                 Histogram(STEP_TIMES),
                 &LABELS[2..],
-                "Duration of mutating and of validating admission.",
+                "Duration of each admission phase.",
             ),
             plugins: new(
                 "apiserver_admission_controller_admission_duration_seconds",
@@ -41,7 +41,7 @@ impl Admission {
                 "apiserver_admission_webhook_admission_duration_seconds",
                 Histogram(WEBHOOK_TIMES),
                 &LABELS[1..],
-                "Duration of calls of webhooks.",
+                "Duration of webhook calls.",
             ),
             webhook_calls: new(
                 "apiserver_admission_webhook_request_total",

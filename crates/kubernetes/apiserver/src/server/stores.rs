@@ -34,7 +34,7 @@ pub(super) async fn open(
             let has_objects = |store: &Store| store.cache.any().prefix(&prefix).next().is_some();
             if has_objects(&main) && !has_objects(&other) {
                 return Err(named(format!(
-                    "it has no keys below {prefix}, but the main store does: move them to this store, or leave the override out"
+                    "this store has no keys below {prefix}, but the main store does: move them to this store, or leave the override out"
                 )));
             }
         }

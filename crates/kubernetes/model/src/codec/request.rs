@@ -168,7 +168,7 @@ impl<'a> BodyKind<'a> {
                 return Ok(object);
             }
         };
-        let id = TYPES.named("meta.v1.ObjectMeta").ok_or("no type of metadata")?;
+        let id = TYPES.named("meta.v1.ObjectMeta").ok_or("the ObjectMeta type is not registered")?;
         let metadata = Some(meta_mut(&mut object).take()).filter(|metadata| !metadata.is_null());
         let mut of_metadata = Unknown::new();
         let metadata = typed::read(id, metadata.unwrap_or_else(|| json!({})), &mut of_metadata)?;

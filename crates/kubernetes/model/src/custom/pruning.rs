@@ -133,7 +133,7 @@ impl Pruning<'_> {
     }
 
     fn metadata(&mut self, metadata: &mut Value, path: &str) -> Result<(), String> {
-        let id = TYPES.named(ObjectMeta::TYPE).ok_or("no type of metadata")?;
+        let id = TYPES.named(ObjectMeta::TYPE).ok_or("the ObjectMeta type is not registered")?;
         let given = if metadata.is_null() { Map::new().into() } else { metadata.clone() };
         let mut unknown = Vec::new();
         *metadata = typed::read(id, given, &mut unknown)?;

@@ -93,7 +93,7 @@ impl AuthenticationConfig {
 fn parse(config: &Value) -> Result<AuthenticationConfig, String> {
     let version = text(config, "apiVersion").strip_prefix("apiserver.config.k8s.io/");
     if text(config, "kind") != KIND || !matches!(version, Some("v1" | "v1beta1" | "v1alpha1")) {
-        return Err(format!("it is not an {KIND} of apiserver.config.k8s.io/v1"));
+        return Err(format!("it is not an {KIND} (apiserver.config.k8s.io/v1)"));
     }
     check_fields(config, &["kind", "apiVersion", "jwt", "anonymous"])?;
     if !config["jwt"].is_array() && !config["jwt"].is_null() {

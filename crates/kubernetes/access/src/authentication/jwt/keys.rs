@@ -106,7 +106,7 @@ impl Keys {
         }
         if !url.starts_with("https://") {
             return Err(format!(
-                "the keys of {named:?} are at {url:?}, which must use HTTPS, or they could be changed in transit"
+                "the keys of {named:?} are at {url:?}; this URL must use HTTPS to prevent tampering in transit"
             ));
         }
         let keys = Endpoint::new(url, Arc::clone(&self.tls))?.call(None).await?;
