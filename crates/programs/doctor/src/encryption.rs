@@ -27,7 +27,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 Weight::Warn,
                 "some members are not encrypted",
                 "their disks have every key and value in plaintext",
-                "one at a time: stop it, run `mainstay encryption enable DIRECTORY --encryption-key-file FILE`, and start it with that flag",
+                "one member at a time: stop it, run `mainstay encryption enable DIRECTORY --encryption-key-file FILE`, and start it with that flag",
             );
             continue;
         };

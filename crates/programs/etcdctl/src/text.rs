@@ -74,7 +74,7 @@ pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
             '"' => {
                 let line = one_line(word);
                 let (bytes, _) = unquote(&line).ok_or_else(|| match line.contains('\n') {
-                    true => "invalid syntax: write a backslash at the end of a line twice",
+                    true => "invalid syntax: a backslash at the end of a line must be doubled",
                     false => "invalid syntax",
                 })?;
                 from_bytes(&bytes)

@@ -142,7 +142,7 @@ impl Loss {
             lost.iter().filter(|record| record.kind == ENTRY).map(|record| record.index).collect();
         if entries.is_empty() {
             self.lost(&format!(
-                "  it is unknown what was there: entries from index {first_lost} on are lost or in doubt"
+                "  the contents of the damaged part are unknown: entries from index {first_lost} on are lost or in doubt"
             ));
             return;
         }

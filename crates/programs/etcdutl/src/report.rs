@@ -98,7 +98,7 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     let mut groups = vec![origin(path, is_dir, &database, &mut remarks)?];
     if !database.is_clear() {
         remarks
-            .note("it is encrypted, so etcd cannot open it before `mainstay encryption disable DIRECTORY`");
+            .note("it is encrypted, so etcd cannot open it until you run `mainstay encryption disable DIRECTORY`");
     }
     let facts = db::read(&snapshot, &mut remarks);
     groups.extend(facts.groups());

@@ -80,7 +80,7 @@ pub(crate) fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     )?);
     if !file.metadata()?.is_file() {
         return Err(io::Error::other(
-            "it is not a regular file, and the key is read more than once; --encryption-key-command runs a program",
+            "it is not a regular file (required, because the key is read more than once); to run a program, use --encryption-key-command",
         ));
     }
     // The buffer is never reallocated, because that would leave copies of the keys in freed memory.

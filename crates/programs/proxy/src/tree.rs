@@ -102,7 +102,7 @@ static GRPC_PROXY_START: Command<Run> = Command {
         flag::EXPERIMENTAL_SERIALIZABLE_ORDERING
             .help("never return an older revision than before, even from another member"),
         flag::EXPERIMENTAL_LEASING_PREFIX
-            .help("key prefix for the owners of keys; the owner answers reads of a key from memory"),
+            .help("key prefix for ownership records; a proxy serves the keys it owns from memory"),
         flag::EXPERIMENTAL_ENABLE_GRPC_LOGGING
             .help("log all requests and replies, except those with passwords"),
         flag::DEBUG.help("log more details"),

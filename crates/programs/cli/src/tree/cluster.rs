@@ -149,7 +149,7 @@ pub(super) static FLEET: Command<Run> = Command {
     short: "Show the health of many clusters, what is wrong, and what to do",
     long: "Show the health of many clusters, of Mainstay or etcd, what is wrong, and what to do. FILE lists them, in YAML or JSON; paths \
            in it are relative to it. The exit code is 3 when a cluster is red.",
-    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a backup of Mainstay, also s3://..., or a directory with snapshots\n    backup-age: 26h           # for snapshots, and full backups alone\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
+    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a Mainstay backup (directory or s3://...),\n                              # or a directory of snapshot files\n    backup-age: 26h           # maximum age of the newest backup, if there are\n                              # only snapshot files or only full backups\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
     group: CLUSTER,
     flags: &[
         flag::LISTEN.help("HOST:PORT to serve the results at, as a page that is kept up to date"),
@@ -218,7 +218,7 @@ const BENCH_FLAGS: &[Flag] = &[
 
 static BENCH_EVERYDAY: Command<Run> = Command {
     flags: &[
-        flag::RATE.help("updates a second; there are half as many gets").default("300"),
+        flag::RATE.help("updates per second, plus half as many gets").default("300"),
         flag::DURATION.help("how long the load runs").default("10s"),
         flag::VALUE_SIZE.help("size of a value in bytes").default("4096"),
         flag::KEYS.help("number of different keys").default("2000"),

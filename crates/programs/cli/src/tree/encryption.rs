@@ -12,7 +12,7 @@ pub(super) const KMS_SOCKET: Flag = FLAGS[2];
 pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
 
 const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
-    .help("ask these comma-separated addresses; for members with --listen-client-http-urls");
+    .help("comma-separated addresses to ask, if members use --listen-client-http-urls");
 const CONVERT: &[Flag] = &[
     KEY_FILE,
     KEY_COMMAND,
@@ -36,7 +36,7 @@ static NEW_KEY: Command<Run> = Command {
     usage: "FILE",
     short: "Write a random key for --encryption-key-file",
     example: "  mainstay encryption new-key /etc/mainstay/key\n  mainstay encryption new-key /etc/mainstay/key --add",
-    flags: &[flag::ADD.help("add it in front of the keys in the file; a running member switches to it")],
+    flags: &[flag::ADD.help("add the new key at the top of the file; a running member switches to it")],
     positional: Positional::Exactly(1),
     action: run!(encryption::new_key),
     ..Command::NEW
@@ -56,8 +56,8 @@ static ROTATE: Command<Run> = Command {
     name: "rotate",
     usage: "[MEMBER...]",
     short: "Encrypt all data again with a new data key, while the members serve",
-    long: "Give every encrypted member, or only those named, a new data key, encrypted with its source's current key. The old \
-           key is not needed from then on. Each member encrypts its data again in the background, and resumes after a restart. \
+    long: "Give every encrypted member, or only those named, a new data key, encrypted with the current key of its key source. The \
+           source's old key is not needed from then on. Each member encrypts its data again in the background, and resumes after a restart. \
            With authentication, this needs the role root.",
     flags: &[flag::WAIT.help("wait until no data needs an old data key"), HTTP_ENDPOINTS],
     positional: Positional::Any,

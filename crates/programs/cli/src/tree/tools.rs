@@ -64,8 +64,8 @@ pub(super) static SERVER: Command<Run> =
     elsewhere!("server", SERVE, "[flags of etcd]", "Start a member; flags are those of etcd");
 pub(super) static DEMO: Command<Run> = Command {
     flags: &[
-        flag::STAY.help("one member: keep serving until interrupted"),
-        flag::NODES.help("number of members, 1 to 7; several of them use TLS").default("1"),
+        flag::STAY.help("with one member, keep serving until interrupted"),
+        flag::NODES.help("number of members, 1 to 7; with 2 or more, they use TLS").default("1"),
         flag::LOAD.help("puts per second"),
         flag::KILL_LEADER_EVERY.help("kill the leader at this interval; 0 for never"),
         flag::FOR.help("stop after this time; 0 to run until interrupted"),
@@ -78,7 +78,7 @@ pub(super) static APISERVER: Command<Run> = elsewhere!(
     "apiserver",
     SERVE,
     "[flags of kube-apiserver]",
-    "Serve the Kubernetes API with its own store, or an existing cluster"
+    "Serve the Kubernetes API from its own store or an existing cluster"
 );
 pub(super) static ETCDCTL: Command<Run> = elsewhere!("etcdctl", TOOLS, "...", "Run etcdctl");
 pub(super) static ETCDUTL: Command<Run> =

@@ -8,8 +8,8 @@ use crate::{commands::backup::undo, flag};
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
     short: "Roll the keys below a prefix back to an earlier time, from a backup",
-    long: "Compare the keys below a prefix with an earlier state in a backup, show what differs, ask, and write it into the \
-           running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4.",
+    long: "Compare the keys below a prefix with an earlier state in a backup, show what differs, ask for confirmation, and write \
+           that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4.",
     example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run",
     group: BACKUPS,
     flags: &[
@@ -21,7 +21,7 @@ pub(super) static UNDO: Command<Run> = Command {
         flag::LINEAGE.help("use this lineage only, by its name in `mainstay backup list`"),
         flag::KEY_FILE.help("file with the private key, if the backup is encrypted"),
         flag::ONLY
-            .help("undo only the keys that were deleted, changed or created since")
+            .help("which keys to undo: deleted, changed or created ones")
             .default("deleted,changed,created")
             .values(&["deleted", "changed", "created"]),
         flag::INCLUDE_LEASED.help(

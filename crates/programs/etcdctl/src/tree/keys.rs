@@ -88,9 +88,9 @@ put key2 \"and another one\"
 
 ---
 
-Compares are version, create, mod, value or lease of a key, one of = != < >, and a value in quotes.",
+A compare is a key's version, create, mod, value or lease, then = != < or >, then a quoted value.",
     group: KEYS,
-    flags: &[flag::INTERACTIVE.help("print which block is expected").short('i')],
+    flags: &[flag::INTERACTIVE.help("prompt for each block").short('i')],
     action: Action::Run(|context| Box::pin(txn::run(context))),
     ..Command::NEW
 };

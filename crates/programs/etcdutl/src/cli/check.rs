@@ -11,7 +11,7 @@ const HELP: Command<Run> = Command::help("");
 const CHECK: Command<Run> = Command {
     name: "check",
     usage: "<data-dir|snapshot>",
-    short: "Shows what a data directory or snapshot contains, and what to know before a move",
+    short: "Shows what a data directory or snapshot holds, and what to know before migrating",
     long: "Reads a snapshot or a stopped member's data directory, from etcd or Mainstay. Reports its contents and any problems to expect when another server takes it over. Never writes.",
     flags: &[
         flag::OUTPUT.help("table or json").default("table").short('o').values(&["table", "json"]),
@@ -51,7 +51,7 @@ fn run_check(call: &Call<Run>) -> Result<String, Failure> {
         "json" => true,
         "table" => false,
         other => {
-            return Err(Failure::bad_args(format!("--output is table or json, not {other:?}")));
+            return Err(Failure::bad_args(format!("--output must be table or json, not {other:?}")));
         }
     };
     let wal_dir = Some(call.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty());

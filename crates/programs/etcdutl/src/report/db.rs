@@ -65,7 +65,7 @@ pub(super) fn read(snapshot: &Snapshot, remarks: &mut Remarks) -> Facts {
     let small = match small_state(snapshot) {
         Ok(small) => Some(small),
         Err(error) => {
-            remarks.blocks(format!("the database holds rows that no etcd writes: {error}"));
+            remarks.blocks(format!("the database holds rows that etcd never writes: {error}"));
             None
         }
     };
@@ -120,7 +120,7 @@ fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
         .collect();
     if !foreign.is_empty() {
         remarks.surprise(format!(
-            "buckets that etcd 3.7 does not know are kept and not used: {}",
+            "buckets unknown to etcd 3.7 are kept but not used: {}",
             foreign.join(", ")
         ));
     }
@@ -199,17 +199,17 @@ fn people(snapshot: &Snapshot, small: &SmallState, remarks: &mut Remarks) -> Gro
     let mut alarms: Vec<String> = Vec::new();
     for (key, _) in rows_of(snapshot, bucket::ALARM).unwrap_or_default() {
         let Ok(alarm) = AlarmMember::decode(key) else {
-            remarks.blocks("the bucket alarm contains an invalid alarm");
+            remarks.blocks("the alarm bucket contains an invalid alarm");
             continue;
         };
         let name = AlarmType::try_from(alarm.alarm).map_or("unknown", |kind| kind.as_str_name());
         alarms.push(format!("{name} at {:x}", alarm.member_id));
         match AlarmType::try_from(alarm.alarm) {
             Ok(AlarmType::Nospace) => remarks.surprise(
-                "the alarm NOSPACE is on: writes are refused until there is space and `etcdctl alarm disarm` was called",
+                "the alarm NOSPACE is on: writes are refused until there is space and you run `etcdctl alarm disarm`",
             ),
             Ok(AlarmType::Corrupt) => remarks.surprise(
-                "the alarm CORRUPT is on: find out which member is damaged before anything else",
+                "the alarm CORRUPT is on: before anything else, find out which member is damaged",
             ),
             _ => {}
         }

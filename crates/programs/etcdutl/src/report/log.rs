@@ -50,7 +50,7 @@ fn log(
     let unreadable = recovered.entries.iter().filter(to_come).filter(|entry| !is_readable(entry)).count();
     if unreadable > 0 {
         remarks.blocks(format!(
-            "{unreadable} entries that the database lacks cannot be applied: they are from another version, or are v2 API writes; start and stop the server that wrote them once more"
+            "{unreadable} entries that the database lacks cannot be applied: they are from another version, or are v2 API writes; start the server that wrote them, then stop it again"
         ));
     }
     let old = recovered.entries.iter().filter(|entry| V2Request::of_client(entry).is_some()).count();
@@ -91,7 +91,7 @@ fn judge_pair(
             let learners = small.cluster.learners().count();
             if learners > member.learners_max {
                 remarks.blocks(format!(
-                    "{learners} members are learners: a start needs --max-learners={learners}, and so does this check"
+                    "{learners} members are learners: both the server and this check need --max-learners={learners}"
                 ));
             }
             if goes_on > applied {
@@ -157,7 +157,7 @@ fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
         old_keys.and_then(|snapshot| V2Tree::parse(&snapshot.data)).map_or(0, |tree| tree.client_keys());
     if old_keys > 0 {
         remarks.surprise(format!(
-            "the newest .snap file holds {old_keys} keys of the v2 API: nothing since 3.6 reads them; export them with etcd 3.5 if they matter"
+            "the newest .snap file holds {old_keys} keys of the v2 API: versions 3.6 and later do not read them; export them with etcd 3.5 if they matter"
         ));
     }
     Group {

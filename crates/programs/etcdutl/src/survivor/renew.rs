@@ -232,7 +232,7 @@ fn put_back(old_log: &Path, wal_dir: &Path, error: Failure) -> Failure {
     match fs::remove_dir_all(wal_dir).and_then(|()| fs::rename(old_log, wal_dir)) {
         Ok(()) => error,
         Err(why) => Failure::new(format!(
-            "{error}. The old log is in {}, and must be moved back to {} before the member can start: {why}",
+            "{error}. The old log is in {}, and must be moved back to {} before the member can start. Moving it back failed: {why}",
             old_log.display(),
             wal_dir.display()
         )),

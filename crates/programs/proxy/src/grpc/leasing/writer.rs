@@ -94,7 +94,7 @@ impl Leasing {
         if written.is_empty() {
             // The transaction only reads.
             let Request::RequestTxn(txn) = &request else {
-                return Err(Status::new(Code::Internal, "a write of nothing"));
+                return Err(Status::new(Code::Internal, "the write request has no keys"));
             };
             return Ok(store.commit(caller, txn).await?.encode_to_vec().into());
         }
