@@ -87,7 +87,8 @@ fn client_settings(service: &DiscoveryService) -> client::Settings {
 }
 
 async fn ask_dns(config: &mut node::Config, domain: &str, suffix: &str) -> Result<()> {
-    let names = SystemNames::new().context("error setting up initial cluster: cannot use the system's resolver")?;
+    let names =
+        SystemNames::new().context("error setting up initial cluster: cannot use the system's resolver")?;
     let found = discovery::from_dns(&names, domain, suffix, &config.name, &config.advertise_peer_urls).await;
     let problems = found.problems.join("\n");
     if !problems.is_empty() {

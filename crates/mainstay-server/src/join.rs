@@ -94,7 +94,7 @@ fn next_step(
     let learners: Vec<&pb::Member> = members.iter().filter(|member| member.is_learner).collect();
     match learners.first() {
         Some(first) if learners.len() >= config.learners_max => Step::Wait(format!(
-            "member {} is still a learner, and only one can join at a time; if it will not start, remove it with `mainstay member remove {:x}`",
+            "member {} is still a learner, and --max-learners allows no more; if it will not start, remove it with `mainstay member remove {:x}`",
             label(first),
             first.id
         )),

@@ -26,7 +26,8 @@ struct Greeting {
 fn read(keys: &Snapshot) -> Result<Greeting, String> {
     let value = |name: &str| keys.get(format!("example/config/{name}")).map(|entry| entry.value.to_string());
     let pause = value("pause").unwrap_or_else(|| "5".to_owned());
-    let seconds = pause.parse().map_err(|_| format!("pause is {pause:?}, which is not a number of seconds"))?;
+    let seconds =
+        pause.parse().map_err(|_| format!("pause is {pause:?}, which is not a number of seconds"))?;
     let text = value("greeting").unwrap_or_else(|| "hello".to_owned());
     Ok(Greeting { text, pause: Duration::from_secs(seconds) })
 }

@@ -259,7 +259,9 @@ impl Writing {
                 let reply = pb::DeleteRangeResponse { header: None, deleted: 0, prev_kvs };
                 self.begun = Some(Begun::Delete(kv::range_of(&delete), reply));
             }
-            Selected::Operation(Some(Request::RequestTxn(_))) => unreachable!("nested transactions are already flattened"),
+            Selected::Operation(Some(Request::RequestTxn(_))) => {
+                unreachable!("nested transactions are already flattened")
+            }
             Selected::Operation(None) => self.push(pb::ResponseOp { response: None }),
         }
         Ok(1)

@@ -146,7 +146,10 @@ impl Undo {
         let earlier = Earlier::read(&private, &self.target, self.until, self.lineage.clone()).await?;
         let live = self.header(client).await?;
         if live.revision < earlier.revision && !self.other_cluster {
-            let why = format!("the cluster is at revision {}, behind the backup's revision {}", live.revision, earlier.revision);
+            let why = format!(
+                "the cluster is at revision {}, behind the backup's revision {}",
+                live.revision, earlier.revision
+            );
             return Err(self.foreign(&why));
         }
         let header = Header {

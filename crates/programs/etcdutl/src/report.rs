@@ -97,8 +97,9 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     let mut remarks = remarks::Remarks::default();
     let mut groups = vec![origin(path, is_dir, &database, &mut remarks)?];
     if !database.is_clear() {
-        remarks
-            .note("it is encrypted, so etcd cannot open it until you run `mainstay encryption disable DIRECTORY`");
+        remarks.note(
+            "it is encrypted, so etcd cannot open it until you run `mainstay encryption disable DIRECTORY`",
+        );
     }
     let facts = db::read(&snapshot, &mut remarks);
     groups.extend(facts.groups());

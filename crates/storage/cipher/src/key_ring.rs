@@ -87,8 +87,10 @@ impl KeyRing {
         let [first, second] = paths(member_dir);
         match (read_copy(disk, &first), read_copy(disk, &second)) {
             (Ok(Some(a)), Ok(Some(b))) if a.id != b.id => {
-                let what =
-                    format!("this key ring and its copy {} belong to different data directories", second.display());
+                let what = format!(
+                    "this key ring and its copy {} belong to different data directories",
+                    second.display()
+                );
                 Err(KeyError::Ring { path: first, what })
             }
             (Ok(Some(a)), Ok(Some(b))) => {

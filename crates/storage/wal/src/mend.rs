@@ -179,8 +179,9 @@ impl<'a> Mending<'a> {
             }
             let Some((frame, crc)) = chain.and_then(|chain| self.rebuild(row, chain, entries, snapshots))
             else {
-                let cause =
-                    DamageCause::SideFile("none of the available replacements matches the original record".to_owned());
+                let cause = DamageCause::SideFile(
+                    "none of the available replacements matches the original record".to_owned(),
+                );
                 let rest = rows.iter().filter(|other| other.offset >= row.offset);
                 let lost = lost(segment, &mut window, rest)?;
                 return Err(damaged(segment, row.offset, cause, lost));

@@ -66,7 +66,10 @@ pub(crate) fn next_after(
         return Ok(Next::Bad(format!("the length word {number:016x} is invalid")));
     };
     if word.frame() > remaining {
-        return Ok(Next::Bad(format!("the frame needs {} bytes, but only {remaining} are left", word.frame())));
+        return Ok(Next::Bad(format!(
+            "the frame needs {} bytes, but only {remaining} are left",
+            word.frame()
+        )));
     }
     let frame = window.bytes(offset, word.frame())?;
     let frame_crc = crc32c::crc32c(frame);
@@ -80,7 +83,9 @@ pub(crate) fn next_after(
     }
     let record = match (head.kind, key) {
         (kind, Some(key)) if kind.is_content() => match decrypt(key, offset, kind, data, known) {
-            None => return Ok(Next::Bad(format!("the authentication tag of the {kind:?} record is invalid"))),
+            None => {
+                return Ok(Next::Bad(format!("the authentication tag of the {kind:?} record is invalid")));
+            }
             record => record,
         },
         (RecordKind::Entry, _) => decode_entry(data, known).map(Record::Entry),

@@ -49,7 +49,9 @@ pub(crate) fn judge(
         return Ok(None);
     }
     let Some(later) = later_records(window, offset, is_encrypted)? else {
-        return Ok(Some(DamageCause::BadFrame(format!("{what}, and searching the rest of the segment would take too long"))));
+        return Ok(Some(DamageCause::BadFrame(format!(
+            "{what}, and searching the rest of the segment would take too long"
+        ))));
     };
     if proves_sync(&later, last) {
         return Ok(Some(DamageCause::SyncedLater(what)));

@@ -166,7 +166,10 @@ impl Tracker {
         let known = voters.iter().chain(&config.learners).chain(&config.learners_next);
         assert!(known.into_iter().all(|id| self.progress.contains_key(id)), "{config}: no progress");
         assert!(config.learners.is_disjoint(&voters), "{config}: a learner votes");
-        assert!(config.learners_next.is_subset(&config.voters.outgoing.0), "{config}: staged learner is not outgoing");
+        assert!(
+            config.learners_next.is_subset(&config.voters.outgoing.0),
+            "{config}: staged learner is not outgoing"
+        );
         let marked = self.progress.iter().filter(|(_, progress)| progress.is_learner).map(|(id, _)| id);
         assert!(marked.eq(&config.learners), "{config}: is_learner flags do not match the learners");
         assert!(config.voters.is_joint() || !config.auto_leave, "{config}: auto_leave is set, but not joint");

@@ -101,9 +101,9 @@ impl Socket {
         let offered = || websocket::protocols(&parts.headers);
         match offered().find(|protocol| [BINARY, BASE64].contains(protocol)) {
             Some(BASE64) => Socket::accept(parts, Some(BASE64), Framing::Base64),
-            None if offered().next().is_some() => {
-                Err(Status::bad_request(format!("the WebSocket subprotocol for logs must be {BINARY} or {BASE64}")))
-            }
+            None if offered().next().is_some() => Err(Status::bad_request(format!(
+                "the WebSocket subprotocol for logs must be {BINARY} or {BASE64}"
+            ))),
             protocol => Socket::accept(parts, protocol, Framing::Binary),
         }
     }

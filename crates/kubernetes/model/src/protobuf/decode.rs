@@ -200,8 +200,10 @@ fn parts(bytes: &[u8]) -> Result<BTreeMap<u32, Wire<'_>>, String> {
 }
 
 fn schema_or(form: ShortForm, bytes: &[u8], room: Room<'_>) -> Result<Value, String> {
-    let schema =
-        TYPES.named("apiextensions.v1.JSONSchemaProps").map(Kind::Struct).ok_or("the JSONSchemaProps type is not registered")?;
+    let schema = TYPES
+        .named("apiextensions.v1.JSONSchemaProps")
+        .map(Kind::Struct)
+        .ok_or("the JSONSchemaProps type is not registered")?;
     let mut list = Vec::new();
     let mut value = Value::Null;
     for part in Fields(bytes) {

@@ -87,6 +87,6 @@ mod tests {
         for wrong in ["", "12h", "every", "every x", "at 25:00", "at", "every 9999999999999999999d"] {
             assert!(Schedule::parse(wrong).unwrap_err().contains("every 12h"), "{wrong}");
         }
-        assert!(Schedule::parse("every 5s").unwrap_err().contains("too often"));
+        assert!(Schedule::parse("every 5s").unwrap_err().contains("too frequent"));
     }
 }

@@ -93,7 +93,9 @@ impl Packing {
     /// Describes what is wrong with the file.
     pub fn with_key_file(mut self, path: &str) -> std::result::Result<Packing, String> {
         if is_private(path) {
-            return Err("this is the private key itself: write it to a file, and give the file name".to_owned());
+            return Err(
+                "this is the private key itself: write it to a file, and give the file name".to_owned()
+            );
         }
         if !path.is_empty() {
             let (_, identities) = read_keys(path)?;

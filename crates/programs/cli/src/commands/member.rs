@@ -88,7 +88,8 @@ pub(crate) async fn add(context: Context) -> Done {
     let learner = !context.flags.get(flag::VOTER);
     let voters = before.iter().filter(|member| !member.is_learner).count();
     if !learner && voters == 1 {
-        let plan = "with two voting members, both are needed: no write succeeds until the new one has started";
+        let plan =
+            "with two voting members, both are needed: no write succeeds until the new one has started";
         output::confirm(context.flags.get(flag::YES), plan)?;
     }
     let request = pb::MemberAddRequest { peer_ur_ls: urls.to_vec(), is_learner: learner };

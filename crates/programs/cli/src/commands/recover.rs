@@ -250,10 +250,12 @@ async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
         return Ok(());
     }
     let name = judge::label(&member.name, &member.id);
-    Err(Failed::new(format!("{name} answers at {url} in a new cluster, perhaps made from that member's data"))
-        .next(format!(
-            "`--join {url}` with an empty directory; or stop the new cluster, if this data is to replace it"
-        )))
+    Err(Failed::new(format!(
+        "{name} answers at {url} in a new cluster, perhaps made from that member's data"
+    ))
+    .next(format!(
+        "`--join {url}` with an empty directory; or stop the new cluster, if this data is to replace it"
+    )))
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any momen
      days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4");
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
-const ENCRYPT_TO: Flag = flag::ENCRYPT_TO.help("encrypt the backup to these public keys (age1...) or key files, separated by commas");
+const ENCRYPT_TO: Flag = flag::ENCRYPT_TO
+    .help("encrypt the backup to these public keys (age1...) or key files, separated by commas");
 const KEY_FILE: Flag = flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
 
 pub(super) static BACKUP: Command<Run> = Command {

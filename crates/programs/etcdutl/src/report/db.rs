@@ -119,10 +119,8 @@ fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
         .filter(|name| !bucket::ALL.contains(&name.as_str()))
         .collect();
     if !foreign.is_empty() {
-        remarks.surprise(format!(
-            "buckets unknown to etcd 3.7 are kept but not used: {}",
-            foreign.join(", ")
-        ));
+        remarks
+            .surprise(format!("buckets unknown to etcd 3.7 are kept but not used: {}", foreign.join(", ")));
     }
     Group { name: "database", facts }
 }
