@@ -31,10 +31,11 @@ pub struct Command<R: 'static> {
     pub flags_in_usage: bool,
     /// Whether the command rejects the persistent flags of its parent commands.
     pub alone: bool,
-    /// Words that users may try as subcommands, with the command to use instead. Only used if `plain` is set.
+    /// Words that users may mistake for subcommands, each with the command to suggest instead. Only used if `plain` is
+    /// set.
     pub instead: &'static [(&'static str, &'static str)],
-    /// For the root command: whether errors are in plain English with a one-line hint, and an unknown command is an
-    /// error. Otherwise the tool behaves like cobra, which shows the help text and succeeds.
+    /// For the root command. If set, errors are in plain English with a one-line hint, and an unknown command is an
+    /// error. Otherwise the tool behaves like cobra, which shows the help text for an unknown command and succeeds.
     pub plain: bool,
 }
 

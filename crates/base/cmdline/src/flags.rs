@@ -80,7 +80,7 @@ impl Flags {
     /// Sets a flag. Repeating a list flag appends to the list.
     ///
     /// # Errors
-    /// Returns the reason if that is not possible.
+    /// Returns the reason if the flag cannot be set.
     pub fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
         self.assign(name, text).map_err(|problem| problem.to_string())
     }
@@ -88,7 +88,7 @@ impl Flags {
     /// Like [`Flags::set`], with errors in plain words.
     ///
     /// # Errors
-    /// Returns the reason if that is not possible.
+    /// Returns the reason if the flag cannot be set.
     pub fn set_plainly(&mut self, name: &str, text: &str) -> Result<(), String> {
         self.assign(name, text).map_err(|problem| problem.plain())
     }

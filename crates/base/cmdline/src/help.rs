@@ -51,7 +51,7 @@ pub(crate) fn usage<R>(program: &Program<R>, path: &Path<R>) -> String {
     describe(program, path, true)
 }
 
-/// The program's usage text without `--help`, as cobra prints it before a command is known.
+/// The program's usage text as cobra prints it before a command is known. It does not list `--help`.
 pub(crate) fn root_usage<R>(program: &Program<R>) -> String {
     describe(program, &vec![program.root], false)
 }

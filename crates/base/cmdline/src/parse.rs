@@ -179,7 +179,7 @@ impl<R: Copy + 'static> Program<R> {
     }
 }
 
-/// The flag `--help`, which every command has. It is declared after the command was found.
+/// The flag `--help`, which every command has. It is declared only after the command has been found.
 const HELP: Flag = Flag::new("help", Kind::Bool, "false", "").short('h');
 
 /// The error for an unknown subcommand, with similar names.
@@ -263,7 +263,7 @@ enum Seen<'a> {
 }
 
 fn see<'a>(flags: &Flags, word: &'a str) -> Seen<'a> {
-    // An unknown flag may belong to a subcommand. Like cobra, this assumes that it has a value.
+    // An unknown flag may belong to a subcommand. Like cobra, assume that such a flag takes a value.
     let takes = |entry: Option<&crate::Entry>| entry.is_none_or(|entry| entry.flag.takes_word());
     if word == "--" {
         return Seen::End;

@@ -56,7 +56,7 @@ pub fn to_os(word: &str) -> OsString {
     OsString::from_vec(to_bytes(word))
 }
 
-/// Whether a word is valid UTF-8, which names of users and roles must be.
+/// Whether a word is valid UTF-8, as is required of user and role names.
 pub fn is_text(word: &str) -> bool {
     !word.chars().any(|c| byte(c).is_some())
 }

@@ -1,5 +1,5 @@
-//! `--certs-dir`: a directory as written by `mainstay cert`, with `ca.crt`, and `NAME.crt` and `NAME.key` for
-//! members and users. It replaces the flags for a member's TLS settings, name and addresses.
+//! `--certs-dir`: a directory as written by `mainstay cert`, with `ca.crt` plus a `NAME.crt` and a `NAME.key` for each
+//! member or user. This flag replaces the flags for a member's TLS settings, name and addresses.
 
 use std::{
     fs, io,

@@ -26,8 +26,8 @@ pub fn value_of<'a>(variables: &'a [(String, String)], name: &str) -> Option<&'a
     Some(value.trim_end_matches('\r')).filter(|value| !value.is_empty())
 }
 
-/// Adds the variables to `given`, which contains the flags `names` from the command line. Empty variables
-/// count as unset, and unknown ones only cause a warning.
+/// Adds the variables to `given`, which already holds the command-line flags listed in `names`. Empty variables count
+/// as unset, and unknown ones only cause a warning.
 ///
 /// # Errors
 /// See [`EnvError`]. As in etcd, if several values are invalid, the error is for the flag whose name sorts last.

@@ -114,7 +114,7 @@ impl Flag {
     /// Parses a value from the command line or the environment.
     ///
     /// # Errors
-    /// Returns the reason, which follows `invalid value "V" for flag -NAME: `.
+    /// Returns the reason, to be printed after `invalid value "V" for flag -NAME: `.
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
         match self.kind {
             Kind::Urls if text.is_empty() && !self.default.is_empty() => self.parse(self.default),

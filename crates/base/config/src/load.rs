@@ -45,7 +45,7 @@ pub enum Command {
     Version,
 }
 
-/// The reason why nothing is started. The variants differ in how etcd reports it.
+/// Why the member cannot start. The variants correspond to the ways in which etcd reports the error.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The command line is invalid. The text and [`crate::usage`] must be printed to standard error, and the

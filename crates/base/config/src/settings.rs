@@ -136,12 +136,12 @@ pub struct Storage {
     pub wals_max: u64,
     /// Maximum size of the backend in bytes; `None` for no limit. Above it, writes are refused.
     pub quota_bytes: Option<u64>,
-    /// The quota in the reply of Status: as given, or 2 GiB for 0.
+    /// The quota that Status reports: the configured value, or 2 GiB if that is 0.
     pub quota_reported: i64,
     /// Time from a write until the backend commits it.
     pub backend_batch_interval: Duration,
-    /// The interval while writes keep arriving. Equal to `backend_batch_interval` if that is configured, otherwise
-    /// longer.
+    /// The commit interval while writes keep arriving. Equal to `backend_batch_interval` if that is configured,
+    /// otherwise longer.
     pub backend_busy_interval: Duration,
     /// Number of operations that cause an immediate commit of the backend, never 0.
     pub backend_batch_limit: u64,

@@ -1,4 +1,5 @@
-//! Splits URLs as Go does, with its errors. It accepts much that RFC 3986 does not, such as spaces in a path.
+//! Splits URLs as Go does, with the same errors. The parser accepts many things that RFC 3986 forbids, such as spaces
+//! in a path.
 //!
 //! Unlike Go, it does not check that an address in brackets is valid IPv6, or which bytes the escapes in a
 //! host decode to.

@@ -204,8 +204,8 @@ impl<T> Connection<T> {
         self.reader.shared.borrow_mut().output.frame(frame::PING, 0, 0, b"are you?");
     }
 
-    /// Must be called before the output is written, because the answer to a client's bandwidth probe may wait for
-    /// later replies. Returns an id of the probe that still waits; the owner decides when it
+    /// Answers the client's bandwidth probe if the answer is due; it may be held back for later replies. Must be called
+    /// before the output is written. Returns the id of a probe that is still unanswered; the owner decides when it
     /// [times out](Connection::time_out_probe).
     pub fn answer_probe_if_due(&mut self) -> Option<u64> {
         let shared = &mut *self.reader.shared.borrow_mut();

@@ -44,8 +44,8 @@ impl Probes {
         }
     }
 
-    /// Answers if the client may need a larger window than `window`, of which `left` bytes are unused. Returns the
-    /// position of a probe that still waits.
+    /// Answers the waiting probe if the client may need a larger window than `window`, of which `left` bytes are
+    /// unused. Returns the probe's position if it is still waiting.
     pub(crate) fn answer_if_due(&mut self, output: &mut Output, window: i64, left: i64) -> Option<u64> {
         if left <= 0 {
             self.prompt = PROMPT_PROBES;

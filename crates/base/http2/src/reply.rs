@@ -16,7 +16,7 @@ use crate::{blocks::Fields, frame::Code, hpack::Encoder, output::SHARED_MIN, sha
 #[error("the client is gone")]
 pub struct Gone;
 
-/// The data that a client sends after the head of a request. If it is dropped, further data is discarded.
+/// The data that a client sends after the head of a request. Once the `Body` is dropped, further data is discarded.
 #[derive(Debug)]
 pub struct Body {
     pub(crate) shared: Rc<RefCell<Shared>>,
@@ -64,7 +64,7 @@ impl Body {
         Some(data)
     }
 
-    /// Allows the client to send this many more bytes. They must have been returned by [`Body::data`] before.
+    /// Allows the client to send this many more bytes. [`Body::data`] must already have returned that many.
     pub fn release(&mut self, len: usize) {
         let shared = &mut *self.shared.borrow_mut();
         // Resetting a stream has already returned all of its window.
@@ -150,7 +150,7 @@ impl Reply {
     }
 
     /// Sends a complete reply in one step: the status 200 with the headers, `len` bytes that `data` writes, and the
-    /// trailers. [`Reply::takes_whole`] must have allowed it. Fields at the same static address as in the previous
+    /// trailers. [`Reply::takes_whole`] must have returned `true`. Fields at the same static address as in the previous
     /// reply are not encoded again.
     ///
     /// # Errors

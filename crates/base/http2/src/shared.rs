@@ -13,8 +13,8 @@ use crate::{
     streams::{Slot, Stream, Streams, Turn},
 };
 
-/// If this many bytes are waiting to be written, replies must wait. A reply that was woken for its turn may
-/// exceed this limit, up to twice the size.
+/// If this many bytes are waiting to be written, replies must wait. A reply that was woken for its turn may fill the
+/// output up to twice this limit.
 pub(crate) const OUT_MAX: usize = 256 << 10;
 /// Maximum number of bytes that a reply sends per turn, so that other replies are not starved.
 const SEND_MAX: usize = 64 << 10;

@@ -9,7 +9,7 @@ use crate::numbers::Numbers;
 /// Index of a stream in `Streams::slots`. A slot is reused when no handle refers to the stream any more.
 pub(crate) type Slot = u32;
 
-/// The turn of a reply that waits for capacity shared by all streams. Lower numbers come first.
+/// A reply's place in the queue for the send capacity that all streams share. Lower numbers come first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Turn {
     /// The reply is not waiting, or is only waiting for its own window.
@@ -175,7 +175,8 @@ impl Streams {
             self.open.remove(stream.id);
         }
         if stream.handles == 0 {
-            // The stream holds no data, because its body was dropped. It stays in the slot until the slot is reused.
+            // The stream holds no data, because its body was dropped. The stream stays in its slot until the slot is
+            // reused.
             debug_assert!(
                 matches!(stream.data, Data::Nothing),
                 "a stream still holds data after its body was dropped"
@@ -188,7 +189,7 @@ impl Streams {
         }
     }
 
-    /// Frees the slots after a burst of concurrent streams, because such bursts are rare.
+    /// Frees the slots after a burst of concurrent streams. Such bursts are too rare to keep the memory for them.
     fn give_back(&mut self) {
         const KEPT_MAX: usize = 64;
         if self.slots.len() > KEPT_MAX {

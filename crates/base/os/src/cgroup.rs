@@ -1,4 +1,4 @@
-//! The memory limit of the process from its control group, which containers and systemd units have.
+//! The memory limit that the process's control group imposes, as in containers and systemd units.
 
 use std::{fs, path::Path};
 

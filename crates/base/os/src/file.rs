@@ -142,7 +142,7 @@ pub fn allocate(file: &File, offset: u64, len: u64) -> io::Result<bool> {
     Ok(file.metadata()?.blocks() * 512 >= offset + len)
 }
 
-/// Returns `false`: space can only be reserved by writing to it.
+/// Returns `false`: on these systems, space can only be reserved by writing to it.
 ///
 /// # Errors
 /// Never fails.

@@ -11,8 +11,8 @@ pub fn use_files_and_dns() {
     unsafe extern "C" {
         fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
     }
-    // SAFETY: both strings are static and NUL-terminated, and no name is resolved at the same time. This
-    // fails only if the database is unknown or memory runs out, and then the host's list is used.
+    // SAFETY: both strings are static and NUL-terminated, and no name is resolved at the same time. The call fails only
+    // if the database is unknown or memory runs out, and then the host's list is used.
     let _ = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
 }
 

@@ -14,8 +14,8 @@ pub fn lower_thread_priority() {
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// Asks the kernel to kill this process when its parent exits (Linux only). Returns the parent's id after the
-/// call, because the original parent may already have exited.
+/// Asks the kernel to kill this process when its parent exits (Linux only). Returns the id of the current parent, so
+/// that the caller can tell whether the original parent had already exited.
 ///
 /// # Errors
 /// Fails if the kernel refuses.

@@ -20,7 +20,7 @@ use crate::schema::{
 /// therefore contain 4,999 nested transactions.
 pub const DEPTH_MAX: usize = 10_000;
 /// Stack size of threads that handle messages. It is sufficient for decoding, checking, executing, encoding
-/// and dropping a message of [`DEPTH_MAX`] in a debug build, which needs the most. Unused parts take no
+/// and dropping a message nested [`DEPTH_MAX`] levels deep in a debug build, which needs the most. Unused parts take no
 /// memory.
 pub const STACK_BYTES: usize = 64 << 20;
 /// Maximum nesting depth of groups, as in Go's library.

@@ -1,6 +1,6 @@
 //! Reads entries of the raft log, and writes their headers.
 //!
-//! Nearly all entries consist of one operation and a header, and then only these two fields are decoded.
+//! Nearly all entries consist of one operation and a header. For such entries, only these two fields are decoded.
 //! Creating and searching the thirty fields of an `InternalRaftRequest` takes longer than decoding a put.
 
 use std::borrow::Cow;
@@ -134,8 +134,8 @@ fn bytes_field(mut message: &[u8], number: u32) -> Option<&[u8]> {
     }
 }
 
-/// Decodes an entry in which each field is known, valid and present once, and that cannot be nested too
-/// deeply. Returns `None` for all others.
+/// Decodes an entry whose fields are all known, valid and not repeated. Returns `None` for any other entry, and for a
+/// transaction that is long enough to be nested too deeply.
 fn usual(entry: &Bytes) -> Option<EntryContent<'_>> {
     let mut content = EntryContent::default();
     let (mut old_id, mut has_header) = (0, false);

@@ -32,8 +32,8 @@ pub use put::EncodedPut;
 pub use short::ShortBytes;
 pub use weight::{txn_weight, weight};
 
-/// The name of the gRPC code in the `cancel_reason` of a watch, if it has one, and the message. The reply has no field
-/// for the code, so etcd prints the whole status into `cancel_reason`.
+/// Splits the `cancel_reason` of a watch into the name of the gRPC code, if there is one, and the message. The reply
+/// has no field for the code, so etcd prints the whole status into `cancel_reason`.
 pub fn split_cancel_reason(reason: &str) -> (Option<&str>, &str) {
     let status = reason.strip_prefix("rpc error: code = ").and_then(|rest| rest.split_once(" desc = "));
     status.map_or((None, reason), |(code, message)| (Some(code), message))

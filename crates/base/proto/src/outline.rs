@@ -28,9 +28,9 @@ pub struct Outline<'a> {
 }
 
 impl Outline<'_> {
-    /// Appends an object with the selected fields of a message, sorted by number, as far as the message is
-    /// valid. If anything was omitted because of its size, the object contains `"cut":true`. Returns whether
-    /// the type is known.
+    /// Appends an object with the selected fields of a message, sorted by number. An invalid message is read up to the
+    /// first error. If anything was omitted because of its size, the object contains `"cut":true`. Returns whether the
+    /// type is known.
     pub fn write(&self, name: &str, message: &[u8], out: &mut Vec<u8>) -> bool {
         let Some(schema) = schema(name) else { return false };
         self.object(schema, message, DEPTH_MAX, out);

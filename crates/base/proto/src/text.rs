@@ -8,7 +8,7 @@ use crate::{
     schema::{Field, Kind, MESSAGES, Schema, schema, values},
 };
 
-/// The size after which nothing is added, because a key may be a megabyte long.
+/// Nothing more is added to a text of this size. The limit is needed because a key may be a megabyte long.
 const TEXT_BYTES_MAX: usize = 4 << 10;
 /// Requests in log entries that are shown only in part. As in etcd, they are enclosed in `<>` instead of `{}`.
 const REDACTED: [&str; 7] = [
@@ -116,7 +116,7 @@ fn transaction(schema: &'static Schema, message: &[u8], depth: usize, out: &mut 
 }
 
 /// Formats a log entry: its header and its only request. The ids of leases have the format of etcd's tools,
-/// and logins only contain the name.
+/// and requests with a password show only the user name.
 fn proposal(schema: &'static Schema, message: &[u8], depth: usize, out: &mut String) {
     let mut parts: Vec<_> = found(schema, message).collect();
     // The field number of the header is higher than those of most requests.

@@ -1,4 +1,4 @@
-//! Estimates the memory of a decoded message, beyond its bytes, before it is decoded.
+//! Estimates, before decoding, how much memory a decoded message will need in addition to its bytes.
 //!
 //! An element of a list may take only two bytes on the wire, but takes its full struct size in memory. Code that
 //! decodes messages from the network must therefore reserve this amount in its memory budget first.

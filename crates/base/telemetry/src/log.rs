@@ -172,7 +172,7 @@ static LOGGER: OnceLock<Logger> = OnceLock::new();
 static WRITING_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 
-/// Starts the writer. Earlier lines are dropped.
+/// Starts the writer. Lines logged before this call are dropped.
 ///
 /// # Errors
 /// Fails if an output file cannot be opened.
@@ -411,7 +411,7 @@ mod tests {
         let (queue, lines) = sync_channel(1);
         let logger =
             Logger { queue, waiting: Arc::default(), dropped: AtomicU64::new(0), format: Format::Json };
-        // The first flush times out waiting for the writer, and the second waiting for room in the queue.
+        // The first flush times out waiting for the writer, and the second times out waiting for room in the queue.
         (0..2).for_each(|_| logger.flush(Duration::from_millis(1)));
         assert_eq!(lines.try_iter().count(), 1);
     }

@@ -84,8 +84,8 @@ impl Histogram {
         self.sum_millionths.fetch_add(millionths.saturating_mul(n), Ordering::Relaxed);
     }
 
-    /// Replaces the counts with externally collected values: one per bucket including the last one without a bound, and
-    /// the sum of all observations.
+    /// Replaces the counts with externally collected values: one count per bucket (including the unbounded last
+    /// bucket), and the sum of all observations.
     pub fn take_over(&self, counts: impl IntoIterator<Item = u64>, sum: f64) {
         for (place, count) in self.counts.iter().zip(counts) {
             place.store(count, Ordering::Relaxed);
@@ -128,8 +128,8 @@ impl<M> Family<M> {
         Family { make, bounds, children: Mutex::default() }
     }
 
-    /// The child with these label values, in the order of the family's labels. It is created with 0 if
-    /// necessary.
+    /// The child with these label values, in the order of the family's labels. A missing child is created with the
+    /// value 0.
     pub fn with(&self, values: &[&str]) -> Arc<M> {
         let mut children = self.children.lock().unwrap_or_else(PoisonError::into_inner);
         let mut key: Vec<String> = values.iter().map(|v| (*v).to_string()).collect();

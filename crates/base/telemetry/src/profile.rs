@@ -1,5 +1,5 @@
-//! Profiles below `/debug/pprof/` for `go tool pprof`: the CPU time of each thread, the list of threads, and
-//! memory usage.
+//! Profiles under `/debug/pprof/` for `go tool pprof`: the CPU time of each thread, the list of threads, and memory
+//! usage.
 //!
 //! The smallest unit is a thread. Each has one purpose (`core`, `log`, `backend`, ...), and the kernel counts
 //! its time anyway. Stack traces would require unwinding in a signal handler, which can crash the process.
@@ -45,7 +45,7 @@ pub struct Measurement {
     before: BTreeMap<u64, Thread>,
 }
 
-/// Answers a request for a path below `/debug/pprof/`. `parameter` returns the parameters of the query, and
+/// Answers a request for a path under `/debug/pprof/`. `parameter` returns the parameters of the query, and
 /// `command_line` is the command line of this process without passwords.
 pub fn answer(path: &str, parameter: &dyn Fn(&str) -> Option<String>, command_line: &[String]) -> Answer {
     let as_text = parameter("debug").is_some_and(|level| level != "0");

@@ -34,8 +34,7 @@ fn sample(name: &str, set: &str, value: f64, out: &mut String) {
     push(out, format_args!("{name}{set} {}\n", number(value)));
 }
 
-/// Writes labels as `{a="x",b="y"}`, sorted by name like in Go's library, followed by `extra`; empty without
-/// labels.
+/// Writes labels as `{a="x",b="y"}`, sorted by name as in Go's library, followed by `extra`; empty without labels.
 fn label_set(labels: &[&str], values: &[String], extra: Option<(&str, &str)>) -> String {
     let mut pairs: Vec<_> = labels.iter().copied().zip(values.iter().map(String::as_str)).collect();
     pairs.sort_unstable();

@@ -67,7 +67,7 @@ pub fn within<T>(scope: Option<Scope>, work: impl FnOnce() -> T) -> T {
 pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let scope = Scope::current();
     move || {
-        // Never reset, so that values dropped when the thread exits also belong to the scope.
+        // The scope is never reset, so that values dropped when the thread exits still belong to it.
         CURRENT.set(scope);
         body()
     }

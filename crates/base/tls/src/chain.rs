@@ -8,14 +8,14 @@
 //!
 //! Some chains that Go accepts are still refused, because `webpki` or `ring` cannot check them. They are listed in
 //! `contract/deviations.tsv`:
-//! - RSA keys below 2048 bits, signatures by P-224 keys, and those with SHA-512 by P-256 or P-384 keys;
+//! - RSA keys below 2048 bits, signatures by P-224 keys, and SHA-512 signatures by P-256 or P-384 keys;
 //! - more than 6 intermediate certificates, or one whose name and key also occur below it;
 //! - below the trusted certificate: X.509 version 1, a start before 1970, a path length above 255, an empty list
 //!   of purposes, or a critical policy extension;
 //! - name constraints that apply to malformed host names, to IPv4-mapped addresses, or to names other than hosts
 //!   and addresses.
 //!
-//! The search ends at the first valid path. Go searches for all, and refuses a chain that has too many.
+//! The search ends at the first valid path. Go searches for all paths, and refuses a chain that has too many.
 //!
 //! `tests/handshakes/generated.rs` compares the verdicts on generated chains with those of Go.
 
@@ -120,10 +120,10 @@ impl fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// Checks a certificate and the chain in `others`, up to a trusted one.
+    /// Checks a certificate and the chain in `others`, up to a trusted certificate.
     ///
     /// # Errors
-    /// Returns the reason if it is invalid.
+    /// Returns the reason if the chain is invalid.
     pub(crate) fn check(
         &self,
         certificate: &CertificateDer<'_>,

@@ -111,8 +111,8 @@ impl ServerCertVerifier for TrustAll {
         Ok(ServerCertVerified::assertion())
     }
 
-    // The signature proves that the server has the key of its certificate. If all certificates are accepted,
-    // that proves nothing, because anybody can create one.
+    // The signature proves that the server has the key of its certificate. That is worthless if all certificates are
+    // accepted, because anybody can create a certificate.
     fn verify_tls12_signature(
         &self,
         _: &[u8],

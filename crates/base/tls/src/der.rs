@@ -169,7 +169,7 @@ pub fn common_name(certificate: &[u8]) -> Option<String> {
     subject_texts(certificate, COMMON_NAME)?.pop().filter(|name| !name.is_empty())
 }
 
-/// All values of one type in the subject, in order; `None` if it is invalid.
+/// All values of one type in the subject, in order; `None` if the subject is invalid.
 fn subject_texts(certificate: &[u8], wanted: &[u8]) -> Option<Vec<String>> {
     let attributes = attributes(Certificate::parse(certificate)?.subject)?;
     attributes.iter().filter(|attribute| attribute.kind == wanted).map(Attribute::text).collect()
@@ -208,7 +208,7 @@ impl Attribute<'_> {
     }
 }
 
-/// The parts of a subject or an issuer, in order; `None` if it is invalid.
+/// The parts of a subject or an issuer, in order; `None` if `name` is invalid.
 pub(crate) fn attributes(name: &[u8]) -> Option<Vec<Attribute<'_>>> {
     let mut found = Vec::new();
     for set in elements(name)? {

@@ -1,4 +1,4 @@
-//! Reads certificates, keys and revocation lists from files, and explains invalid files.
+//! Reads certificates, keys and revocation lists from files, and explains what is wrong with invalid files.
 //!
 //! The existing PEM libraries are unsuitable. `pem` silently drops a block without its END line, so a truncated
 //! chain or revocation list would pass. `rustls-pki-types` skips unknown labels, such as `TRUSTED CERTIFICATE` and
@@ -118,7 +118,7 @@ fn instead(bytes: &[u8], blocks: &[Block], wanted: &str) -> String {
 /// The certificates in a file, at least one.
 ///
 /// # Errors
-/// Describes the content if it contains none.
+/// If the file has no certificate, the error describes what it has instead.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
     read(path, certificates_in)
 }
@@ -144,7 +144,7 @@ fn first_element(content: &[u8]) -> &[u8] {
 /// The first private key in a file.
 ///
 /// # Errors
-/// Describes the content if it contains none, or the reason why the key is unusable.
+/// If the file has no key, the error describes what it has instead. If the key is unusable, the error says why.
 pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
     read(path, key_in)
 }
@@ -176,7 +176,7 @@ pub(crate) fn short_rsa(bits: usize) -> String {
 /// The revocation lists in a PEM file, or a single one in DER.
 ///
 /// # Errors
-/// Describes the content if it contains none.
+/// If the file has no revocation list, the error describes what it has instead.
 pub fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
     read(path, revocations_in)
 }

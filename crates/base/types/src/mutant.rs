@@ -26,7 +26,8 @@ pub enum Mutant {
     ReadNameReused,
     /// Watchers are not updated after an installed snapshot (etcd #9086).
     WatchersForgotten,
-    /// A hard state alone is not synced, so a member may vote twice (a classic bug in raft implementations).
+    /// A write that contains only a hard state is not synced, so a member may vote twice (a classic bug in raft
+    /// implementations).
     VoteNotSynced,
     /// A new leader does not extend leases (similar to etcd #16822).
     LeaseNotExtended,

@@ -13,7 +13,7 @@ const TOMBSTONE_MARK: u8 = b't';
 /// The revision of a change: the number of the transaction, and the position in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision {
-    /// The number of the transaction in the cluster. The empty store has 1.
+    /// The number of the transaction in the cluster. An empty store is at 1.
     pub main: i64,
     /// The position in the transaction, starting at 0.
     pub sub: i64,

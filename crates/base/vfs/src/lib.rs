@@ -72,10 +72,10 @@ pub trait Disk: Send + Sync {
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Makes the creation, renaming and removal of entries in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// The free space for this process on the file system of `path`, which must exist, in bytes; `u64::MAX`
-    /// if it is unlimited. Other processes can use the space at any time, and user quotas are ignored.
+    /// The bytes available to this process on the file system of `path`; `u64::MAX` if unlimited. `path` must exist.
+    /// Other processes can use the space at any time, and user quotas are ignored.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
-    /// The size of the file system of `path`, which must exist, in bytes; `u64::MAX` if it is unlimited.
+    /// The size in bytes of the file system of `path`; `u64::MAX` if unlimited. `path` must exist.
     fn total_bytes(&self, _path: &Path) -> io::Result<u64> {
         Ok(u64::MAX)
     }
@@ -142,9 +142,9 @@ pub trait File: Send + Sync {
     fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         self.write_all_at(&parts.concat(), offset)
     }
-    /// Like [`File::write_all_at`], for large writes that are synced next and not read soon. Bypasses the page cache
-    /// where that is possible and the disk is quick, so it may block on the disk. No other thread may use this handle
-    /// meanwhile.
+    /// Like [`File::write_all_at`], for large writes that are synced next and not read soon. If possible, and if the
+    /// disk is fast, the write bypasses the page cache. It may therefore block on the disk. No other thread may use
+    /// this handle meanwhile.
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(buf, offset)
     }
@@ -166,7 +166,7 @@ pub trait File: Send + Sync {
     /// Makes contents and length durable (`fdatasync`). After a failure, data that was not durable may be
     /// lost permanently, and another call does not help.
     fn sync_data(&self) -> io::Result<()>;
-    /// Takes a lock without waiting. Returns `false` if another open file description has it.
+    /// Takes a lock without waiting. Returns `false` if another open file description holds it.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 
     /// Reads exactly `buf.len()` bytes at `offset`.

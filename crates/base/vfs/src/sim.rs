@@ -56,8 +56,8 @@ impl SimDisk {
         self.lock().calls
     }
 
-    /// Schedules a fault, which occurs once: at the first matching call with at least this number. A read has
-    /// the number of the next modifying call.
+    /// Schedules a fault, which occurs once: at the first matching call whose number is at least `number`. A read
+    /// shares the number of the next modifying call.
     pub fn fail_at(&self, number: u64, fault: Fault) {
         self.lock().faults.push((number, fault));
     }
@@ -161,7 +161,7 @@ impl SimDisk {
         self.damage_within(path, bit / 8, |byte| *byte ^= 1 << (bit % 8))
     }
 
-    /// Fills a stored sector of 512 bytes with zeros, up to the end of the file.
+    /// Fills a stored sector of 512 bytes with zeros, but not beyond the end of the file.
     ///
     /// # Errors
     /// Fails if the file does not exist.
@@ -181,7 +181,7 @@ impl SimDisk {
         self.lock().peek(path, offset, len)
     }
 
-    /// Writes stored bytes directly, up to the end of the file. The change is visible, durable, and not
+    /// Overwrites stored bytes directly, but not beyond the end of the file. The change is visible, durable, and not
     /// counted. Earlier unsynced writes to the same place stay unsynced.
     ///
     /// # Errors

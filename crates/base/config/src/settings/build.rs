@@ -188,7 +188,7 @@ fn deprecated(values: &Values, notices: &mut Vec<Notice>) {
 }
 
 /// # Errors
-/// Fails if the version is unknown, because the configuration file can contain any text.
+/// Fails if the version is unknown. That can happen because the configuration file can contain any text.
 fn emulate(values: &Values) -> Result<Emulate, Problem> {
     match values.text("emulate-version").as_str() {
         "3.7" => Ok(Emulate::V3_7),

@@ -67,8 +67,8 @@ impl Discovery {
 impl DiscoveryService {
     fn build(values: &Values, endpoints: Vec<String>) -> DiscoveryService {
         let path = |name| values.text_option(name).map(PathBuf::from);
-        // `--discovery-password` takes precedence over a password in `--discovery-user`. Like in etcd, there is no
-        // login without a password.
+        // `--discovery-password` takes precedence over a password in `--discovery-user`. As in etcd, there is no login
+        // without a password.
         let login = values.text_option("discovery-user").and_then(|user| {
             match (values.text_option("discovery-password"), user.split_once(':')) {
                 (Some(password), _) => Some((user, password)),

@@ -58,7 +58,7 @@ pub enum LogOutput {
     File(String),
 }
 
-/// The rotation of a log file. Zero means no limit, except for the size, where it means 100.
+/// The rotation of a log file. Zero means no limit, except for the size, where it means 100 megabytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rotation {
     /// Maximum size of a file, in megabytes.

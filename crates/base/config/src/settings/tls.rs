@@ -148,7 +148,7 @@ impl Tls {
         given.alone_if_auto("peer-auto-tls", &others, values, notices)
     }
 
-    /// Drops the settings in `others` if the certificate is generated automatically, like in etcd (upstream:
+    /// Drops the settings in `others` if the certificate is generated automatically, as in etcd (upstream:
     /// server/embed/config.go, `PeerSelfCert`). Self-signed certificates could not pass verification against a CA.
     fn alone_if_auto(self, auto: &str, others: &[&str], values: &Values, notices: &mut Vec<Notice>) -> Tls {
         if !self.auto || !self.is_empty() {

@@ -20,7 +20,7 @@ const BITS_MAX: usize = 30;
 #[derive(Clone, Copy)]
 struct Class {
     bits: u32,
-    /// The first code and the end of the range (exclusive), aligned to the top of 32 bits.
+    /// The first code and the end of the range (exclusive), both left-aligned in 32 bits.
     start: u32,
     end: u32,
     /// Position of their bytes in [`ORDERED`].

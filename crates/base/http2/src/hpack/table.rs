@@ -65,7 +65,7 @@ pub(super) const STATIC: [(&str, &str); 61] = [
     ("www-authenticate", ""),
 ];
 
-/// Size that each table entry has in addition to its name and value.
+/// Bytes counted for each table entry in addition to its name and value.
 pub(super) const ENTRY_OVERHEAD: usize = 32;
 /// Initial size of a table, in bytes.
 pub(super) const SIZE_DEFAULT: usize = 4096;

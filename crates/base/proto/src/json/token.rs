@@ -188,7 +188,7 @@ pub(super) fn unexpected_end() -> Refused {
     Refused("proto: unexpected EOF".into())
 }
 
-/// Replaces the escapes of a string. Returns the position of an invalid one.
+/// Decodes the escapes in a string. On failure, returns the position of the invalid escape.
 fn unescape(text: &str) -> Result<String, usize> {
     let mut out = String::with_capacity(text.len());
     let mut at = 0;
@@ -213,8 +213,8 @@ fn unescape(text: &str) -> Result<String, usize> {
     Ok(out)
 }
 
-/// Decodes one or two escapes `\uXXXX`. Returns the character and the length of the escapes, or the position
-/// of an invalid one.
+/// Decodes one or two `\uXXXX` escapes. Returns the character and the length of the escapes, or the position of an
+/// invalid one.
 fn code_point(text: &str, at: usize) -> Result<(char, usize), usize> {
     let unit = |at: usize| {
         let escape = text.get(at..at + ESCAPE_LEN)?;

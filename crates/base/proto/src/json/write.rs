@@ -21,7 +21,7 @@ pub enum Style {
     Struct,
 }
 
-/// Writes a message. Its fields must be sorted by number, like encoders write them.
+/// Writes a message. Its fields must be sorted by number, as encoders write them.
 #[derive(Debug)]
 pub struct Writer {
     style: Style,
@@ -123,7 +123,8 @@ impl Writer {
     }
 }
 
-/// If `bytes` starts with a long message, returns its field, the size of its key and length prefix, and the message.
+/// If `bytes` starts with a long message, returns its field, the size of its key and length prefix, and a new `Level`
+/// for that message.
 fn long_message(schema: &'static Schema, bytes: &[u8]) -> Option<(&'static Field, usize, Level)> {
     let mut at = 0;
     let key = Key::read(bytes, &mut at).ok().filter(|key| key.wire == DELIMITED)?;

@@ -1,4 +1,4 @@
-//! Log rotation like in lumberjack, the library of etcd and kube-apiserver: the names of old files, when a file is
+//! Log rotation as in lumberjack, the library that etcd and kube-apiserver use: how old files are named, when a file is
 //! replaced, and which files are deleted or compressed.
 
 use std::{

@@ -1,5 +1,4 @@
-//! The local time zone. It is determined like in Go, so that log times match those of etcd on the same
-//! machine.
+//! The local time zone. It is determined as in Go, so that log times match those of etcd on the same machine.
 
 use std::{
     env, fs,

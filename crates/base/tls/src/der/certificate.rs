@@ -69,7 +69,7 @@ impl<'a> Certificate<'a> {
         self.extensions.iter().find(|extension| extension.id == id).map(|extension| extension.value)
     }
 
-    /// The items of an extension that is a sequence. Empty without the extension, and `None` if it is malformed.
+    /// The items of an extension that is a sequence. Empty if the extension is missing, and `None` if it is malformed.
     pub(crate) fn items(&self, id: &[u8]) -> Option<Vec<(u8, &'a [u8])>> {
         let Some(value) = self.extension(id) else { return Some(Vec::new()) };
         let (SEQUENCE, items, _) = element(value)? else { return None };

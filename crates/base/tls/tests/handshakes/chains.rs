@@ -59,7 +59,8 @@ fn extend(params: &mut CertificateParams, id: u64, critical: bool, value: &[u8])
     params.custom_extensions.push(extension);
 }
 
-/// Replaces the last occurrence of some bytes. That keeps a root usable, because its signature is not checked.
+/// Replaces the last occurrence of some bytes. A root remains usable after this change, because its signature is not
+/// checked.
 fn replace(certificate: &mut [u8], old: &[u8], new: &[u8]) {
     let at = certificate.windows(old.len()).rposition(|window| window == old).unwrap();
     certificate[at..at + old.len()].copy_from_slice(new);

@@ -268,7 +268,7 @@ fn the_path_length_of_a_trusted_authority_applies() {
     fs::write(&case.ca, &trusted).unwrap();
     let error = shake(&case).unwrap_err();
     assert!(error.contains("pathlen"), "{error}");
-    // An authority at the end of the chain does not count as an intermediate one.
+    // A leaf that is itself an authority does not count as an intermediate certificate.
     let mut end = leaf();
     end.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     assert_eq!(shake(&maker.below(&end, &root, "")), Ok(()));

@@ -14,7 +14,7 @@ pub(super) const SECTOR_LEN: u64 = 512;
 /// [`CHUNK_LEN`] bytes, which clones share.
 #[derive(Clone, Debug)]
 enum Chunk {
-    /// A part of a single write. The whole write stays in memory as long as any of its chunks.
+    /// A part of a single write. The whole write stays in memory as long as any of its chunks does.
     Written(Bytes),
     /// Combined from smaller writes.
     Mended(Arc<[u8; CHUNK_LEN]>),

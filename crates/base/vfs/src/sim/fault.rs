@@ -72,9 +72,9 @@ pub enum Fate {
     Lost,
     /// It is kept.
     Kept,
-    /// A write is torn: a random generator with this seed decides for each sector of 512 bytes whether it is
-    /// kept, and whether the length is changed without the data. A change of names or length is either kept
-    /// or, with an even seed, lost.
+    /// A write is torn: a random generator with this seed decides which 512-byte sectors are kept, and whether the file
+    /// grows even though the data is lost. A change of names or length is kept if the seed is odd, and lost if it is
+    /// even.
     Torn {
         /// The seed of the generator.
         seed: u64,
@@ -98,8 +98,8 @@ pub enum CrashPlan {
         /// The seed for these choices.
         seed: u64,
     },
-    /// The fate of each change, by its position in [`SimDisk::unsynced`](super::SimDisk::unsynced). Further
-    /// changes are lost.
+    /// The fate of each change, by its position in [`SimDisk::unsynced`](super::SimDisk::unsynced). Changes beyond the
+    /// end of the list are lost.
     Each(Vec<Fate>),
 }
 

@@ -169,7 +169,7 @@ impl State {
     }
 }
 
-/// `given_up` holds the changes of a failed sync. Removes those that newer durable changes have replaced.
+/// Removes from `given_up`, the changes of a failed sync, whatever a newer durable change has replaced.
 /// After a crash, an old unsynced write may survive, but never in place of a newer synced write.
 fn supersede(given_up: &mut Vec<Ordered<FileChange>>, newer: &FileChange) {
     let mut rest = Vec::with_capacity(given_up.len());
