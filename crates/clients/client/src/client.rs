@@ -31,10 +31,10 @@ macro_rules! unary {
 }
 
 impl Client {
-    /// Prepares connections, and logs in if there is a user. Otherwise no connection is opened yet.
+    /// Prepares connections, and logs in if there is a user. Without a login, no connection is opened yet.
     ///
     /// # Errors
-    /// Returns `Endpoint` or `Tls`; if the login fails, the same errors as calls.
+    /// Returns `Endpoint` or `Tls`. A failed login returns the same errors as any other call.
     pub async fn open(settings: &Settings) -> Result<Client, Error> {
         let raw = raw::Client::new(settings.to_raw()).map_err(|error| match error {
             BadPlace::Endpoint { endpoint, reason } => Error::Endpoint { endpoint, reason },
@@ -159,7 +159,7 @@ impl Client {
         self.replies("/etcdserverpb.KV/RangeStream", request).await
     }
 
-    /// Opens a watch. [`Watch::next`] reports when it ends, whereas [`crate::Watches`] resume.
+    /// Opens a watch. Unlike [`crate::Watches`], it does not resume: [`Watch::next`] reports when it ends.
     ///
     /// # Errors
     /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
@@ -183,7 +183,7 @@ impl Client {
     /// Renews a lease once.
     ///
     /// # Errors
-    /// Returns `TimeUp`, or `Refused`, also for an unknown lease.
+    /// Returns `TimeUp` or `Refused`. An unknown lease counts as `Refused`.
     pub async fn keep_alive_once(&self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
         KeepAlive::once(self, id).await
     }

@@ -15,7 +15,7 @@ use crate::{Client, Error, Session, Watches, prefix_end};
 pub struct Election(Standing);
 
 impl Election {
-    /// Becomes a candidate by writing its key. [`Election::win`] then waits until it leads.
+    /// Enters the election by writing a candidate key. [`Election::win`] then waits until this candidate leads.
     ///
     /// # Errors
     /// As for a call.
@@ -120,8 +120,8 @@ impl Observer {
         }
     }
 
-    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the revision from which it
-    /// waits for a leader has been compacted.
+    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the wait for a leader fails
+    /// because its start revision has been compacted.
     async fn find(&mut self) -> Result<(), Error> {
         let first = pb::RangeRequest {
             key: self.prefix.clone().into(),

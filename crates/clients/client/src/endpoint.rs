@@ -18,9 +18,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses `http://HOST:PORT`, `https://HOST:PORT`, `unixs://FILE`, or `HOST:PORT` and `unix://FILE`,
-    /// which use TLS if `secure` is set. Like in etcd's client, the path, user name and password of a URL are
-    /// ignored.
+    /// Parses `http://HOST:PORT`, `https://HOST:PORT`, `unixs://FILE`, `HOST:PORT` or `unix://FILE`. The last two use
+    /// TLS if `secure` is set. As in etcd's client, the path, user name and password of a URL are ignored.
     ///
     /// # Errors
     /// Returns `Endpoint` if the scheme is unknown, or if the host or port is missing.

@@ -20,7 +20,7 @@ const PAGE_BYTES_MAX: usize = 64 << 20;
 /// Requests a page over HTTP/1.1, with [`Settings::token`] if it is set.
 ///
 /// # Errors
-/// Fails if there is no complete response in time, or if it is an error.
+/// Fails if there is no complete response in time, or if the response is an error.
 pub async fn fetch(endpoint: &Endpoint, settings: &Settings, path: &str) -> Result<String, Error> {
     exchange(endpoint, settings, "GET", path).await
 }
@@ -33,7 +33,7 @@ pub async fn post(endpoint: &Endpoint, settings: &Settings, path: &str) -> Resul
     exchange(endpoint, settings, "POST", path).await
 }
 
-/// Opens a connection with the TLS of `settings`. `protocol` is its ALPN name.
+/// Opens a connection with the TLS options in `settings`. `protocol` is the ALPN name.
 ///
 /// # Errors
 /// Fails if the certificates are invalid, or the server cannot be reached in time.
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
     use crate::Reason;
 
-    /// The page of a server that sends this response, and then closes the connection or stays silent.
+    /// Fetches a page from a server that sends this response, and then closes the connection or stays silent.
     async fn page(response: &str, closes: bool) -> Result<String, Option<Reason>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = Endpoint::parse(&listener.local_addr().unwrap().to_string(), false).unwrap();

@@ -6,7 +6,7 @@
 //! unknown result are not.
 //!
 //! [`Watches`] resume at the same revision after a broken stream, and [`Session`] keeps a lease alive.
-//! [`Mutex`] and [`Election`] are etcd's recipes based on both. Proxies forward calls with [`Relay`].
+//! [`Mutex`] and [`Election`] are etcd's recipes, built on watches and sessions. Proxies forward calls with [`Relay`].
 
 mod call;
 mod client;

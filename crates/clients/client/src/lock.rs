@@ -23,7 +23,8 @@ impl Mutex {
         match standing.wait().await {
             Ok(revision) => Ok(Mutex { standing, revision: revision.0 }),
             Err(error) => {
-                // The first error is the one to report. The key is deleted when the session ends anyway.
+                // The first error is the one to report. Even if leaving fails, the key is deleted when the session
+                // ends.
                 let _ = standing.leave().await;
                 Err(error.into())
             }

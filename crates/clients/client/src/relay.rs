@@ -58,7 +58,7 @@ impl Client {
     /// Forwards a call with one request and one reply.
     ///
     /// # Errors
-    /// Returns the status from the server, or the reason why there is none.
+    /// Returns the server's error status, or the reason why the server did not answer.
     pub async fn relay(&self, relay: &Relay, message: Bytes) -> Result<Bytes, Status> {
         self.raw.pass(relay.passed(&relay.headers()), framed(&message)).await.map_err(status_of)
     }

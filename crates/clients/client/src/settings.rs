@@ -78,7 +78,7 @@ impl fmt::Debug for Settings {
 }
 
 impl Default for Settings {
-    /// The defaults of etcd's own tools, except for the maximum size of requests: their limit would refuse
+    /// The defaults of etcd's own tools, except for the maximum size of requests: the tools' limit would refuse
     /// requests that a server with a higher limit accepts.
     fn default() -> Settings {
         Settings {

@@ -25,7 +25,7 @@ pub struct Watches {
 /// A reply and the watches that it belongs to.
 #[derive(Debug)]
 pub struct WatchReply {
-    /// The numbers of the watches. Requested progress replies belong to all of them.
+    /// The numbers of the watches that the reply is for. A requested progress reply is for all watches.
     pub watches: Vec<usize>,
     /// The reply. If it is a cancellation, there are no further replies for these watches.
     pub reply: pb::WatchResponse,

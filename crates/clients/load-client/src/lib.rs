@@ -94,7 +94,7 @@ impl Client {
     }
 }
 
-/// Length of the prefix of a message: a compression flag and the length.
+/// Size of the prefix of a message, which holds a compression flag and the message's length.
 pub const PREFIX: usize = 5;
 
 /// The reply as it arrives. Dropping it cancels the call.

@@ -197,8 +197,8 @@ impl Cache {
     /// A state that is not older than `revision`, for example to see your own write.
     ///
     /// # Errors
-    /// `Unavailable` if the revision does not arrive in time. With etcd before 3.5.13, this also happens for
-    /// a revision without changes below the prefix, until a later change arrives.
+    /// `Unavailable` if the revision does not arrive in time. With etcd before 3.5.13, this also happens for a revision
+    /// without changes under the prefix, until a later change arrives.
     pub async fn at_least(&self, revision: Revision) -> Result<Snapshot, Error> {
         self.wait(revision).await?;
         Ok(self.any())
@@ -310,8 +310,8 @@ impl Cache {
     }
 
     /// Whether the server reliably reports the progress of a watch, as etcd does since 3.5.13. With older
-    /// servers, the cache only reaches a later revision when a key below the prefix changes, and
-    /// [`Cache::latest`] is unsupported.
+    /// servers, the cache only reaches a later revision when a key under the prefix changes, and [`Cache::latest`] is
+    /// unsupported.
     ///
     /// # Errors
     /// None at present. The result can change when the watch moves to another member.

@@ -140,7 +140,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         self.state.borrow().refused.clone()
     }
 
-    /// Waits for a change since the last call, and returns the new value. May be dropped and called again.
+    /// Waits for a change since the last call, and returns the new value. Cancel-safe.
     ///
     /// # Errors
     /// Returns why the newest keys are invalid. [`Configuration::current`] does not change in this case.

@@ -38,8 +38,8 @@ pub struct Progress {
     pub name: String,
     /// The revision of the last changes that it has read.
     pub position: Revision,
-    /// Number of revisions in the history that it has not read yet. If it falls behind the history, it has to
-    /// start again from a snapshot.
+    /// Number of revisions in the history that the follower has not read yet. If it falls behind the oldest retained
+    /// revision, it has to start again from a snapshot.
     pub waiting: usize,
 }
 
@@ -102,7 +102,7 @@ impl Follower {
 
     /// Returns the changes of the next revision. Each event contains the previous entry. If the store
     /// compacted revisions that the cache had not received yet, a single `Changes` contains all differences.
-    /// May be dropped and called again.
+    /// Cancel-safe.
     ///
     /// # Errors
     /// `Compacted` if the reader is so slow that the cache no longer has the next changes. In this case, take

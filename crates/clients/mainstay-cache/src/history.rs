@@ -65,7 +65,7 @@ impl History {
         self.steps.back().map_or(&self.oldest.map, |step| &step.after)
     }
 
-    /// The state at a revision. It must not be later than [`History::seen`].
+    /// The state at `revision`, which must not be later than [`History::seen`].
     ///
     /// # Errors
     /// `Compacted` if the state is no longer known.
@@ -101,7 +101,7 @@ impl History {
     /// Like [`History::after`], for a reader that needs each revision separately.
     ///
     /// # Errors
-    /// `Compacted` also if the changes are the differences after a relist.
+    /// Also returns `Compacted` if the next changes are the combined differences from a relist.
     pub(crate) fn right_after(&self, revision: Revision) -> Result<Option<Arc<Changes>>, Error> {
         let next = self.steps.partition_point(|step| step.changes.revision <= revision);
         match self.steps.get(next).filter(|step| step.gap_since.is_some()) {

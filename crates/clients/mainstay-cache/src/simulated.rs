@@ -1,5 +1,5 @@
-//! The history of a cache without connection and clock, for the simulator of whole clusters. Not part of the
-//! public API: it can change without notice.
+//! A cache's history without a connection or a clock, for the cluster simulator. Not part of the public API: it can
+//! change without notice.
 
 use std::{sync::Arc, time::Duration};
 
@@ -52,7 +52,7 @@ impl Remembered {
         self.0.newest()
     }
 
-    /// The state at a revision. It must not be later than [`Remembered::seen`].
+    /// The state at `revision`, which must not be later than [`Remembered::seen`].
     ///
     /// # Errors
     /// `Compacted` if the state is no longer known.

@@ -35,8 +35,8 @@ impl Client {
         }
     }
 
-    /// The oldest readable revision, or `None` without permission to watch these keys. Servers report this revision
-    /// only when they cancel a watch that starts earlier.
+    /// The oldest readable revision, or `None` if the user may not watch these keys. Servers report this revision only
+    /// when they cancel a watch that starts earlier.
     async fn oldest(&self, keys: &Keys) -> Result<Option<Revision>, Error> {
         let (key, range_end) = keys.to_wire(&self.namespace);
         let create = wire::WatchCreate { key, range_end, start_revision: 1, ..Default::default() };

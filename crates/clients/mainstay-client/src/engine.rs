@@ -81,7 +81,7 @@ impl<'a> Method<'a> {
 pub(crate) enum Sent<'a> {
     /// Frames that are sent first. More can follow.
     Frames(Bytes),
-    /// Starts a task that sends the requests. It is called again for each member that is tried.
+    /// Starts a task that sends the requests. This function is called again for each member that is tried.
     Stream(&'a (dyn Fn(Requests) -> AbortHandle + Send + Sync)),
 }
 

@@ -15,8 +15,8 @@ pub enum Error {
         /// The last error.
         reason: String,
     },
-    /// The connection broke or the time limit was reached during a write. It may have been executed, or may
-    /// still be. Read the data before you write again.
+    /// The connection broke or the time limit was reached during a write. The write may have been executed, or may
+    /// still be executed later. Read the data before you write again.
     #[error("the write may or may not have happened: {reason}")]
     OutcomeUnknown {
         /// The error.

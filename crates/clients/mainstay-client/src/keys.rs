@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Key;
 
-/// One key, or all keys in a range. Everything that converts into a [`Key`] selects this single key.
+/// One key, or all keys in a range. Any value that converts into a [`Key`] selects just that key.
 ///
 /// ```
 /// use mainstay_client::Keys;

@@ -154,7 +154,7 @@ impl Client {
         }
     }
 
-    /// Executes `write` if the key's `mod_revision` is `expected`; 0 if it must not exist.
+    /// Executes `write` if the key's `mod_revision` is `expected`, where 0 means that the key must not exist.
     async fn write_if(&self, key: &Key, expected: Revision, write: Request) -> Result<Tried, Error> {
         let (key, _) = Keys::from(key).to_wire(&self.namespace);
         let compare = wire::Compare {

@@ -26,8 +26,8 @@ pub struct Listing {
 }
 
 /// A list of keys, created by [`Client::range`]. Await it to read the whole list, or use [`Range::next`] or
-/// [`Range::into_stream`] for one entry at a time, which needs only a few MiB of memory for any number of
-/// keys.
+/// [`Range::into_stream`] for one entry at a time. Reading entry by entry needs only a few MiB of memory for any number
+/// of keys.
 ///
 /// ```no_run
 /// # async fn example(client: mainstay_client::Client) -> Result<(), mainstay_client::Error> {
@@ -104,7 +104,7 @@ impl Range {
         (self.revision.0 != 0).then_some(self.revision)
     }
 
-    /// The next entry; `None` after the last. May be dropped and called again.
+    /// The next entry; `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// `Compacted` if the revision was compacted in the meantime.

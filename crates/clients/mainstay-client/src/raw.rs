@@ -267,8 +267,8 @@ impl Client {
         self.pass_on(passed, Shape::Replies, Sent::Frames(request)).await
     }
 
-    /// Forwards a bidirectional call. `send` starts a task that sends the requests. It is called again for
-    /// each endpoint that is tried.
+    /// Forwards a bidirectional call. `send` starts a task that sends the requests, and is called again for each
+    /// endpoint that is tried.
     ///
     /// # Errors
     /// Like [`Client::unary`].
@@ -345,7 +345,7 @@ impl Stream {
         self.talk.send_frames(frames);
     }
 
-    /// The next reply; `None` after the last. May be dropped and called again.
+    /// The next reply; `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// Fails if the server returns an error or the connection breaks.

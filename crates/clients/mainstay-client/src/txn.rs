@@ -363,7 +363,8 @@ impl Txn {
     /// Sends the transaction.
     ///
     /// # Errors
-    /// As for any write, or any read if no operation writes. It is not an error if a condition is false.
+    /// As for any write, or as for any read if the transaction does not write. It is not an error if a condition is
+    /// false.
     pub async fn commit(self) -> Result<TxnResult, Error> {
         Ok(self.send().await?.0)
     }

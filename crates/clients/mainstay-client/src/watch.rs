@@ -157,12 +157,11 @@ struct Opened {
 }
 
 impl Watch {
-    /// The next changes. Waits as long as there are none, even if no server can be reached. May be dropped
-    /// and called again.
+    /// The next changes. Waits as long as there are none, even if no server can be reached. Cancel-safe.
     ///
     /// # Errors
-    /// `Compacted` if the next changes were compacted, `PermissionDenied` or `Unauthenticated`, or `Refused`
-    /// if the server ends the watch for another reason. All later calls return the same error.
+    /// `Compacted` if the next changes were compacted; `PermissionDenied` or `Unauthenticated`; or `Refused` if the
+    /// server ends the watch for another reason. All later calls return the same error.
     pub async fn next(&mut self) -> Result<Changes, Error> {
         loop {
             if let Some(changes) = self.follow.take() {
@@ -190,7 +189,7 @@ impl Watch {
         }
     }
 
-    /// Asks the server up to which revision all changes were sent. [`Watch::next`] returns the reply, if the
+    /// Asks the server for the revision up to which it has sent all changes. [`Watch::next`] returns the reply, if the
     /// watch was created [`with_progress`](WatchOptions::with_progress).
     ///
     /// The server does not reply while the watch is catching up, and a reply can be lost with the connection,
@@ -226,8 +225,7 @@ impl Watch {
         })
     }
 
-    /// Opens a new stream at the current position. `again` adds a pause before it. May be dropped and called
-    /// again.
+    /// Opens a new stream at the current position. If `again` is set, pauses first. Cancel-safe.
     async fn open(&mut self, again: bool) -> Result<(), Error> {
         if self.opening.is_empty() {
             self.follow.reopened();

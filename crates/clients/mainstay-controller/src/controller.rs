@@ -25,9 +25,9 @@ pub enum Next {
 
 /// Brings the actual state in line with the desired state.
 pub trait Reconcile: Send + Sync + 'static {
-    /// Compares the desired state with the actual state, and makes the necessary changes. It is called when a
-    /// key is new, has changed or was deleted, when an object that belongs to it has changed, and
-    /// periodically. The call does not say what has changed, and there may be nothing to do.
+    /// Compares the desired state with the actual state, and makes the necessary changes. It is called when a key is
+    /// created, changed or deleted, when an object owned by that key changes, and periodically. The call does not say
+    /// what has changed, and there may be nothing to do.
     ///
     /// The future is dropped if the process loses the leadership.
     fn reconcile(&self, work: &Work) -> impl Future<Output = Result<Next, Failure>> + Send;

@@ -20,8 +20,8 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// How much later a key with the highest priority may become due and still be processed before a key with this
-    /// priority.
+    /// The head start of `High` over this priority: a `High` key goes first even if it becomes due up to this much
+    /// later.
     #[must_use]
     pub fn head_start(self) -> Duration {
         match self {

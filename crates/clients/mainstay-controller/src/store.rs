@@ -148,8 +148,8 @@ impl<T> View<T> {
         self.objects.values().map(Arc::as_ref)
     }
 
-    /// Objects with this term, sorted by key. This also works with an index that the informer does not
-    /// maintain, by searching all objects.
+    /// Objects with this term, sorted by key. If the informer does not maintain this index, all objects are searched
+    /// instead.
     pub fn find<'a>(&'a self, by: &'a Index<T>, term: impl Into<Key>) -> impl Iterator<Item = &'a Object<T>> {
         let term = term.into();
         let index = self.indexes.iter().find(|(index, _)| Arc::ptr_eq(&index.0, &by.0));

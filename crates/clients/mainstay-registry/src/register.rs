@@ -73,7 +73,7 @@ impl Registration {
     /// Removes the address, and waits for the result. After that, new clients no longer use the address.
     ///
     /// # Errors
-    /// As for any write. If it fails, the address expires after 10 seconds.
+    /// As for any write. If the write fails, the address expires after 10 seconds.
     pub async fn withdraw(self) -> Result<(), Error> {
         drop(self.stop);
         self.task.await.unwrap_or(Ok(()))

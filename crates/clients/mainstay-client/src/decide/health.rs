@@ -26,8 +26,8 @@ const STREAM_INTERVAL: Duration = Duration::from_secs(2);
 const VALIDITY: Duration = Duration::from_secs(5);
 /// How long a member is still checked after its last call.
 const IN_USE: Duration = Duration::from_secs(5);
-/// How long another member must have been healthier before calls are aborted. Members do not learn of a new
-/// leader at the same moment.
+/// How long another member must have been healthier before calls are aborted. The delay is needed because members do
+/// not all learn of a new leader at the same moment.
 const GRACE: Duration = Duration::from_secs(1);
 /// How long a member may be unable to serve before its calls are aborted. This is longer than an election,
 /// because aborting writes that wait for a new leader would leave their result unknown.

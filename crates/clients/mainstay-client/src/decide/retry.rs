@@ -22,7 +22,7 @@ pub(crate) enum Class {
 pub(crate) enum RetryMode {
     /// Requests that were certainly not executed are sent again, whatever the server replied.
     Persistent,
-    /// The reply of a server is final, except for a read if the server is unavailable. Go's client does the
+    /// A server's reply is final, except that a read is retried if the server is unavailable. Go's client does the
     /// same, and tools print the reply. A write is still retried on the next member if the current member has no
     /// leader.
     Plain,

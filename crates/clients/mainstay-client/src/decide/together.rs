@@ -34,7 +34,7 @@ pub struct Reply {
     pub last_event: Option<i64>,
 }
 
-/// The id in replies for all watches, and for a watch that was refused.
+/// The watch id in a reply that is addressed to all watches, or that refuses a watch.
 pub const NO_WATCH: i64 = -1;
 
 impl Together {
@@ -88,7 +88,7 @@ impl Together {
             let Some(number) = self.watches.iter().position(is_meant) else { return Vec::new() };
             if !reply.canceled {
                 let watch = &mut self.watches[number];
-                // A watch that starts in the future may report progress below its position, which is ignored.
+                // A watch that starts in the future may report progress below its position. Such progress is ignored.
                 watch.next = watch.next.max(reply.last_event.unwrap_or(reply.revision) + 1);
             }
             number

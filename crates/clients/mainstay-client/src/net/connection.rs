@@ -219,7 +219,7 @@ async fn fall_silent(pings: Option<PingPong>, load: &Load, silence: Silence) {
         late = answered.is_err();
         match answered {
             Ok(Ok(_)) => {}
-            // The response is late but data arrives: a large reply may be ahead of it.
+            // The pong is late, but data is still arriving: the pong may be queued behind a large reply.
             Err(_) if load.silence() < silence.pinged => {}
             _ => return,
         }

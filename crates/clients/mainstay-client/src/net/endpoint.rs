@@ -19,9 +19,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses `http://HOST:PORT`, `https://HOST:PORT`, `unixs://FILE`, or `HOST:PORT` and `unix://FILE`,
-    /// which use TLS if `secure` is set. Like in etcd's client, the path, user name and password of a URL are
-    /// ignored.
+    /// Parses `http://HOST:PORT`, `https://HOST:PORT`, `unixs://FILE`, `HOST:PORT` or `unix://FILE`. The last two use
+    /// TLS if `secure` is set. As in etcd's client, the path, user name and password of a URL are ignored.
     ///
     /// # Errors
     /// Fails if the scheme is unknown, or if the host or port is missing.
@@ -116,7 +115,7 @@ pub fn with_usual_port(text: &str) -> String {
     format!("{}:2379{}", &text[..end], &text[end..])
 }
 
-/// Removes the user name and password of an invalid URL, so that an error can show it.
+/// Removes the user name and password of an invalid URL, so that an error can show the URL.
 #[must_use]
 pub fn without_login(text: &str) -> String {
     let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));

@@ -53,7 +53,7 @@ impl Monitor {
         self.shared.checks_all.store(true, Ordering::Relaxed);
     }
 
-    /// Moves the best members to the front, and returns their number. The sort is stable.
+    /// Moves the best members to the front, and returns how many there are. The sort is stable.
     pub(super) fn sort(&self, members: &mut [usize]) -> usize {
         let (roster, now) = self.shared.roster();
         let rank = |at: &usize| roster.health(*at, now).rank();

@@ -128,7 +128,7 @@ impl Requests {
     }
 }
 
-/// The part of a message that must fit into the flow-control window before the message is sent.
+/// A message is sent once the flow-control window has room for all of it, or for this many bytes.
 const WAITING_MAX: usize = 16 << 10;
 
 impl Talk {
@@ -190,7 +190,7 @@ impl Talk {
         }
     }
 
-    /// Waits until the server accepts the call. May be dropped and called again.
+    /// Waits until the server accepts the call. Cancel-safe.
     ///
     /// # Errors
     /// Fails if the server returns an error or the connection breaks.
@@ -209,7 +209,7 @@ impl Talk {
         Ok(())
     }
 
-    /// The next reply and its size in bytes; `None` after the last. May be dropped and called again.
+    /// The next reply and its size in bytes; `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// Fails if the server returns an error or the connection breaks.

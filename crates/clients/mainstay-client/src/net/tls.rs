@@ -29,7 +29,7 @@ impl Files {
     }
 
     /// # Errors
-    /// Returns the reason why a file is invalid, if there is no earlier valid configuration.
+    /// Fails only if a file is invalid and there is no earlier valid configuration to fall back on.
     pub(crate) fn config(&self) -> Result<Arc<ClientConfig>, String> {
         let read = read(&self.tls, HTTP2).map(Arc::new);
         let mut good = self.good.lock().unwrap_or_else(PoisonError::into_inner);

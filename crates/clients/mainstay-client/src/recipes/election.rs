@@ -78,7 +78,7 @@ impl Leader {
     /// Resigns, so that the next candidate leads.
     ///
     /// # Errors
-    /// As for any write. If it fails, the candidate resigns in the background.
+    /// As for any write. If the write fails, the candidate resigns in the background.
     pub async fn resign(self) -> Result<(), Error> {
         self.0.leave().await
     }
@@ -117,8 +117,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// The leader's entry: first the current one, then each change. `None` means that there is no leader. May
-    /// be dropped and called again.
+    /// The leader's entry: first the current one, then each change. `None` means that there is no leader. Cancel-safe.
     ///
     /// # Errors
     /// As for [`Watch::next`], except `Compacted`.
@@ -127,7 +126,7 @@ impl Observer {
             match &mut self.watch {
                 None => {
                     let list = match self.client.range(self.keys.clone()).await {
-                        // A long list has several pages, and its revision was compacted before the last page was read.
+                        // The list had several pages, and its revision was compacted before the last page was read.
                         Err(Error::Compacted { .. }) => continue,
                         list => list?,
                     };

@@ -39,7 +39,7 @@ pub(crate) struct Ticket {
     /// Whether another request that creates the key may still be executed.
     late: bool,
     /// The guard that gives this task exclusive use of the key, which all tasks of the session share. `None` for a key
-    /// that stays until the session ends, and after the key was deleted.
+    /// that stays until the session ends, or that has already been deleted.
     turn: Option<OwnedMutexGuard<()>>,
     /// The runtime that deletes the key. A thread without a runtime may drop this value while the session
     /// still exists.
@@ -223,7 +223,7 @@ impl Ticket {
     }
 }
 
-/// Deletes the key that this session created at `since`; 0 if the revision is unknown.
+/// Deletes the key that this session created at revision `since`, which is 0 if unknown.
 async fn delete(session: &Session, key: &Key, since: Revision) -> Result<(), Error> {
     let client = session.client();
     let since = match since {

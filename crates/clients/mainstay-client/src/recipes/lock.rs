@@ -96,7 +96,7 @@ impl Session {
 }
 
 impl Claim {
-    /// The claim for the queue with this name, with the key that belongs to the session.
+    /// A claim on the queue with this name, using the session's own key.
     pub(super) fn of(session: &Session, name: &Key, value: Value, what: &'static str) -> Claim {
         let folder = folder(name);
         let key = with(&folder, &session.id().to_string());
@@ -154,7 +154,7 @@ impl Lock {
     /// Releases the lock.
     ///
     /// # Errors
-    /// As for any write. If it fails, the lock is released in the background.
+    /// As for any write. If the write fails, the lock is released in the background.
     pub async fn unlock(self) -> Result<(), Error> {
         self.0.leave().await
     }

@@ -146,7 +146,7 @@ impl Queue {
 struct Listed {
     /// The keys and their last revisions, oldest first.
     items: VecDeque<(Key, Revision)>,
-    /// Maximum number of items in the last list; 0 before the first one.
+    /// The item limit of the last list request; 0 before the first request.
     limit: i64,
     /// Number of items in a row that other consumers had removed.
     misses: u32,
