@@ -24,7 +24,7 @@ pub enum Right {
     Write,
 }
 
-/// A permission that a request needs. A request needs all of its permissions.
+/// A permission that a request needs. If it needs several, the caller must have all of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Any valid credentials.

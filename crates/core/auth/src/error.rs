@@ -7,7 +7,7 @@ pub enum Rejection {
     /// Auth was enabled without the user root.
     #[error("auth: root user does not exist")]
     RootUserNotExist,
-    /// Auth was enabled while the user root does not have the role root.
+    /// Auth cannot be enabled, because the user root does not have the role root.
     #[error("auth: root user does not have root role")]
     RootRoleNotExist,
     /// The user to add already exists.

@@ -1,14 +1,14 @@
 //! All methods, and where their permissions are checked.
 
-/// Where the permissions of a method are checked. Methods that are missing in [`METHODS`] are refused.
+/// Where the permissions of a method are checked. Methods that are missing from [`METHODS`] are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PermissionCheck {
     /// There is no check.
     Open,
     /// Before the execution, with [`crate::Auth::authorize`] on the request.
     First,
-    /// During the execution: for reads on this member, and for writes when the entry is applied, with
-    /// [`crate::Auth::authorize`] on the request or the entry.
+    /// During execution, with [`crate::Auth::authorize`] on the request or the entry. Reads are checked on this member,
+    /// and writes are checked when the entry is applied.
     Executed,
     /// Both: credentials before the execution, and keys when the entry is applied.
     FirstAndExecuted,

@@ -44,8 +44,8 @@ impl Auth {
 
     /// Grants a permission for a range, or replaces the existing one for exactly this range.
     ///
-    /// As in etcd, only the first permission with the same start key is compared, so another range with the
-    /// same start may be added twice (contract/semantics.md 7.13).
+    /// As in etcd, the new range is compared only with the first permission that has the same start key. A range that
+    /// matches a later permission is therefore added a second time (contract/semantics.md 7.13).
     ///
     /// # Errors
     /// Returns `PermissionNotGiven`, `InvalidAuthMgmt` for a range without keys, or `RoleNotFound`.

@@ -61,8 +61,8 @@ impl Rows {
     }
 }
 
-/// Decodes rows whose keys equal their names. Values are copied first, because the decoded data shares its
-/// buffer and would keep a page of the file in memory.
+/// Decodes rows whose keys equal their names. Values are copied first, because the decoded data shares the value's
+/// buffer and would otherwise keep a page of the file in memory.
 fn parse<M: Message + Default>(
     bucket: &'static str,
     rows: &[(Bytes, Bytes)],

@@ -200,7 +200,7 @@ impl Auth {
         };
     }
 
-    /// Updates the permissions of all users with `role` after a change of its permissions.
+    /// Updates the permissions of all users with `role` after that role's permissions have changed.
     pub(crate) fn refresh_holders(&mut self, role: &str) {
         let holders: Vec<String> = self.users.keys().filter(|user| self.holds(user, role)).cloned().collect();
         holders.iter().for_each(|user| self.refresh_user(user));
