@@ -134,7 +134,7 @@ impl Body for Pieces {
     }
 }
 
-/// Reads the first piece ahead of time, which may take long because it loads the pages that lead to it.
+/// Reads the first piece ahead of time, which may be slow because the pages that lead to it must be loaded.
 /// Called before a receiver waits for that piece: etcd's members close the connection after five seconds of
 /// silence.
 pub(crate) fn prepare(image: &impl Image) {

@@ -1,4 +1,5 @@
-//! Measures the round-trip time to other members and their clock differences (upstream: probing_status.go).
+//! Measures the round-trip time and the clock difference between this member and each peer (upstream:
+//! probing_status.go).
 
 use std::{
     io,

@@ -1,4 +1,4 @@
-//! Non-raft requests between members: leases and promotions at the leader, hashes at all members.
+//! Non-raft requests between members: lease and promotion requests to the leader, hash requests to any member.
 //!
 //! They run on the transport's thread, over connections that are kept for reuse. Each [`Lane`] limits how
 //! many run concurrently; the rest wait. Dropping the future cancels a request.

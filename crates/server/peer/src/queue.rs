@@ -97,8 +97,8 @@ impl Queue {
         (holder, was_open.then_some(lost))
     }
 
-    /// Closes the queue if `holder` is still its reader. Returns the number of dropped messages, or `None`
-    /// for an earlier reader.
+    /// Closes the queue if `holder` is still its reader. Returns the number of dropped messages, or `None` if
+    /// `holder` is no longer the reader.
     pub(crate) fn detach(&self, holder: u64) -> Option<usize> {
         let mut state = self.state();
         let lost = (state.open && state.holders == holder).then(|| state.clear(false))?;

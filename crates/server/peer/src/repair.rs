@@ -1,5 +1,5 @@
-//! Requests of a member that restores lost data from the others (`node::donors`). The pages under [`PREFIX`]
-//! exist only in Mainstay. etcd's members respond with 404, which means that they cannot help.
+//! Requests with which a member fetches its lost data from its peers (`node::donors`). The paths under
+//! [`PREFIX`] exist only in Mainstay. etcd's members respond with 404, which means that they cannot help.
 //!
 //! `POST /mainstay/repair/entries` with `{"entries":[{"index":7,"term":2},...]}` returns whichever of these entries
 //! this member has, each as a four-byte big-endian length and a `raftpb.Entry`. `GET /mainstay/repair/database`

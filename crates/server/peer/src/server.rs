@@ -69,7 +69,7 @@ impl Server {
     /// removed or the connection closes. The owner of the connection must close it if nothing can be written
     /// for five seconds.
     ///
-    /// The future is boxed, so that this crate compiles it once, rather than every crate that uses it.
+    /// The future is boxed, so that it is compiled once in this crate and not again in every crate that uses it.
     pub fn answer<'a>(
         &'a self,
         remote: &'a str,

@@ -292,7 +292,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Returns the message for raft in a decoded frame, if there is one, and counts it.
+    /// Counts a decoded frame, and returns its raft message if it has one.
     pub(crate) fn take_in(&self, decoded: Decoded, bytes: usize, received: &mut Received) -> Option<Message> {
         let mut count = |from: u64| received.add(from, bytes);
         match decoded {

@@ -87,7 +87,7 @@ impl Call {
         self.leave_trail(code, error.as_deref());
     }
 
-    /// Completes the entry in the audit log and the trace. Further calls have no effect.
+    /// Completes the entry in the audit log and the trace. Does nothing the second time.
     fn leave_trail(&mut self, code: Code, error: Option<&str>) {
         if let Some(trail) = self.trail.take() {
             trail.ended(&self.thread.member.summary, code, error);
@@ -121,7 +121,7 @@ impl Call {
     /// The data to log if a unary call took too long. Returned only once. Boxed, because most calls have none.
     #[inline]
     fn late(&mut self) -> Option<Box<slow::Late>> {
-        // Called several times for each call, but the answer is known after the first time.
+        // This runs several times per call, but the answer is known after the first time.
         if self.asked.is_some() { self.find_late() } else { None }
     }
 
@@ -163,7 +163,7 @@ impl Call {
         if held { Ok(()) } else { Err(Status::over_budget()) }
     }
 
-    /// Counts the end of a call if its handler has begun. Further calls have no effect (upstream:
+    /// Counts the end of a call if its handler has begun. Does nothing the second time (upstream:
     /// go-grpc-middleware interceptors/server.go).
     fn count_end(&mut self, code: Code) {
         let Some(started) = self.started.take() else { return };

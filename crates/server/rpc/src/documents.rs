@@ -216,7 +216,7 @@ impl Documents {
         self.hold_body()
     }
 
-    /// Reserves memory for the body, which is in memory twice while it is split.
+    /// Reserves memory for the body, which is held twice while it is being split into messages.
     fn hold_body(&mut self) -> Result<(), Status> {
         hold(&self.share, &mut self.body_hold, 2 * self.values.held())
     }

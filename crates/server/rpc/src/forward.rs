@@ -11,7 +11,7 @@ use crate::{errors::Reason, port::Summary};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Interval between checks whether the member that was asked is still the leader.
+/// How often to check whether the member that was asked is still the leader.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// The result of a forwarded request. `None`: there was no usable answer, so the request may be retried.

@@ -39,8 +39,8 @@ pub(crate) use routes::route_of;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InTime;
 
-/// Why the gateway refuses a connection: the client's certificate names a user, and the client might expect
-/// to be logged in as that user.
+/// Returns a reason to refuse the connection if authentication is enabled and the client's certificate names
+/// a user. The client might expect to be logged in as that user, but the gateway ignores the name.
 pub(crate) fn refuses(thread: &Thread, peer: &Peer) -> Option<&'static str> {
     let named = peer.secure && peer.common_name.as_ref().is_some_and(|name| !name.is_empty());
     (named && thread.member.summary.auth_enabled()).then_some(
@@ -48,9 +48,9 @@ pub(crate) fn refuses(thread: &Thread, peer: &Peer) -> Option<&'static str> {
     )
 }
 
-/// Why the gateway refuses a browser's request: it is cross-site. Browsers send their certificates with requests from
-/// any site, and any site can read WebSockets, but the certificate is meant for the built-in page. Sites in `--cors`
-/// are allowed.
+/// Returns a reason to refuse a browser's request if it is cross-site. Browsers attach their client
+/// certificate to requests from any site, and any site can read from a WebSocket, but the certificate is
+/// meant for the built-in page. Sites in `--cors` are allowed.
 pub(crate) fn refuses_site(thread: &Thread, peer: &Peer, request: &Parts) -> Option<&'static str> {
     if thread.common.page_calls.is_none() || peer.certificate.is_none() {
         return None;

@@ -1,5 +1,4 @@
-//! Shows which keys and clients cause the load, by sampling calls, and how much space the keys of a range
-//! need.
+//! Samples calls to show which keys and clients cause the load. Also shows how much space a key range uses.
 
 use std::sync::Arc;
 
@@ -31,7 +30,7 @@ pub struct Sampled<'a> {
 pub enum Shown {
     /// The load of the member.
     Busy {
-        /// Whether keys and clients are included, because the caller may read every key.
+        /// Whether keys and clients are included. This requires permission to read every key.
         with_keys: bool,
     },
     /// The storage used by the keys in a range that the caller may read.

@@ -3,12 +3,12 @@
 //!
 //! `serve` provides the connections, and this crate is an [`serve::App`]. A call passes through these steps:
 //! parsing the headers, decoding the message, [`validate`], [`node::Port`], and [`serve::exchange`], which
-//! sends headers, replies under flow control and the status. Large replies are streamed from the store in
-//! pieces, so that no reply needs memory of its full size.
+//! sends the headers, the replies (under flow control) and the status. Large replies are streamed from the
+//! store in pieces, so that they are never in memory all at once.
 //!
-//! Other members send requests over HTTP/1.1, at separate listeners with their own certificates. The pages
-//! about this member are here. Raft's streams, and everything else that is not part of etcd's API, are
-//! mounted with [`Config::routes`].
+//! Other members send requests over HTTP/1.1, at separate listeners with their own certificates. This crate
+//! serves the pages about this member. Raft's streams, and everything else that is not part of etcd's API,
+//! are mounted with [`Config::routes`].
 //!
 //! [`open`] opens the listeners in [`Listen`], and [`serve()`] starts the threads according to [`Config`].
 //! [`Metrics`] contains the counters. Each network thread has a [`MemberClient`] to call the member.

@@ -39,7 +39,7 @@ impl MemberClient {
         MemberClient { port, summary, forward: None }
     }
 
-    /// The header of a reply from this member whose content comes from another member.
+    /// This member's response header, for a reply whose content comes from another member.
     async fn header(&self) -> Result<pb::ResponseHeader, Error> {
         let status = self.port.status(Caller::internal(), pb::StatusRequest {}).await?;
         Ok(status.header.unwrap_or_default())

@@ -323,8 +323,8 @@ impl Metrics {
         }
     }
 
-    /// Copies failed streams and durations of sending watch replies. Sending fails only when the client is
-    /// gone, which does not count as a failure.
+    /// Copies the counts of failed streams and the time spent sending watch replies. Sending fails only when
+    /// the client is gone, which does not count as a failure.
     fn publish_streams(&self, to: &telemetry::Metrics) {
         let failures = &to.network_server_stream_failures_total;
         let received = [

@@ -1,5 +1,5 @@
 //! Hashes and compares passwords. This takes tens of milliseconds of CPU time, so it runs on a
-//! few threads with low priority and a bounded queue. Many logins thus delay only other logins.
+//! few threads with low priority and a bounded queue. A flood of logins therefore delays only other logins.
 //!
 //! Verified pairs of password and stored hash are cached, so that repeated logins cost next to nothing. Each cache
 //! entry is a hash of the pair, keyed with a per-process secret. Because the stored hash is part of the input, the

@@ -188,7 +188,7 @@ impl Call<'_> {
         }
     }
 
-    /// Number and size of request and reply, as etcd logs them; -1 for missing values.
+    /// The count and size of the request, then of the reply, as etcd logs them; -1 for missing values.
     fn stats(&self) -> [i64; 4] {
         let size = self.reply.map_or(0, |reply| reply.len);
         let (asked, found) = match self.method {

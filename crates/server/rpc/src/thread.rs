@@ -47,8 +47,8 @@ impl Thread {
         }
     }
 
-    /// Whether a call that began at `started` takes so long that it is logged. Calls that are checked at the
-    /// same instant share one cutoff.
+    /// Whether a call that began at `started` has run long enough to be logged as slow. Calls that are
+    /// checked at the same instant share one cutoff.
     pub(crate) fn is_late(&self, started: Instant) -> bool {
         let now = self.net.now();
         let (mut known, mut since) = self.late_since.get();

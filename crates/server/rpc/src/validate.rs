@@ -37,8 +37,8 @@ pub fn range(request: &RangeRequest) -> Checked {
     Ok(())
 }
 
-/// Checks a RangeStream. The rules are those of a Range, and the result must be in key order and without
-/// revision filters. Without an order, the sort target has no effect.
+/// Checks a RangeStream. In addition to the rules for a Range, the request must ask for key order and must
+/// not have revision filters. The sort target is ignored if no sort order is given.
 ///
 /// # Errors
 /// As [`range`], `RangeStreamSort`, `RangeStreamFilter`.

@@ -81,7 +81,8 @@ impl Donors for RepairSource {
 
     fn successor(&self, request: &RepairRequest) -> Option<String> {
         let (member, cluster, release) = (request.member, request.cluster, self.release);
-        // A member of the same cluster opens no stream, because the request names no receiver.
+        // The request names no receiver, so it does not open a stream even if it reaches a member of our
+        // cluster.
         let ask = move |dialer: Dialer, url: Url| async move {
             let dial = Request::get(format!("{}/{member}", Stream::Message.path()))
                 .header(SERVER_FROM, member.to_string())

@@ -1,4 +1,4 @@
-//! Answers members that restore lost data.
+//! Supplies data to members that have lost theirs.
 //!
 //! This does not disclose anything new. The peer listener has already checked the caller, in particular its
 //! client certificate, and such a caller could propose any change to the leader anyway.

@@ -94,7 +94,8 @@ impl Server {
     }
 }
 
-/// Reads the message before a snapshot file. Returns the message, its length, and the first bytes of the file.
+/// Reads the message that precedes a snapshot file. Returns the message, its length, and the first bytes of
+/// the file.
 async fn envelope(body: &mut Posted) -> Result<(Decoded, usize, Bytes), String> {
     let mut decoder = Framed::new(ENVELOPE_BYTES_MAX);
     loop {

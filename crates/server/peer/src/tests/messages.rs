@@ -82,7 +82,7 @@ fn every_kind_arrives_over_streams_both_ways() {
 #[test]
 fn without_streams_messages_are_posted_and_the_sender_is_answered() {
     let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
-    // `b` does not know `a`, so it refuses the dial, but learns the address to answer to.
+    // `b` does not know `a`, so it refuses the dial, but learns which address to reply to.
     a.knows(&[&b]);
     for message in [plain(MessageKind::Vote, &a, &b, 7), append(&a, &b, 5, &[3 << 20])] {
         a.transport.send(vec![message.clone()]);

@@ -115,7 +115,7 @@ fn delimited(wire_type: WireType, buf: &mut Bytes) -> Result<Bytes, DecodeError>
     Ok(value)
 }
 
-/// Decodes a `raftpb.Message` that may take `bytes_max` of memory. The message's data shares memory with `buf`.
+/// Decodes a `raftpb.Message` using at most `bytes_max` of memory. The message's data shares memory with `buf`.
 pub(crate) fn decode_message(mut buf: Bytes, bytes_max: u64) -> Result<Decoded, CodecError> {
     let mut left = bytes_max;
     charge(&mut left, buf.len() as u64)?;

@@ -81,7 +81,8 @@ fn one_cluster(plan: Plan) {
     a.put_large("large", &large);
     assert!(ours.keys().contains("large") && ours.leads());
 
-    // Member `c` lost all data before we led, so we know nothing about its log and send it the file.
+    // Member `c` lost all data before we became leader, so we know nothing about its log and send it a
+    // snapshot.
     let c = Etcd::start(&plan, "c", "existing");
     until("the file was delivered", || ours.delivered() > 0);
     until("it has all keys", || c.get("by-us").as_deref() == Some("took"));

@@ -100,7 +100,7 @@ pub(crate) struct Record {
     request: RefCell<Option<String>>,
     messages: Cell<u64>,
     revision: Cell<i64>,
-    /// On a watch stream, the requests for watchers that were not answered yet, oldest first.
+    /// On a watch stream, the create requests that have not been answered yet, oldest first.
     creates: RefCell<VecDeque<String>>,
 }
 

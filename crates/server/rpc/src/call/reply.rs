@@ -214,7 +214,7 @@ impl Call {
 }
 
 /// Appends the next piece of a body, so that `piece` has at most `full` bytes. `left` is the number of
-/// announced bytes that were not returned yet.
+/// announced bytes that the body has yet to produce.
 async fn next_piece(
     body: &mut impl Body,
     piece: &mut Vec<u8>,

@@ -20,7 +20,7 @@ use crate::{
     validate,
 };
 
-/// Longer messages may need much more memory when decoded, so their decoded size is estimated first.
+/// Messages longer than this may need much more memory when decoded, so their decoded size is estimated first.
 const WEIGHED_BYTES_MIN: usize = 512;
 /// If a decoded transaction would need more memory than this, its operations are counted before decoding.
 const COUNTED_WEIGHT_MIN: usize = 4 << 20;
@@ -101,8 +101,8 @@ impl Call {
             Err(ReadError::Gone) => return Err(End::Gone),
             Err(ReadError::Refused(status)) => return Err(status.into()),
         };
-        // The call may have to wait long, for the log or for a lock. Meanwhile, its request must not take up
-        // the flow-control window of the connection.
+        // The call may wait a long time for the raft log or for a lock. Meanwhile, its request must not take
+        // up the flow-control window of the connection.
         self.messages.release();
         if let Some(trail) = &self.trail {
             trail.asked(&(form.name)(), &bytes);

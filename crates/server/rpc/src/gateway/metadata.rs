@@ -47,8 +47,8 @@ pub(super) fn parse(headers: &HeaderMap) -> Result<Head, Status> {
     Ok(head)
 }
 
-/// Parses a number of any length with a unit. Zero means no timeout; a negative number means that the timeout
-/// has already expired.
+/// Parses a timeout: any number of digits, followed by a unit. Zero means no timeout; a negative number means
+/// that the timeout has already expired.
 fn timeout(text: &str) -> Option<Option<Duration>> {
     let unit = match text.bytes().next_back()? {
         b'H' => 3_600_000_000_000,

@@ -187,7 +187,8 @@ async fn write_all(
                 continue;
             }
         };
-        // Without a last fragment, the client can see that the answer is incomplete.
+        // On an error, the final fragment is never sent, which tells the client that the answer is
+        // incomplete.
         let piece = piece.transpose().map_err(|_| Close::With(frame::BROKEN))?;
         if let Some(kept) = kept.take() {
             frame::write(writer, opcode, piece.is_none(), &kept).await?;

@@ -60,8 +60,8 @@ fn refused(error: node::Error) -> Answer {
     Answer { response: gateway::refused(error.into()), in_time: false, upgrade: None }
 }
 
-/// Fails unless the caller may read every key, and therefore also see which keys are in use. The core checks
-/// this permission as for any read.
+/// Fails unless the caller may read every key, which also entitles it to see which keys are in use. The core
+/// checks this permission as for any read.
 async fn check_sees_keys(thread: &Thread, caller: Caller) -> Result<(), node::Error> {
     let everything = RangeRequest {
         key: Bytes::from_static(&[0]),

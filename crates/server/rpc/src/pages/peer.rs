@@ -76,7 +76,7 @@ fn probe(now: SystemTime) -> String {
 }
 
 async fn members(thread: &Thread) -> Page {
-    // This member's own view, because other members also ask while there is no leader.
+    // Uses this member's local view, because other members need an answer even when there is no leader.
     let request = MemberListRequest { linearizable: false };
     let reply = match thread.member.port.member_list(Caller::internal(), request).await {
         Ok(reply) => reply,

@@ -19,7 +19,7 @@ use serve::exchange::End;
 
 use super::{unary, unchecked, wrong_reply};
 
-/// How many times a login is retried because users or roles have changed meanwhile.
+/// Maximum number of attempts for a login. It is retried if users or roles have changed meanwhile.
 const LOGIN_ATTEMPTS_MAX: usize = 10;
 /// Maximum length of a user name in the log, in bytes. A failed login may contain a name as long as a
 /// request.

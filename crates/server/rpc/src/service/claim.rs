@@ -1,8 +1,8 @@
 //! Keys that wait for a lock or an election. They are removed if the caller disconnects
 //! (contract/semantics.md 12.2).
 //!
-//! The caller's token may expire while a key waits. The key is therefore removed on behalf of the user, with
-//! the permissions that the user has at that time.
+//! The caller's token may expire while a key waits. The key is therefore removed under the user's name
+//! instead of the token, with the permissions that the user has at that time.
 
 use std::{
     future::{Future, poll_fn},

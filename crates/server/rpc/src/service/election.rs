@@ -113,8 +113,8 @@ pub(super) async fn leader(call: &mut Call) -> Result<(), End> {
     .await
 }
 
-/// Ends with OK when it cannot continue, as in etcd. A client that gets no message may lack the permission to
-/// read the election.
+/// As in etcd, the stream ends with OK if the election cannot be read or watched. A client without read
+/// permission therefore gets no messages and no error.
 pub(super) async fn observe(call: &mut Call) -> Result<(), End> {
     call.begin_stream()?;
     let request: LeaderRequest = call.stream_request().await?;

@@ -124,8 +124,8 @@ impl Inner {
         Watching::start(&self.thread.member.port, self.caller.clone(), request)
     }
 
-    /// Waits until no key with this prefix was created before `revision`. Repeatedly waits for the deletion of the
-    /// newest such key.
+    /// Waits until all keys with this prefix that were created before `revision` are gone. Repeatedly waits
+    /// for the deletion of the newest such key.
     pub(super) async fn wait_for_older(&self, prefix: &Prefix, revision: i64) -> Result<(), Reason> {
         loop {
             let youngest = RangeRequest {
@@ -241,8 +241,8 @@ pub(super) fn row_of(reply: &pb::TxnResponse, index: usize) -> Option<&KeyValue>
     }
 }
 
-/// The create revision of a key that a transaction has created, or has read with its first operation because
-/// it existed.
+/// The create revision of a transaction's key. The transaction either created the key or, if it already
+/// existed, read it in its first operation.
 ///
 /// # Errors
 /// Fails if the reply does not contain it.

@@ -12,8 +12,8 @@ use serve::exchange::End;
 
 /// Bytes of the file in each message.
 const PIECE: usize = 32 << 10;
-/// Bytes that are read at once. Each read runs on another thread, and the switch costs more than reading a
-/// single piece.
+/// Bytes that are read at once. Each read runs on another thread, and the thread switch costs more than
+/// reading a single piece.
 const BLOCK: usize = 1 << 20;
 
 pub(super) async fn snapshot(call: &mut Call) -> Result<(), End> {

@@ -119,7 +119,7 @@ async fn a_reply_that_has_begun_is_completed_after_the_deadline() {
     assert_eq!(soon(body.trailers()).await.unwrap().unwrap()["grpc-status"], "0");
 }
 
-/// This also applies without a deadline, because the data is kept in memory for the client.
+/// The call is aborted even if it has no deadline, because the data is kept in memory for the client.
 #[tokio::test]
 async fn a_client_that_stops_reading_a_large_range_loses_the_call() {
     let mut config = config();
@@ -202,8 +202,8 @@ async fn a_message_must_be_finished_in_time() {
     assert!(inbox.next::<pb::WatchResponse>().await.unwrap().created);
 }
 
-/// Each open call takes memory. Clients send a single request together with its head, but a stream may be
-/// idle at first: Go's client opens its keepalive stream long before using it.
+/// Each open call takes memory. If a call has only one request, clients send it together with the headers,
+/// but a stream may be idle at first: Go's client opens its keepalive stream long before using it.
 #[tokio::test]
 async fn a_single_request_must_begin_in_time() {
     let mut config = config();
@@ -286,7 +286,8 @@ async fn the_memory_budget_counts_small_replies() {
     assert!((10..16).contains(&waiting.len()), "{} replies of 10 KB", waiting.len());
 }
 
-/// Calls that have only begun count too: each keeps its token, which a client sends only once per connection.
+/// Calls that have only begun count too: each keeps a copy of its token, although a client sends the token
+/// only once per connection.
 #[tokio::test]
 async fn the_memory_budget_counts_open_calls() {
     let mut config = config();

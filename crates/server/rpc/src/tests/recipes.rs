@@ -189,7 +189,7 @@ async fn waiting_calls_are_served_in_order_and_leave_no_keys() {
     assert_eq!(first.key, "l/1");
     let second = start(&client, LOCK, &[], &lock("l", 2)).await;
     until_keys(&client, &["l/1", "l/2"]).await;
-    // One call on its own connection, which is then closed, and one with a deadline.
+    // Two waiters give up: one closes its connection, and the other reaches its deadline.
     let other = running.client().await;
     let third = start(&other, LOCK, &[], &lock("l", 3)).await;
     until_keys(&client, &["l/1", "l/2", "l/3"]).await;

@@ -89,7 +89,7 @@ async fn requests_are_not_read_while_replies_are_queued() {
     for _ in 0..10 {
         assert_eq!(client.call("/none/none", &[], framed(&[])).await.outcome.0, 12);
     }
-    // Some answers were sent or are waiting to be sent: one window and one batch.
+    // Allow for the answers that have already left the queue: enough to fill one window and one batch.
     let answer = pb::WatchResponse { header: fake::header(), created: true, ..Default::default() };
     let sent = (1000 + (16 << 10)) / (5 + answer.encoded_len()) + 2;
     assert!(harness.knobs.watch_requests.load(SeqCst) <= most + sent as u64);

@@ -91,7 +91,8 @@ fn a_public_key_only_verifies() {
     }
 }
 
-/// Otherwise, the public key of an asymmetric method could be used as the secret of a symmetric method.
+/// If a token could choose its own method, the public key of an asymmetric method could be used as the secret
+/// of a symmetric method.
 #[test]
 fn only_the_configured_method_is_accepted() {
     let verifier = signer("RS256", &keys(b"", RSA_PUBLIC));

@@ -6,8 +6,8 @@
 //! kept because requests that succeed in etcd must succeed here: a from-key delete (`range_end` is one zero byte), or a
 //! delete with `range_end <= key`, counts as deleting nothing.
 //!
-//! The sets of a nested level are merged into the larger set, so the cost is O(n log² n) for any depth of
-//! nesting.
+//! When a nested level is merged with its parent, the smaller set is always merged into the larger, so the
+//! cost is O(n log² n) for any depth of nesting.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

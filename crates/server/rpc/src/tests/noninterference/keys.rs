@@ -27,8 +27,8 @@ pub(super) struct Keys {
     pub(super) own: Vec<Vec<u8>>,
     /// Ranges with both permissions; if there are none, the readable ones.
     pub(super) own_ranges: Vec<(Bytes, Bytes)>,
-    /// Names hidden from the user. Each key has a different name in each store. Both names are hidden, and have the
-    /// same length.
+    /// Names hidden from the user. A hidden key has a different name in each of the two stores. Both names
+    /// are hidden, and have the same length.
     hidden: Vec<(Vec<u8>, Vec<u8>)>,
 }
 

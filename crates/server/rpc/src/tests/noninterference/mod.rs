@@ -10,16 +10,15 @@
 //! count of a deletion reveals their names. A key that the user may read must be equal in every respect,
 //! including its lease.
 //!
-//! The members are complete: HTTP/2 and HTTP/1.1 connections, decoding, validation, tokens, and the core with
-//! its log on a simulated disk. A case is one request of the user, sent to both. To run more cases, or to
-//! repeat a seed: `NONINTERFERENCE_CASES=10000000 cargo test -p rpc --release noninterference`,
-//! `NONINTERFERENCE_SEED=17 ...`.
+//! The members run the full stack: HTTP/2 and HTTP/1.1 connections, decoding, validation, tokens, and the core with its
+//! log on a simulated disk. A case is one request of the user, sent to both. To run more cases, or to repeat a seed:
+//! `NONINTERFERENCE_CASES=10000000 cargo test -p rpc --release noninterference`, `NONINTERFERENCE_SEED=17 ...`.
 //!
-//! To check the test itself, permission checks were removed one at a time, and each was found within 20,000
-//! cases: for counts, for the previous value of a put or a deletion, for compares, for nested transactions,
-//! for the end of a watched range, for the keys of a lease, for revoking a lease, and for attaching a key to
-//! a lease. Removing the last check leaks nothing; it is detected because the user may not attach a key to a
-//! lease that holds keys the user cannot write.
+//! To check the test itself, permission checks were removed one at a time, and the test detected each removal
+//! within 20,000 cases. These were the checks for counts, for the previous value of a put or a deletion, for
+//! compares, for nested transactions, for the end of a watched range, for the keys of a lease, for revoking a
+//! lease, and for attaching a key to a lease. Removing the last check leaks nothing; it is detected because
+//! the user may not attach a key to a lease that holds keys the user cannot write.
 
 mod compare;
 mod keys;

@@ -1,5 +1,5 @@
-//! The permissions of a user, checked key by key. This is the reference for hidden keys, so it intentionally
-//! does not use the code under test.
+//! The permissions of a user, checked key by key. This is the reference model that decides which keys are
+//! hidden, so it intentionally does not use the code under test.
 
 use proto::authpb::{Permission, permission::Type};
 

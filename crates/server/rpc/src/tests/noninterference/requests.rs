@@ -34,7 +34,8 @@ pub(super) struct Asker<'a> {
     pub(super) careful: bool,
 }
 
-/// Percentage of requests that use only keys with a permission. A single forbidden key gets a transaction refused.
+/// Percentage of requests that use only permitted keys. One forbidden key is enough for a transaction to be
+/// refused.
 const CAREFUL_PERCENT: usize = 65;
 
 /// Lowest and highest revision, or zeros.
@@ -157,8 +158,8 @@ impl Asker<'_> {
             6 => Ask::new(Method::Resign, &election::ResignRequest { leader }),
             _ => {
                 let mut ask = if rng.chance(50) { self.read(rng) } else { self.write(rng) };
-                // A grant is not corrupted. With another TTL the lease could expire during the test, and with id 0
-                // the member would choose the id. Either would make the result depend on the clock.
+                // Do not corrupt a lease grant. With another TTL the lease could expire during the test, and
+                // with id 0 the member would choose the id. Either would make the result depend on the clock.
                 if ask.method == Method::LeaseGrant {
                     return ask;
                 }
@@ -233,7 +234,7 @@ impl Asker<'_> {
         }
     }
 
-    /// Sometimes a name that the user may write, whether or not it is readable.
+    /// Sometimes returns a name that the user may write, whether or not it is readable.
     fn written(&self, rng: &mut Rng) -> Option<Vec<u8>> {
         let wanted = rng.chance(30) && !self.keys.writable.is_empty();
         wanted.then(|| rng.pick(&self.keys.writable).clone())
