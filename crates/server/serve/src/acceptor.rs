@@ -247,7 +247,7 @@ mod tests {
         assert!(acceptor.current().1.is_some());
         assert!(acceptor.current().1.is_none(), "reported twice");
         fs::write(&tls.key, key.serialize_pem()).unwrap();
-        // As if these files had been read while they were being written, and the retry delay had passed.
+        // Pretend that these files were read while they were being written, and that the retry delay has passed.
         let mut current = acceptor.current.lock().unwrap();
         (current.seen, current.retry) = (stamps(&tls, &Extras::default()), Some(Instant::now()));
         drop(current);

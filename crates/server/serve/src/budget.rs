@@ -58,8 +58,8 @@ impl Share {
     }
 
     /// Like [`Share::hold`], for a new request of a connection with `open` requests in progress, including this one. A
-    /// request may stay open for days without a message. Therefore, the requests of one connection get no more memory
-    /// than they leave free for other connections.
+    /// request may stay open for days without a message. One connection's requests may therefore hold only as
+    /// much memory as remains free for other connections.
     pub fn hold_request(self: &Rc<Self>, bytes: usize, open: usize) -> Option<Hold> {
         // Assumes that every open request has headers of this size.
         let missing = bytes.saturating_mul(open).saturating_sub(self.free.get());

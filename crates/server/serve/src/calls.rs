@@ -62,8 +62,9 @@ pub(crate) struct Seat<R> {
 }
 
 impl<R> Seat<R> {
-    /// The next request, and the verdict of `judge` on it. The worker is free until a request arrives. It should pass
-    /// the request on without inspecting it, because a future reserves space for every value that it borrows.
+    /// The next request, and the verdict of `judge` on it. The worker is free until a request arrives. The
+    /// worker should pass the request on without inspecting it, because a future reserves space for every
+    /// value that it borrows.
     pub(crate) async fn next(&self, judge: impl Fn(&R) -> bool) -> (R, bool) {
         poll_fn(|_| match self.request.take() {
             Some(request) => {
@@ -361,8 +362,8 @@ mod tests {
 
     #[tokio::test]
     async fn connections_keep_few_workers() {
-        // Here, a request is a flag: whether the call is long-lived. Other calls wait once, so that all of them are
-        // open together.
+        // Here, a request is just a flag that says whether the call is long-lived. Short calls yield once, so
+        // that all of them are open together.
         let hire = |seat: Rc<Seat<bool>>| async move {
             loop {
                 if seat.next(|_| true).await.0 {

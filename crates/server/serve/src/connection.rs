@@ -26,7 +26,7 @@ use crate::{
 
 /// Timeout for the first bytes, which show the protocol. Load balancers and browsers connect before they have
 /// a request, and people type requests by hand; etcd waits for them without a limit. A silent connection only
-/// occupies one of [`crate::Limits::connections_max`], like any idle connection.
+/// takes up one slot of [`crate::Limits::connections_max`], like any idle connection.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);
 /// Flow-control window of a stream, in bytes: how much of a request may arrive before its handler reads it.
 const STREAM_WINDOW: u32 = 256 << 10;
@@ -180,7 +180,7 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
                 app.call(thread, peer, request).await;
             } else {
                 let memory = http2_page::Memory::new(&thread.share, open_pages);
-                // Boxed, because the state of pages would otherwise enlarge the state of calls.
+                // Boxed, because the future for a page would otherwise enlarge the future of every gRPC call.
                 Box::pin(http2_page::serve(app, peer, request, patience, memory)).await;
             }
         }

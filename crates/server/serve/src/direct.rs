@@ -40,7 +40,8 @@ pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -
         Writer { socket, body, unsent: chunk(None), has_ended: false, has_failed: false, written: 0 };
     let owner = Owner(Arc::new(Shared { writer: Mutex::new(Some(writer)), task }));
     let waker = Waker::from(Arc::clone(&owner.0));
-    // The write timeout. It runs while the socket is full, and is paired with the bytes written when it started.
+    // The write timeout. It runs while the socket is full, and is stored with the number of bytes that had
+    // been written when it started.
     let mut timer: Option<(u64, Pin<Box<Sleep>>)> = None;
     let sent = poll_fn(|cx| {
         let mut writer = owner.0.writer.lock().unwrap_or_else(PoisonError::into_inner);

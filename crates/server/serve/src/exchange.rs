@@ -212,7 +212,7 @@ impl Exchange {
                     n => return Poll::Ready(Ok(n)),
                 }
             }
-            // The caller that empties the buffer polls the call next, so no waker is needed.
+            // The buffer's reader polls this call right after it empties the buffer, so no waker is needed.
             ReplyTarget::Local(buffer) if buffer.is_free() => Poll::Ready(Ok(wanted)),
             ReplyTarget::Local(_) => Poll::Pending,
         };

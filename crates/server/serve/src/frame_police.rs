@@ -14,8 +14,8 @@ pub const CREDIT_MAX: u32 = 16_384;
 pub(crate) const CREDIT_PER_SECOND: u32 = 4_096;
 /// Initial credit of a connection from an address that misbehaved recently.
 pub const CREDIT_SUSPECT: u32 = 1_024;
-/// Number of bytes sent to the client that restore the credit of one frame. A reply thus pays for its request
-/// and for the window updates that follow.
+/// Sending this many bytes to the client restores one frame of credit. A reply thus pays for its request and
+/// for the window updates that follow.
 const BYTES_PER_FRAME: u64 = 32;
 /// Below this credit, a connection is read in small portions, so that other connections on the same thread need not
 /// wait for it. This costs well-behaved clients next to nothing.
@@ -129,10 +129,10 @@ mod tests {
     #[test]
     fn floods_are_detected_soon() {
         let flood = |credit, idle, sent| rounds(credit, MILLI, idle, sent).unwrap();
-        // 100,000 frames per second use up 16,384 frames and what is restored meanwhile.
+        // At 100,000 frames per second, the credit of 16,384 frames, plus what is restored meanwhile, lasts 171 ms.
         assert_eq!(flood(CREDIT_MAX, 100, 0), 171);
         assert_eq!(flood(CREDIT_SUSPECT, 100, 0), 11);
-        // Each ping is answered with 17 bytes, which do not restore its whole credit.
+        // Each ping is answered with 17 bytes, too few to restore the credit that the ping used.
         assert!(flood(CREDIT_MAX, 100, 1_700) < 400);
         // All frames at once.
         assert_eq!(rounds(CREDIT_MAX, Duration::ZERO, u64::from(CREDIT_MAX) + 1, 0), Some(1));

@@ -18,7 +18,8 @@ const HEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct HeaderPatience {
     /// Timeout from the block's first byte to its last.
     time: Duration,
-    /// The number of the incomplete block, and its deadline. Most blocks arrive complete and need no timer.
+    /// The sequence number of the incomplete header block, and its deadline. Most blocks arrive complete and
+    /// need no timer.
     waiting: Option<(u32, Pin<Box<Sleep>>)>,
 }
 

@@ -188,7 +188,8 @@ impl ActiveRequest {
     }
 }
 
-/// Keeps the write timeout set. There is at most one, because answers are sent one after the other.
+/// A guard that clears the write timeout when dropped. At most one exists at a time, because answers are sent
+/// one after the other.
 struct WriteDeadline(Rc<RequestCounts>);
 
 impl Drop for WriteDeadline {

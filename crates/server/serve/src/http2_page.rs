@@ -25,8 +25,8 @@ use crate::{
 const REQUEST_BYTES: usize = 2 << 10;
 
 /// The memory of a request and its answer. It counts towards the budget; otherwise a client could open any number of
-/// requests without reading the answers. A connection's only request is exempt: it may be a health check, which must
-/// succeed even when other clients have used up the budget.
+/// requests without reading the answers. A request is exempt if no other request is open on its connection:
+/// it may be a health check, which must succeed even when other clients have used up the budget.
 pub(crate) struct Memory {
     share: Rc<Share>,
     hold: Option<Hold>,

@@ -284,7 +284,8 @@ pub fn write(
 
 /// Appends a message of `len` bytes.
 pub fn append(message: &impl Message, len: usize, out: &mut Vec<u8>) {
-    // prost writes each byte of an integer with one store into a slice, but with a function call into a `Vec`.
+    // Encode into a slice: prost then writes each byte of an integer with a single store, whereas with a
+    // `Vec` it makes a function call per byte.
     let begin = out.len();
     out.resize(begin + len, 0);
     message.encode(&mut &mut out[begin..]).expect("it has this length");
@@ -315,7 +316,7 @@ fn gzip(message: &[u8]) -> Result<Bytes, Status> {
     Ok(framed.into())
 }
 
-/// Percent-encodes a `grpc-message`: all bytes except printable ASCII, and the percent sign itself.
+/// Percent-encodes a `grpc-message`. Escapes the percent sign and every byte that is not printable ASCII.
 pub fn percent_encode(text: &str) -> std::borrow::Cow<'_, str> {
     let plain = |b: u8| (b' '..=b'~').contains(&b) && b != b'%';
     if text.bytes().all(plain) {

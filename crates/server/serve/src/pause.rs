@@ -1,8 +1,8 @@
 //! Lets a task wait until the thread has polled all sockets once.
 //!
 //! A task cannot simply wake itself: the runtime runs up to 61 such tasks before it polls the sockets again.
-//! `yield_now` alone is not enough either, because any other wake-up ends it, for example from a call that
-//! the client has reset.
+//! `yield_now` alone is not enough either, because any other wake-up ends the yield, such as one from a call
+//! that the client has reset.
 
 use std::{
     future::{Future, poll_fn},

@@ -1,4 +1,5 @@
-//! Limits how long the answer to a client's bandwidth probe is held back to be sent together with replies.
+//! The answer to a client's bandwidth probe is held back so that it can go out together with replies. This
+//! timer limits the delay.
 
 use std::{pin::Pin, task::Context, time::Duration};
 

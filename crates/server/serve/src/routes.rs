@@ -59,7 +59,7 @@ struct Service {
 }
 
 impl Page {
-    /// Whether this page answers `path`. If its own path ends in `/`, it answers everything below it.
+    /// Whether this page answers `path`. A page whose path ends in `/` answers everything below that path.
     fn fits(&self, traffic: Traffic, path: &str) -> bool {
         let fits = if self.path.ends_with('/') { path.starts_with(&self.path) } else { path == self.path };
         fits && self.listeners.contains(&traffic)

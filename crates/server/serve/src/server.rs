@@ -247,7 +247,7 @@ impl NetworkThread {
         let mut connections = JoinSet::new();
         let mut detached = JoinSet::new();
         let mut draining = false;
-        // An error means that the server has stopped, which has the same effect.
+        // An error from `wait_for` means that the server has stopped, which we treat like draining.
         while !draining || !connections.is_empty() || !detached.is_empty() || !detached_new.is_empty() {
             tokio::select! {
                 _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => draining = true,

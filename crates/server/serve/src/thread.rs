@@ -186,7 +186,7 @@ impl Thread {
     /// Ready when a shutdown has begun.
     pub async fn draining(&self) {
         let mut phase = self.phase.clone();
-        // An error means that the server has stopped, which has the same effect.
+        // An error means that the server has stopped, which counts as a shutdown too.
         let _ = phase.wait_for(|phase| *phase >= Phase::Draining).await;
     }
 }

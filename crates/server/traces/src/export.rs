@@ -139,8 +139,8 @@ impl Sender {
         self.closing.load(Ordering::Relaxed)
     }
 
-    /// The next batch, when it is full or old enough. If the thread must exit, it contains the remaining
-    /// spans, if any.
+    /// Returns the next batch once it is full or old enough. If the thread must exit, the batch contains the
+    /// remaining spans, if any.
     fn collect(&self, finished: &Receiver<Span>) -> Vec<Span> {
         let mut batch = Vec::new();
         let mut complete_at = None;

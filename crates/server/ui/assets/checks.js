@@ -48,7 +48,7 @@ export function badge() {
 export async function checks(main, _path, signal) {
   const place = h('div', {});
   const drawResult = part(place, drawFindings);
-  // Ids stay in the commands of `next`: unlike names, they are unique and safe in a shell.
+  // The commands in `next` keep their member ids: unlike names, ids are unique and safe in a shell.
   const draw = () => drawResult('found' in latest ? { found: latest.found.map((one) => ({ ...one, what: named(one.what), at: one.at.map(named) })) } : latest);
   await runChecks();
   if (signal.aborted) return;

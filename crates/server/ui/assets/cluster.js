@@ -144,8 +144,8 @@ function described({ id, facts, error }, since) {
 }
 
 /**
- * When the member `self` lost its connections to the member `id`; null if it has not recorded that, for example
- * because it started later.
+ * The time at which member `self` lost its connections to member `id`; null if `self` has not recorded that,
+ * for example because it started later.
  * @param {string} id
  * @param {string} self
  * @param {Report[]} events the oldest first

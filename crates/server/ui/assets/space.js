@@ -92,7 +92,7 @@ async function weighAll(spans, signal) {
 }
 
 /**
- * The busiest prefixes and clients of the last seconds, and the watchers that are furthest behind.
+ * The busiest prefixes and clients of the last few seconds, and the watchers that are furthest behind.
  * @param {AbortSignal} signal
  */
 function inUse(signal) {

@@ -50,7 +50,7 @@ export function prose(text) {
 }
 
 /**
- * Bytes as text. If they are not valid UTF-8, all but printable ASCII characters are escaped.
+ * Bytes as text. If they are not valid UTF-8, everything except printable ASCII is escaped.
  * @param {Bytes} bytes
  */
 export const readable = (bytes) => toText(bytes) ?? bytes.replace(/[^ -~]/g, code);

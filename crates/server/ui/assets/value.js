@@ -77,7 +77,7 @@ function hex(value, from, to) {
 }
 
 /**
- * A text that is shown in steps.
+ * A long text that is revealed piece by piece with a "Show more" button.
  * @param {number} length
  * @param {number} step
  * @param {(from: number, to: number) => Node | string} piece

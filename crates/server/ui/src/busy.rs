@@ -1,5 +1,5 @@
-//! The load of a member by method, key prefix and client. Samples are counted in the current step, and the
-//! last complete step is shown.
+//! The load of a member by method, key prefix and client. Samples are counted in fixed intervals (steps), and
+//! the last complete step is shown.
 
 use std::{
     mem,

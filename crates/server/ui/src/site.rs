@@ -153,7 +153,7 @@ impl Site {
         })
     }
 
-    /// Adds the endpoint from which commands read the cluster's events, and the number of members that reported.
+    /// Adds the endpoint that gives CLI commands the cluster's events and the number of members that reported.
     #[must_use]
     pub fn mount_events(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
@@ -230,7 +230,8 @@ impl Inner {
                 None => self.data(name).await,
                 refusal => refusal,
             },
-            // The files contain no data of the cluster, and links on other sites may lead here.
+            // Cross-site requests are allowed here: the files contain no cluster data, and other sites may
+            // link to them.
             None => refuse_name(&self.names, peer.secure, &request)
                 .or_else(|| self.assets.answer(name, &request.headers)),
         };
