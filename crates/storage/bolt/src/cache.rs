@@ -5,9 +5,9 @@
 //! published.
 //!
 //! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with
-//! each page that readers miss for the second time. Pages that are read only once, as by a scan or as the
-//! previous values of updates, are not worth caching here in addition to the OS page cache. The cache shrinks
-//! again while few pages are missed twice.
+//! each page that readers miss for the second time. Pages that are read only once (by a scan, or to fetch the
+//! previous value for an update) are not worth caching here in addition to the OS page cache. The cache
+//! shrinks again when repeated misses become rare.
 
 mod index;
 

@@ -55,8 +55,8 @@ pub(crate) fn check_state(store: &Store, meta: &Meta) -> (Vec<Problem>, Vec<bool
     (check.problems, check.seen)
 }
 
-/// Returns which of the two meta pages are unreadable. A file needs one, but after an orderly close both are
-/// valid.
+/// Returns which of the two meta pages are unreadable. One valid meta page is enough, but after an orderly
+/// close both are valid.
 pub fn check_metas(snapshot: &Snapshot) -> Vec<Problem> {
     let store = snapshot.store();
     let mut problems = Vec::new();

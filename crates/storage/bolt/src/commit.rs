@@ -214,8 +214,7 @@ impl Db {
         self.packing = false;
     }
 
-    /// Removes the end of the file that neither a meta page nor a reader needs. Returns the number of removed
-    /// pages.
+    /// Cuts off the trailing pages that neither a meta page nor a reader needs. Returns the number of removed pages.
     fn truncate(&mut self) -> Result<u64, BoltError> {
         let page_size = self.store.page_size as u64;
         let needed = self

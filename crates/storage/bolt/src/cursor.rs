@@ -155,9 +155,9 @@ impl Cursor {
         Ok(Some((entry.key, entry.value)))
     }
 
-    /// Returns the value of `key` and moves past it, if `key` is on the current leaf, `distance` entries after the
-    /// entry that precedes the position. Otherwise returns `None`, and does not move. Costs much less than
-    /// [`seek`](Cursor::seek).
+    /// Returns the value of `key` and moves past it, if `key` is on the current leaf at offset `distance`,
+    /// where 0 is the entry just before the position. Otherwise returns `None`, and does not move. Costs much
+    /// less than [`seek`](Cursor::seek).
     pub fn value_near(&mut self, distance: i64, key: &[u8]) -> Option<&[u8]> {
         let Step { page, index } = self.path.last_mut()?;
         let place = (*index as i64 - 1).checked_add(distance)?;

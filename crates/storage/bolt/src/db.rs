@@ -128,7 +128,7 @@ impl Db {
     }
 
     /// Size of the last committed state in bytes, including free pages (`Tx.Size` in bbolt, the database size
-    /// in etcd). After the state shrinks, the file itself may stay longer until the second commit.
+    /// in etcd). After the state shrinks, the file itself may not shrink until one commit later.
     pub fn size(&self) -> u64 {
         self.current.size()
     }

@@ -50,8 +50,8 @@ pub enum BoltError {
         /// How the damage was found.
         what: &'static str,
     },
-    /// The file was encrypted with keys other than those attached to the `Disk`, or only one of the two uses
-    /// encryption. This is not damage.
+    /// The file was encrypted with keys other than those attached to the `Disk`, or the file is encrypted and
+    /// the `Disk` has no keys, or vice versa. This is not damage.
     #[error(transparent)]
     Keys(#[from] KeyError),
     /// An earlier write or sync of this process has failed. Nothing more is written, and a sync is never

@@ -1,7 +1,7 @@
 //! Reads the values of several keys together.
 //!
-//! A single read waits for memory three times in a row: for the element of its key, the key, and the value.
-//! This module performs the first two loads for all keys together, so that the waits overlap.
+//! A single read waits for memory three times in a row: for the key's element header, for the key, and for
+//! the value. This module performs the first two loads for all keys together, so that the waits overlap.
 
 use std::sync::Arc;
 

@@ -84,7 +84,7 @@ impl Image {
     fn kind(&self, start: PageId, end: PageId) -> Result<(bool, usize), BoltError> {
         let store = self.snapshot.store();
         let mut found = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
-        // Removed from the field first, so that an error leaves no incomplete state.
+        // Take the value out of `self.usage`, so that an error cannot leave it there half updated.
         let mut usage = match found.take() {
             Some(usage) => usage,
             None => {

@@ -52,7 +52,8 @@ pub enum Element {
 pub struct Elements {
     cursor: Cursor,
     snapshot: Snapshot,
-    /// Bounds the iteration. No valid file has more elements, but in a damaged file, branches may form a loop.
+    /// Bounds the iteration, because the branches of a damaged file may form a loop. A valid file never
+    /// exceeds this limit.
     left: u64,
 }
 

@@ -139,7 +139,8 @@ impl Pages {
     /// A page including its overflow pages; `None` beyond the end of the file.
     ///
     /// # Errors
-    /// `Io`; `Corrupt` when its header has another number, or more overflow pages than the file has pages.
+    /// `Io`; `Corrupt` when its header has the wrong page number, or claims more overflow pages than the file
+    /// can hold.
     pub fn page(&self, id: PageId) -> Result<Option<RawPage>, BoltError> {
         let Some(bytes) = self.read(id, 1)? else { return Ok(None) };
         let header = PageHeader::read(&bytes);

@@ -1,8 +1,8 @@
 //! The two meta pages: which root is current, how much of the file is used, and who wrote it last.
 //!
 //! bbolt uses bytes 0..80, followed by zeros. Mainstay adds a stamp (store id, commit nonce, checksum) at the
-//! end of the first 512-byte sector, so that even after an interrupted write of the page, that sector has the
-//! stamp of its own commit. A meta page without a valid stamp was written by another program.
+//! end of the first 512-byte sector, so that the stamp and bbolt's fields belong to the same commit even if
+//! the write of the page is interrupted. A meta page without a valid stamp was written by another program.
 
 use crate::format::{
     FIRST_DATA_PAGE, MAGIC, META_FLAG, NO_FREELIST, PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageHeader, PageId, Txid,

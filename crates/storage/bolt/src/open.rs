@@ -203,7 +203,8 @@ fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
 }
 
 /// Rewrites the newest meta page to make it durable. After a failed sync, the OS marks the page clean: it is readable
-/// but may not be on disk. If it were lost later, the pages of the previous state would already have been overwritten.
+/// but may not be on disk. If it were lost later, the file would fall back to the previous state, whose pages
+/// would have been overwritten by then.
 fn write_again(file: &PageFile, newest: &Newest) -> Result<(), BoltError> {
     let size = newest.meta.page_size as usize;
     let (mut page, offset) = (vec![0; size], newest.slot * size as u64);
@@ -235,13 +236,12 @@ pub(crate) fn has_meta(file: &PageFile) -> bool {
     newest_meta(file).is_ok()
 }
 
-/// Checks that an older file is a complete copy, for example one that an operator has restored. Otherwise, it
-/// may be a mixture of files, an incomplete copy, or the current file without its newest pages, which the
-/// disk has lost.
+/// Checks that an older file is a complete copy, for example one that an operator has restored. It could instead be a
+/// mixture of files, an incomplete copy, or the current file without its newest pages, which the disk has lost.
 ///
 /// It is not enough that all pages are valid, because a newer page may have replaced an older one that looks
-/// similar. Later commits overwrite the pages of this file's last commit first, and the nonce in that
-/// commit's meta page shows whether those pages are intact.
+/// similar. The pages that this file's last commit wrote are the first that later commits overwrite, and the
+/// nonce in its meta page shows whether they are intact.
 fn check_whole(store: &Store, newest: &Newest) -> Result<(), BoltError> {
     let damaged = |page| BoltError::Damaged {
         page,

@@ -376,7 +376,7 @@ fn element_at(index: usize) -> usize {
 }
 
 /// The number of pages implied by the element array in `head`, the first page of a run. `None` if the array
-/// is longer than that page. This prevents large allocations because of an invalid overflow count.
+/// is longer than that page. This keeps an invalid overflow count from causing a large allocation.
 pub(crate) fn plausible_pages(head: &[u8], page_size: usize) -> Option<u64> {
     let header = PageHeader::read(head);
     let last = element_at(usize::from(header.count).checked_sub(1)?);

@@ -2,8 +2,9 @@
 //!
 //! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file marks used
 //! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites free pages,
-//! and waits at an old page that a reader still holds. Every write uses the new key, so nothing behind the second pass
-//! has an old key. Progress is not stored: each block names its key.
+//! and waits whenever it reaches a page with an old key that a reader still holds. Every write uses the new
+//! key, so nothing behind the second pass has an old key. Progress need not be stored, because each block
+//! records its key number.
 
 use cipher::BLOCK_BYTES;
 use vfs::ZEROS;
@@ -15,7 +16,7 @@ use crate::{
     shrink::HEAD_SEARCH_MAX,
 };
 
-/// A step examines at most this many times the pages that it may rewrite.
+/// A step examines at most this many pages for each page that it may rewrite.
 const EXAMINED_PER_REWRITTEN: u64 = 8;
 /// Number of pages whose data key numbers are read at once.
 const READ_PAGES: u64 = 32;
@@ -44,8 +45,8 @@ pub enum Reencryption {
 pub(crate) struct Sweep {
     /// The target data key. Blocks with a lower key number must be re-encrypted.
     data_key: u32,
-    /// The length of the file when that key was introduced. Pages beyond this point use the new key from
-    /// their first write, and a pass that followed the end of a growing file would never finish.
+    /// The length of the file when that key was introduced. The passes stop here: later pages have had the
+    /// new key from the start, and a pass that chased the end of a growing file would never finish.
     end: PageId,
     is_second_pass: bool,
     is_done: bool,
@@ -179,8 +180,7 @@ impl Db {
         Ok(old)
     }
 
-    /// Marks the run that contains the used `page` as changed, and returns it. `None` when it was changed
-    /// before.
+    /// Marks the run that contains the used `page` as changed, and returns it. `None` if it was already marked.
     fn move_run_of(&mut self, page: PageId) -> Result<Option<Run>, BoltError> {
         let (high_water, page_size) = (self.current.meta().high_water, self.store.page_size);
         // Nearly always `page` begins its run. Only a file that was received during a rotation has runs whose

@@ -1,8 +1,7 @@
 //! Makes the file smaller: each commit moves a few pages from its end into gaps nearer its start.
 //!
-//! To move a page, it is marked as changed, together with its ancestors. The next commit then writes it to
-//! another position, in the lowest gaps. The end of the file is removed as soon as neither meta page refers
-//! to it (see `commit`).
+//! To move a page, we mark it and its ancestors as changed. The next commit then writes it to another position, in
+//! the lowest gaps. The end of the file is removed as soon as neither meta page refers to it (see `commit`).
 
 use std::collections::BTreeMap;
 
@@ -22,7 +21,7 @@ pub(crate) const HEAD_SEARCH_MAX: u64 = 1 << 16;
 const SPARE_PAGES_MAX: u64 = 8;
 /// One spare page is kept per this many pages of the file.
 const PAGES_PER_SPARE: u64 = 16;
-/// After this many consecutive steps without making the file shorter, it is considered compact.
+/// The file counts as compact after this many consecutive steps have failed to shorten it.
 const STALLS_MAX: u32 = 8;
 /// Maximum number of runs that are moved to enlarge one gap.
 const WIDENING_RUNS_MAX: usize = 64;
@@ -103,7 +102,7 @@ impl Db {
         (self.space.end() / PAGES_PER_SPARE).min(SPARE_PAGES_MAX)
     }
 
-    /// Another commit would lower the high-water mark or shorten the file, without moving anything.
+    /// Whether another commit would lower the high-water mark or shorten the file, without moving anything.
     fn is_longer_than_needed(&self) -> bool {
         let high_water = self.space.high_water();
         let wanted = high_water.max(self.store.readers_high_water());

@@ -75,9 +75,10 @@ pub(crate) struct SideFile {
 
 /// The result of comparing the side file with a database file.
 pub(crate) enum Found {
-    /// It belongs to the current state, and the table is complete. `plain` has the meaning of [`FLAG_PLAIN`].
+    /// The side file belongs to the current state, and the table is complete. `plain` has the meaning of
+    /// [`FLAG_PLAIN`].
     Ours { plain: bool },
-    /// It is missing, unreadable, or belongs to another file. All trees must be read.
+    /// The side file is missing or unreadable, or belongs to another database. All trees must be read.
     Nothing,
     /// The database file is an older copy. All of it must be checked.
     Older,
@@ -203,9 +204,9 @@ impl SideFile {
         Ok(())
     }
 
-    /// Whether the newest commit, `last`, is missing from `db`. In that case, `db` is a copy that has
-    /// replaced the file to which the commit was written. One page that differs from what the commit wrote is
-    /// proof. Matching pages prove nothing, because a page may be rewritten with the same content.
+    /// Whether the newest commit, `last`, is missing from `db`. In that case, the file that received the
+    /// commit has been replaced by an older copy. A single page that differs from what the commit wrote
+    /// proves this. Matching pages prove nothing, because a page may be rewritten with the same content.
     fn is_copy_from_before(
         &self,
         db: &PageFile,

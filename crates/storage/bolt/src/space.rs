@@ -203,12 +203,14 @@ impl Space {
         self.free.longest_below(limit)
     }
 
-    /// The start of the free or waiting pages that end at `end`; `end` when the page before it is in use.
+    /// The start of the run of free or waiting pages that ends at `end`. Returns `end` if the page before
+    /// `end` is in use.
     pub(crate) fn start_of_unused(&self, end: PageId) -> PageId {
         self.unused.start(end)
     }
 
-    /// The end of the free or waiting pages that begin at `start`; `start` when it is in use.
+    /// The end of the run of free or waiting pages that begins at `start`. Returns `start` if that page is in
+    /// use.
     pub(crate) fn end_of_unused(&self, start: PageId) -> PageId {
         self.unused.end(start)
     }

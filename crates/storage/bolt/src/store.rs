@@ -200,8 +200,8 @@ impl Store {
         }
     }
 
-    /// Reads only the header of page `id`, without verification. Used in the search for movable pages. It is all zeros
-    /// for an encrypted page that fails authentication, as a free page may.
+    /// Reads only the header of page `id`, without verification. Used in the search for movable pages.
+    /// Returns all zeros for an encrypted page that fails authentication, which can happen to a free page.
     pub(crate) fn peek_header(&self, id: PageId) -> Result<PageHeader, BoltError> {
         let mut head = [0; PAGE_HEADER_LEN];
         match self.file.read_exact_at(&mut head, id * self.page_size as u64) {

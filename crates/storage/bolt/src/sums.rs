@@ -1,7 +1,8 @@
 //! The checksum (CRC-32C) of every page, in memory.
 //!
-//! Each checksum takes four bytes, a thousandth of the file's size. [`SideFile`](crate::side::SideFile)
-//! stores them on disk. For an encrypted page, its version takes the place of the checksum (see `page_file`).
+//! At four bytes per page, the checksums take a thousandth of the file's size.
+//! [`SideFile`](crate::side::SideFile) stores them on disk. For an encrypted page, its version takes the
+//! place of the checksum (see `page_file`).
 
 use std::sync::{
     RwLock, RwLockReadGuard,

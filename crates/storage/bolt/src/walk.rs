@@ -52,8 +52,8 @@ impl Usage {
         runs
     }
 
-    /// Whether the page is used by a tree or is a meta page. Overflow pages may be missing before
-    /// [`Usage::find_overflows`].
+    /// Whether the page is used by a tree or is a meta page. Overflow pages may be reported as unused until
+    /// [`Usage::find_overflows`] has run.
     pub(crate) fn is_used(&self, id: PageId) -> bool {
         self.used.has(id)
     }

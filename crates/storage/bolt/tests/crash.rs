@@ -131,7 +131,7 @@ fn work_reopening<D: Disk + Clone + 'static>(
     outcome
 }
 
-/// After a crash, the state must be that of the last commit or of the unfinished one, valid, and usable.
+/// After a crash, the database must be valid and usable, and hold either the last commit or the unfinished one.
 fn assert_recovers(disk: &SimDisk, options: &Options, outcome: &Outcome, what: &str) {
     let db = try_open(disk, options).unwrap_or_else(|e| panic!("{what}: {e}"));
     let found = contents(&db.snapshot());

@@ -212,7 +212,7 @@ fn a_complete_older_copy_is_accepted() {
     assert!(read_all(&disk).unwrap() == model);
 }
 
-/// The newest meta pages are lost, and the older one refers to pages that were overwritten since.
+/// Both meta pages revert to older contents, which refer to pages that have since been overwritten.
 #[test]
 fn an_older_meta_page_is_damage_not_an_older_state() {
     let (disk, [_, mut last]) = sample();

@@ -2,7 +2,7 @@
 //!
 //! A write changes only the bytes of the blocks that it covers. A power loss can make those blocks unreadable, but no
 //! others, which is all that a copy-on-write database needs. A write to a part of a block rewrites the whole block;
-//! only files that are useless until they are complete are written like that.
+//! such writes are used only for files that are useless until they are complete.
 
 mod bytes;
 mod layout;
@@ -28,7 +28,7 @@ use crate::{
     random::draw,
 };
 
-/// Maximum number of blocks in a disk call that needs its own buffer.
+/// Maximum number of encrypted blocks that are buffered for one disk write.
 const PIECE_BLOCKS: usize = 60;
 
 /// Whether the raw `file` has the header of an encrypted file.
@@ -90,7 +90,8 @@ impl EncryptedFile {
         }
         let mut next_nonce = None;
         if writable {
-            // Also when there is no block yet: an earlier process may have written a header and failed to sync it.
+            // Also rewrite the header if the file has no blocks yet: an earlier process may have written a
+            // header and failed to sync it.
             if found != [Some(header); 2] || raw.len()? <= SLOT_BYTES {
                 for offset in HEADER_OFFSETS {
                     write_over(&*raw, &header.encode(), offset)?;

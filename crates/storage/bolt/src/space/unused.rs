@@ -38,7 +38,7 @@ impl Unused {
         while start > 0 {
             let last = start - 1;
             let word = self.words.get((last / WORD) as usize).copied().unwrap_or(0);
-            // Shifted so that `last` is the highest bit, with zeros for the missing pages.
+            // Shifted so that `last` is the highest bit, and the low bits are filled with zeros.
             let from_last = word << (WORD - 1 - last % WORD);
             let found = u64::from(from_last.leading_ones());
             start -= found;
