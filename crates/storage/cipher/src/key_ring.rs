@@ -19,7 +19,8 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyRing {
-    /// Random. Encrypted files store it too, so that another directory's ring is not mistaken for damage.
+    /// Random. Encrypted files store it too, so that a ring from another directory is recognized as such, and
+    /// the files are not reported as damaged.
     pub(crate) id: [u8; 8],
     /// Incremented with each change. If the two copies differ, the higher generation wins.
     pub(crate) generation: u64,
@@ -103,7 +104,8 @@ impl KeyRing {
         }
     }
 
-    /// Writes both copies durably. If they are equal after a crash, the first one is durable.
+    /// Writes both copies durably. They are written in order, so if they are equal after a crash, the first
+    /// copy is already durable.
     pub(crate) fn write(&self, disk: &dyn Disk, member_dir: &Path) -> Result<(), KeyError> {
         let bytes = self.encode();
         for path in paths(member_dir) {

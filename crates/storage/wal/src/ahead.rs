@@ -28,7 +28,8 @@ impl Ahead {
 
     /// Called before a batch of `batch` bytes is written at `start`. A failure, such as a full disk, does not
     /// matter. The first part of a segment is never prepared, because many logs in tests are short. Nothing is
-    /// prepared beyond `full`, the size of a segment, because truncating the file would cost the cut another sync.
+    /// prepared beyond `full`, the size of a segment, because the file would then have to be truncated when the
+    /// next segment begins, which costs another sync.
     pub(crate) fn prepare(&mut self, file: &dyn File, start: u64, batch: u64, full: u64) {
         self.batch = (self.batch * 15 + batch) / 16;
         let end = start + batch;

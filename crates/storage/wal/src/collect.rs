@@ -123,7 +123,7 @@ impl Collector {
         let commit = self.commit();
         self.snapshots.retain(|snapshot| snapshot.index <= commit);
         // The last record is not always the newest: a member's own snapshot may have been recorded after a
-        // newer one of the leader. etcd also chooses by index.
+        // newer snapshot from the leader. etcd also chooses by index.
         let start = self.snapshots.iter().max_by_key(|snapshot| snapshot.index).cloned();
         // Without a snapshot record, etcd looks for the beginning of the log.
         let wanted = start.as_ref().map_or(0, |start| start.index);
@@ -189,8 +189,8 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Drops the entries that a valid snapshot covers. Drops all if the log does not contain the snapshot's
-    /// last entry, as raft did.
+    /// Drops the entries that a valid snapshot covers. If the log does not contain the snapshot's last entry,
+    /// drops all entries, as raft did when it received the snapshot.
     fn restart_at(&mut self, snapshot: &SnapshotRecord) {
         if snapshot.index <= self.base {
             return;

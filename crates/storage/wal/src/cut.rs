@@ -192,7 +192,7 @@ pub(crate) fn make_side_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 }
 
 /// Begins the next segment (contract/semantics.md 14.20). The log on disk is complete after every step.
-/// Writes wait for all of it, so it makes only the syncs that the next batch depends on.
+/// Writes are blocked until this function returns, so it syncs only what the next batch depends on.
 pub(crate) fn cut(wal: &mut Wal) -> Result<(), WalError> {
     let (old, old_path) = (wal.tail_file()?, wal.tail_path());
     if old.len().doing("measure", &old_path)? != wal.end {

@@ -35,9 +35,9 @@ impl RecordKind {
 }
 
 impl Wal {
-    /// Begins a batch with a key record if it is the first since the log was opened, or the data key is new.
-    /// Nonces are derived from file offsets, and an earlier process may have written at the following offsets, so
-    /// keeping its key could reuse a nonce.
+    /// Begins a batch with a key record if it is the first batch since the log was opened, or if the data key is
+    /// new. Nonces are derived from file offsets, and an earlier process may have written at the following
+    /// offsets, so keeping that process's key could reuse a nonce.
     pub(crate) fn encode_key_if_due(&mut self) -> Result<(), WalError> {
         let Some(keys) = &self.keys else { return Ok(()) };
         if self.encoder.key.as_ref().is_some_and(|key| key.name().data_key == keys.current()) {

@@ -65,8 +65,8 @@ pub enum WalError {
         /// The reason: etcd's text, and an explanation.
         reason: String,
     },
-    /// The log is encrypted with keys other than the disk's, or only one of log and disk has keys. This is not
-    /// damage.
+    /// The log is encrypted with keys other than the disk's, or one of the two has keys and the other has
+    /// none. This is not damage.
     #[error(transparent)]
     Keys(#[from] cipher::KeyError),
     /// The caller's batch does not continue the log. Nothing was written.

@@ -71,7 +71,7 @@ impl Word {
         top << 56 | self.record
     }
 
-    /// Parses a length word other than 0; `None` when no writer produces it.
+    /// Parses a length word other than 0; `None` if no writer could have produced it.
     pub(crate) fn parse(number: u64) -> Option<Word> {
         let word = Word::for_record(number & (u64::MAX >> 8));
         (number == word.number() && (1..=RECORD_BYTES_MAX).contains(&word.record)).then_some(word)

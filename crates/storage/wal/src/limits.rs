@@ -14,12 +14,12 @@ pub(crate) const READ_BYTES: usize = 256 << 10;
 /// Size of the pieces in which a segment is copied or rewritten, in bytes.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
-/// Number of zero bytes written at a time ahead of small batches. They make one sync in hundreds a little
-/// slower.
+/// Number of zero bytes written at a time ahead of small batches. Writing them makes one sync out of several
+/// hundred a little slower.
 pub(crate) const ZEROS_AHEAD_BYTES: u64 = 256 << 10;
 
-/// Size of the writes of zeros, in bytes. Linux tracks and writes back the pages of
-/// one write together. With writes of 1 MiB, each small append was as expensive as a 1 MiB write.
+/// Size of each write of zeros, in bytes. Linux tracks and writes back the pages of one write together. With
+/// writes of 1 MiB, each small append was as expensive as a 1 MiB write.
 pub(crate) const ZEROS_WRITE_BYTES: u64 = 16 << 10;
 
 /// Zeros are written ahead only if the mean batch size is at most this many bytes. The zeros cost as much as
@@ -27,7 +27,7 @@ pub(crate) const ZEROS_WRITE_BYTES: u64 = 16 << 10;
 pub(crate) const ZEROS_FOR_BATCHES_MAX: u64 = 8 << 10;
 
 /// Batches of at least this many bytes may bypass the page cache. That takes one more trip to the disk,
-/// but a twentieth of the CPU time, and leaves the cache to the database.
+/// but only a twentieth of the CPU time, and leaves the cache to the database.
 pub(crate) const UNCACHED_BYTES_MIN: u64 = 256 << 10;
 
 /// Space that is allocated ahead of large batches at once, in bytes.

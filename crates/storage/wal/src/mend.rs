@@ -103,7 +103,7 @@ struct Mending<'a> {
 
 impl<'a> Mending<'a> {
     /// Also restores the first records of the segment, and returns their number. `chain` is the running
-    /// checksum before it, if known.
+    /// checksum before the segment, if known.
     fn new(
         disk: &dyn Disk,
         side_dir: &Path,

@@ -218,8 +218,8 @@ fn part_leftovers(
 type Snapshots = Vec<(u64, u64)>;
 
 /// Reads and verifies `segments`. Also returns the index of each valid snapshot record, and the sequence
-/// number of its segment. Entries up to index `known` are probably not needed: their payload is only kept in a second
-/// pass, if some turn out to be needed.
+/// number of its segment. Entries up to index `known` are probably not needed: their payload is dropped, and if some
+/// turn out to be needed, the log is read a second time.
 fn recover(
     disk: &dyn Disk,
     dir: &Path,

@@ -11,8 +11,8 @@ use crate::{
 };
 
 /// Number of bytes of a removed segment that are freed at a time. Freeing 64 MB at once delays every sync on
-/// the file system: on ext4 mounted with `discard`, concurrent writes of 512 bytes took up to 66 ms, and
-/// 8 ms with steps of this size.
+/// the file system: on ext4 mounted with `discard`, concurrent writes of 512 bytes took up to 66 ms, compared
+/// with 8 ms when freeing in steps of this size.
 const FREED_AT_ONCE: u64 = 4 << 20;
 
 /// A segment that no longer belongs to the log but still exists on disk. Removing a large file takes time, so

@@ -322,7 +322,8 @@ mod tests {
 
     #[test]
     fn a_torn_tail_is_skipped_and_appended_to() {
-        // The last bytes of the last row are zeros, just like the padding of a file that is extended again.
+        // Stop short of the last bytes of the last row: they are zeros, so the padding that is added when the
+        // file is extended again would restore them.
         for cut in 0..89 {
             let disk = disk_with(&[&[1, 2], &[3, 4]], 9);
             let path = path(Path::new("/s"), NAME);

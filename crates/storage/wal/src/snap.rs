@@ -213,7 +213,7 @@ pub fn purge(disk: &dyn Disk, dir: &Path, keep: usize, needed: u64) -> Result<Ve
     Ok(surplus)
 }
 
-/// Removes incomplete files after a crash: `tmp*`, of this crate and of etcd.
+/// Removes incomplete files after a crash: the `tmp*` files that this crate or etcd left.
 ///
 /// # Errors
 /// `Io`.

@@ -7,9 +7,9 @@
 //!
 //! 1. If the side file lists a record at or after the invalid frame, there is damage (in `walk`).
 //! 2. Records after the invalid frame. The search looks at 8-byte boundaries for records whose checksum continues from
-//!    the previous frame. An entry, then a hard state, then any other record prove damage: after the hard state of a
-//!    batch, nothing is written until the batch was synced. This is also true for logs of etcd, which syncs every batch
-//!    that has entries or changes term or vote, but not one that only changes the commit index.
+//!    the previous frame. A sequence of an entry, a hard state and any further record proves damage: after the hard
+//!    state of a batch, nothing is written until the batch has been synced. This is also true for logs of etcd, which
+//!    syncs every batch that has entries or changes term or vote, but not a batch that only changes the commit index.
 //! 3. The invalid frame itself. An interrupted write leaves a 512-byte sector that is still zero, or a file
 //!    that is too short, and the rest of the frame is consistent. Otherwise there is damage.
 //!

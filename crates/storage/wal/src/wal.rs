@@ -97,9 +97,9 @@ impl Wal {
         })
     }
 
-    /// Writes and syncs a snapshot record. If the last hard state does not cover its index, one that does is
-    /// written with it, because the record would not be valid otherwise (contract/semantics.md 14.14).
-    /// Earlier segments are unlocked.
+    /// Writes and syncs a snapshot record. The record is only valid if the commit index covers it
+    /// (contract/semantics.md 14.14), so the hard state that is written with it raises the commit index if
+    /// necessary. Earlier segments are unlocked.
     ///
     /// The caller must have synced the database at that index, and then the `.snap` file
     /// (contract/semantics.md 14.20).

@@ -346,8 +346,8 @@ struct RowCursor {
 }
 
 impl RowCursor {
-    /// The row of the next frame, if the previous frame has a row too. Otherwise, the next running checksum is the only
-    /// proof that the previous frame is not stale.
+    /// The row of the next frame, if the previous frame has a row too. Otherwise the next frame's running checksum must
+    /// be verified, because it is the only proof that the previous frame is not stale.
     fn expected(&self) -> Option<&Row> {
         let (before, row) = (self.rows.rows.get(self.next.checked_sub(1)?)?, self.rows.rows.get(self.next)?);
         (before.offset + u64::from(before.length) == row.offset).then_some(row)

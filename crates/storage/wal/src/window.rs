@@ -106,8 +106,8 @@ impl Window {
     }
 }
 
-/// Stands for bytes that cannot be read. A frame or the zeros after the last one never look like this, so a
-/// reader reports damage.
+/// Stands for bytes that cannot be read. Neither a frame nor the zeros after the last frame can look like
+/// this, so a reader reports damage.
 const UNREADABLE: u8 = 0xff;
 
 /// Fills `buffer`. Sectors that the disk cannot read are filled with [`UNREADABLE`], so that they are treated

@@ -92,7 +92,7 @@ fn a_log_with_missing_synced_data_is_refused_and_the_loss_named() {
     for cut in cuts {
         let image = copy_of(&disk);
         image.truncate(&segment, cut).unwrap();
-        // The first entry whose frame is incomplete. After the last one, only hard states are lost.
+        // The first entry whose frame is incomplete. A cut after the last entry loses only hard states.
         let wanted =
             ends.iter().find(|(end, _)| *end > cut).map_or(all.len() as u64 + 1, |(_, index)| *index);
         let Err(WalError::Damaged { first_lost_index, lost, segment: named, .. }) = open(&image, &options)
@@ -334,8 +334,8 @@ fn opening_a_log_adds_missing_rows_to_the_side_file() {
     assert_eq!(first_lost_index, 9);
 }
 
-/// A disk that lost the last write returns an older version of the batch, which is valid in itself. If its
-/// rows are lost too, only the running checksum of the next record contradicts it.
+/// A disk that lost the last write returns an older version of the batch, which is valid in itself. If the
+/// batch's rows are lost too, only the running checksum of the next record shows that it is stale.
 #[test]
 fn a_stale_batch_without_rows_is_detected() {
     let options = options(1 << 30, true);

@@ -226,7 +226,7 @@ fn a_disk_short_of_space_gets_no_prepared_segment() {
     disk.set_capacity(Some(disk.used() + 6999));
     assert!(!wal.preparer().prepare().unwrap());
     assert!(!disk.exists(&wal_dir().join("0.tmp")).unwrap());
-    // The log creates a segment itself, which is not longer than its content.
+    // The log creates a segment itself, and that file is only as long as its content.
     wal.append(&entries(1..=8, 1, 300), state(1, 0)).unwrap();
     wal.append(&[entry(9, 1, 300)], state(1, 0)).unwrap();
     assert_eq!(wal.segments().len(), 2);

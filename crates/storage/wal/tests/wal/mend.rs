@@ -9,8 +9,8 @@ use crate::common::*;
 /// The position of a record (sequence number of the segment, offset, length) and its type.
 type Place = (usize, u64, u64, RecordKind);
 
-/// A closed log of three segments with a replaced tail, all its entries including replaced ones, and its
-/// records.
+/// Returns a closed log of at least three segments whose tail was replaced, every entry written to it
+/// (including the replaced ones), and the place of each record.
 fn log() -> (SimDisk, WalOptions, Vec<Entry>, Vec<Place>) {
     let disk = disk();
     let options = options(2500, true);

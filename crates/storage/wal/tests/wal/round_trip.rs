@@ -9,7 +9,7 @@ use wal::SnapshotRecord;
 
 #[derive(Clone, Debug)]
 enum Op {
-    /// This many entries with this many bytes. The first ones replace up to `back` uncommitted ones.
+    /// Appends `count` entries of `len` bytes. The first of them replace up to `back` uncommitted entries.
     Append {
         count: u64,
         back: u64,
