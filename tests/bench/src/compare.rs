@@ -21,7 +21,7 @@ use crate::{authority::Authority, floor, process};
 pub(crate) struct Plan {
     mainstay: String,
     etcd: String,
-    /// Number of requests of loads that saturate a server. The sizes of other loads depend on it.
+    /// Number of requests in each load that saturates a server. The sizes of other loads depend on it.
     pub(crate) requests: u64,
     /// Minimum duration of the saturating loads. Otherwise the faster server would finish before its log
     /// needs a new file, and one brief slowdown of the machine would dominate its result.

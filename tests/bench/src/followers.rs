@@ -46,7 +46,8 @@ fn sent(value: &[u8]) -> Option<u64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// Prints `ready` when the cache is filled, and the delays after some seconds. Exits when stdin is closed.
+/// Prints `ready` when the cache is filled, and prints the delays `seconds` seconds later. Exits when stdin
+/// is closed.
 pub(crate) fn run(endpoint: &str, prefix: &str, watchers: u64, seconds: u64) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

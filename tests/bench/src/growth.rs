@@ -107,7 +107,7 @@ fn watchers(server: &str, plan: &Plan) -> Result<Table> {
     Ok(table)
 }
 
-/// Measures this many watchers of this many keys. Returns the CPU time per put with its events, in
+/// Measures `watchers` watchers spread over `keys` keys. Returns the CPU time per put with its events, in
 /// microseconds, and the memory per watcher, in bytes.
 fn watched(server: &str, watchers: u64, keys: u64, puts: u64) -> Result<(f64, f64)> {
     let scratch = tempfile::tempdir()?;

@@ -80,7 +80,7 @@ pub(crate) struct Load {
     /// A load without a rate makes more requests until it has run for this long.
     pub(crate) at_least: Duration,
     pub(crate) value_bytes: usize,
-    /// Number of keys, of which a random one is used each time; 0 writes new keys in order.
+    /// Number of keys from which each request picks one at random; 0 writes new keys in order.
     pub(crate) keys: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Measures the memory of one member with ten million keys, and their influence on the latency of puts.
+//! Measures the memory of one member with ten million keys, and the effect of that many keys on put latency.
 
 use std::{
     path::Path,
@@ -112,7 +112,7 @@ pub(crate) fn check_room(dir: &Path, needed: u64) -> Result<()> {
     Ok(())
 }
 
-/// Measures the latencies of a steady load on this many keys. Returns the run with the median p99.
+/// Measures the latencies of a steady load on `keys` keys. Returns the run with the median p99.
 fn latency(cluster: &Cluster, plan: &Plan, keys: u64) -> Result<Outcome> {
     settle(cluster)?;
     let load = Load {

@@ -178,8 +178,8 @@ fn percentile(micros: &mut [u32], share: usize) -> Duration {
     Duration::from_micros(micros.get(place).copied().unwrap_or(0).into())
 }
 
-/// Writes at the planned rate, regardless of replies. Returns the 99th percentile of the latencies without
-/// the first seconds.
+/// Writes at the planned rate, regardless of replies. Returns the 99th percentile of the latencies, excluding
+/// the first few seconds.
 async fn write(writer: &Client, plan: &Plan, times: &Rc<Times>) -> Result<Duration> {
     let begun = Instant::now();
     let test = &times.test;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
-/// A corrected wrong result, which is a recorded line that no longer applies.
+/// A recorded line that no longer applies, because the result was wrong and has been corrected.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Correction {
     /// The name of the recording, without `.txt`.

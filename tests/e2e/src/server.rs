@@ -19,7 +19,7 @@ use crate::{PATIENCE, binary, client::Client, exposition::Page, http1};
 const POLL: Duration = Duration::from_millis(2);
 /// Number of lines of the log that are printed after a failure.
 const LOG_LINES: usize = 40;
-/// The advertised peer URL of every server, so that all have the same ids. It is never used.
+/// The advertised peer URL of every server, so that all have the same ids. Nothing connects to it.
 pub const PEER_URL: &str = "http://127.0.0.1:2380";
 /// The name of every server.
 pub const NAME: &str = "e2e";

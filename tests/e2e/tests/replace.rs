@@ -28,7 +28,8 @@ fn members(client: &Client) -> Vec<Member> {
 }
 
 fn cluster() -> Cluster {
-    // The member must find the others, but etcd's default client URL is the same for all members.
+    // The lost member must reach the others, so each needs its own client URL: etcd's default is the same for
+    // all.
     let listen = format!("--listen-client-urls={OWN_URL}");
     let advertise = format!("--advertise-client-urls={OWN_URL}");
     Cluster::start(3, &["--replace-lost-member", &listen, &advertise])

@@ -267,7 +267,7 @@ fn kubernetes(bench: &Bench<'_>) -> Result<Vec<Figure>> {
         &cluster.targets,
         &Load { requests: 100_000, value_bytes: 1024, keys: 0, ..Load::new(Kind::Put) },
     )?;
-    // Each prefix contains the keys of ten of the thousand clients that update.
+    // A thousand clients make updates, and each prefix contains the keys of ten of them.
     let prefix = |n: usize| Watched {
         key: format!("{PREFIX_KEY}namespace/object-{n:09}"),
         range_end: format!("{PREFIX_KEY}namespace/object-{n:09}:"),

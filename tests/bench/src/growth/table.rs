@@ -24,8 +24,8 @@ impl Table {
         self.rows.push((count, figures));
     }
 
-    /// Describes the growth of a column. Decreasing figures count as constant, because they are caused by
-    /// fixed costs that are divided by a larger number.
+    /// Describes the growth of a column. Decreasing figures count as constant, because the decrease comes
+    /// from fixed costs that are divided by a larger number.
     fn verdict(&self, column: usize) -> String {
         let mut least = f64::INFINITY;
         let mut flat_to = None;

@@ -33,7 +33,7 @@ impl Minute {
     }
 
     /// The probe makes one sync at a time. Syncs that became due meanwhile are recorded too, as for updates.
-    /// Otherwise a disk stall of one second would count as one slow sync, but as thousands of slow updates.
+    /// Otherwise a disk stall of one second would show up as thousands of slow updates, but as only one slow sync.
     pub(super) fn add_sync(&mut self, took: Duration) {
         self.syncs.extend(std::iter::successors(Some(took), |took| took.checked_sub(PROBE_PAUSE)));
     }

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::{Stored, facts, make};
 
-/// It is public, and protects only data that was made up for tests.
+/// This key is public, and protects only data that was made up for tests.
 const KEY: &[u8; 32] = b"TEST KEY, TEST KEY, TEST KEY, 32";
 
 /// The stored directory.
@@ -15,8 +15,8 @@ pub fn sample() -> Stored {
     Stored { archive: crate::root().join("formats/2.tar.gz") }
 }
 
-/// Creates the sample with the current binary, unless there is one: a member that was killed while some of its
-/// data was in the database, and some only in the log.
+/// Creates the sample with the current binary, unless it already exists. The sample is the directory of a
+/// member that was killed while some of its data was in the database, and some only in the log.
 ///
 /// # Panics
 /// Panics if the member does not start.

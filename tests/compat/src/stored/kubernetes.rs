@@ -187,7 +187,7 @@ impl Api {
         serde_json::from_str(body).unwrap_or_else(|e| panic!("{path}: {e}: {body}"))
     }
 
-    /// Returns the status and the body. HTTP/1.0 has no chunks.
+    /// Returns the status and the body. Uses HTTP/1.0, so that the body is not chunked.
     ///
     /// # Panics
     /// Panics if the server does not answer.

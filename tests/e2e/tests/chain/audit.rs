@@ -1,4 +1,5 @@
-//! Reads all writes directly from the store, and checks that each was made by the leader at that time.
+//! Reads all writes directly from the store, and checks that each was made by the controller that was leader
+//! at the time.
 
 use std::{
     collections::BTreeMap,

@@ -51,8 +51,8 @@ impl Reconcile for Fulfil {
     }
 
     fn failed(&self, key: &Key, error: &Failure, _: Duration) {
-        // The leader sees its own writes before it works on a key again, and no other controller writes
-        // meanwhile.
+        // A conflict is unexpected, so print it: the leader sees its own writes before it works on a key
+        // again, and no other controller writes meanwhile.
         if let Some(Error::Conflict { .. }) = error.downcast_ref::<Error>() {
             println!("{}: {key}: {error}", self.me);
         }

@@ -1,5 +1,5 @@
-//! Connections between members, and from clients to members, which can be interrupted. Data that is sent
-//! meanwhile is delayed until the connection works again.
+//! Interruptible connections between members, and from clients to members. Data sent during an interruption
+//! is delayed until the connection works again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -80,7 +80,7 @@ impl Network {
         self.state.lock().unwrap()
     }
 
-    /// Creates endpoints of all members for a client that can be disconnected separately.
+    /// Gives client `who` its own endpoint for each member, so that it can be disconnected separately.
     pub(crate) async fn open(self: &Arc<Network>, who: usize) -> Vec<String> {
         let mut endpoints = Vec::new();
         for to in 0..MEMBERS {

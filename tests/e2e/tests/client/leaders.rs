@@ -17,8 +17,8 @@ fn a_write_to_a_dead_leader_reaches_the_next_one() {
         [leader, others[0], others[1]].map(|member| cluster.members[member].address().to_string());
     let endpoints: Vec<&str> = addresses.iter().map(String::as_str).collect();
     run(async {
-        // One client connects now, like a command that is called at the wrong moment; the other was connected
-        // before, like a running program.
+        // One client connects before the leader dies, like a running program. The other connects just after,
+        // like a command that is run at the wrong moment.
         let connected = Client::open(&settings(&endpoints)).await.unwrap();
         connected.put(put("a", "1")).await.unwrap();
         cluster.members[leader].signal("KILL");

@@ -49,7 +49,7 @@ fn cases() -> Vec<&'static Case> {
     lists.into_iter().flatten().collect()
 }
 
-/// The rows of a table with the tests that cover them, without tests of known gaps.
+/// The rows of a table with the tests that cover them, excluding tests that are listed as known gaps.
 fn covered(table: &str) -> BTreeMap<String, Vec<&'static str>> {
     let mut covered = BTreeMap::<String, Vec<&'static str>>::new();
     let listed = match table {
@@ -90,7 +90,7 @@ struct Figures {
     faulty: usize,
 }
 
-/// Rows that tests of known gaps cover, so that it is uncertain whether the product fulfils them.
+/// Rows covered by a test that is listed as a known gap. The product may or may not satisfy them.
 fn in_doubt(table: &str) -> Vec<&'static str> {
     let known = cases().into_iter().filter(|case| KNOWN_GAPS.iter().any(|gap| gap.test == case.name));
     known.filter(|case| case.table == table).flat_map(|case| case.rows).copied().collect()

@@ -459,7 +459,8 @@ fn downgrades() {
     assert_eq!(client.fails(undefined), promised("errors.ErrUnknownMethod"));
 }
 
-/// etcd resets the stream instead, but its client library returns the same code and text.
+/// When a deadline expires, etcd resets the stream instead of sending a status, but its client library
+/// returns the same code and text.
 fn deadlines() {
     let server = Server::shared();
     let client = server.client();
@@ -525,8 +526,8 @@ fn watches() {
     }
 }
 
-/// A call that is open when the server stops. etcd refuses new calls with this status, and closes the connections of
-/// open calls. Clients treat both the same.
+/// A call that is open when the server stops. etcd refuses new calls with the status that is expected here, and
+/// closes the connections of open calls. Clients treat both the same.
 fn stopping() {
     let mut server = Server::start(&[]);
     let client = server.client();

@@ -1,8 +1,8 @@
 //! Runs the program with each flag of contract/flags.tsv, and checks whether it is accepted, ignored or
 //! refused.
 //!
-//! A server that accepts its flags fails here immediately, because its data directory is below `/dev/null`.
-//! Its error shows how far it got.
+//! The data directory is below `/dev/null`, so even a server that accepts its flags fails immediately. Its
+//! error shows how far it got.
 
 use e2e::{
     binary,
@@ -389,7 +389,7 @@ fn ignored_flags_are_reported() {
 }
 
 /// etcd 3.7 refuses removed flags with exit code 2. Mainstay accepts those that have a replacement, with a
-/// warning, which is an intended difference. It refuses the others like 3.7.
+/// warning; this difference is intended. It refuses the others, as 3.7 does.
 fn removed_flags() {
     let rows = rows(|row| row.cell("status").starts_with("removed"));
     assert!(rows.len() > 30);
@@ -500,8 +500,8 @@ fn config_file() {
     );
     std::fs::write(&path, text).unwrap();
     let flag = format!("--config-file={}", path.display());
-    // With a configuration file, all other settings are ignored: the base flags of every server, and
-    // variables.
+    // With a configuration file, all other settings are ignored: both the flags that every test server gets
+    // and environment variables.
     let server = Server::start_with(&[&flag], &[("ETCD_MAX_TXN_OPS", "5")]);
     let client = server.client();
     assert_eq!(client.fails(txn(vec![range_op("a"), range_op("b")])), promised("ErrGRPCTooManyOps"));

@@ -201,7 +201,7 @@ fn switched_off() {
     put_ok(&server.client(), "k", "v");
 }
 
-/// A list is sent while it is read, and the connection stays usable.
+/// The server sends a list while it is still reading the rows, and the connection stays usable.
 fn large_lists() {
     let server = Server::start(&[]);
     let client = server.client();

@@ -168,8 +168,8 @@ fn learners() {
     assert_says(&exit, "too many learners at boot", &[&message("too many learners at boot")]);
 }
 
-/// contract/semantics.md 14.13: a snapshot received from a leader exists for the point at which the log
-/// starts, but it cannot replace a missing database.
+/// contract/semantics.md 14.13: a snapshot received from a leader cannot replace a missing database, even if
+/// it matches the point at which the log starts.
 fn db_missing() {
     let data = damage::used_with_snapshot();
     damage::forget_sums(data.path());

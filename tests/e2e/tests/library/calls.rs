@@ -86,12 +86,12 @@ fn a_write_is_repeated_only_if_its_result_can_be_determined() {
         let entry = direct.get("a").await.unwrap().unwrap();
         assert_eq!((entry.version, entry.value), (2, "2".into()));
 
-        // The condition of this write fails. The client retries the lost request and learns that it failed.
+        // The condition of this write fails. The reply is lost, so the client retries and learns of the conflict.
         relay.lose_next_answer();
         let refused = client.update_if("a", first, "3").await;
         assert!(matches!(refused, Err(Error::Conflict { .. })), "{refused:?}");
-        // The condition of this write holds. The client then finds a changed key, but any client could have
-        // changed it.
+        // The condition of this write holds. After the lost reply, the client finds the key changed, but
+        // cannot tell whether its own write changed it.
         relay.lose_next_answer();
         let written = client.update_if("a", entry.mod_revision, "3").await;
         assert!(matches!(written, Err(Error::OutcomeUnknown { .. })), "{written:?}");

@@ -263,7 +263,8 @@ fn consumers_share_a_queue_in_order() {
     });
 }
 
-/// A process of etcd's own `etcdctl`, which uses the recipes of Go's library; `None` if it is not installed.
+/// A process of etcd's own `etcdctl`, which uses the recipes of Go's library. `start` returns `None` if it is
+/// not installed.
 struct Go(Child);
 
 impl Drop for Go {

@@ -79,8 +79,8 @@ fn services_are_found_while_they_are_registered() {
         let lease = client.get(registration.key()).await.unwrap().unwrap().lease.unwrap();
         beside(&address, |direct| direct.ok(pb::LeaseRevokeRequest { id: lease.0 }));
         assert_eq!(next(&mut endpoints).await, "services/greeter/10.0.0.2:80 is gone");
-        // The query blocks this thread, and with it the runtime that repeats the registration. Usually the
-        // registration has been written by then, but the client has not received the answer yet.
+        // The query blocks this thread, and with it the runtime that repeats the registration. So when the
+        // query finds the key, the client has usually not yet received the reply to its write.
         let key = pb::RangeRequest { key: registration.key().to_vec().into(), ..Default::default() };
         let is_there = || beside(&address, |direct| direct.ok(key.clone()).count == 1);
         tokio::time::timeout(Duration::from_secs(10), async {

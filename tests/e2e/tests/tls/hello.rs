@@ -222,8 +222,8 @@ fn disabled_versions_and_suites_are_refused() {
     picky.assert_refused("another suite", &listeners, &other, "peer is incompatible");
 }
 
-/// Clients that send nothing, or only a part, are disconnected after a timeout. Other clients do not wait for
-/// them.
+/// Clients that send nothing, or only part of a handshake, are disconnected after a timeout. Other clients do
+/// not wait for them.
 #[test]
 fn incomplete_handshakes_time_out() {
     use std::io::{Read, Write};

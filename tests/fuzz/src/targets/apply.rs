@@ -159,7 +159,7 @@ fn seeds() -> Vec<Vec<u8>> {
         seeds.push([&[0][..], &entry].concat());
     }
     seeds.push(all);
-    // A downgrade to an invalid version: the row could be written but not read.
+    // A downgrade to an invalid version. This used to write a row that could not be read back.
     seeds.push([&[0][..], &long(b"\xb2\x51\x09\x08\x01\x12\x053.6.t")].concat());
     seeds
 }

@@ -64,8 +64,8 @@ fn frame(kind: i64, data: &[u8], crc: &mut u32) -> Vec<u8> {
     [&word.to_le_bytes()[..], &record, &[0; 8][..pad]].concat()
 }
 
-/// The lowest bit of the first byte means that the rest consists of records (`kind, length of two bytes,
-/// data`), which are framed here. The next bit means that the last 200 bytes are a side file.
+/// If bit 0 of the first byte is set, the rest consists of records (`kind, two-byte length, data`), which are
+/// framed here. If bit 1 is set, the last 200 bytes are a side file.
 fn run_wal(input: &[u8]) {
     let disk = meter::unmeasured(|| {
         let mut input = Input(input);
@@ -235,9 +235,8 @@ fn db_memory(_input: &[u8]) -> usize {
     16 * meter::unmeasured(|| image().len()) + (512 << 10)
 }
 
-/// Changes bytes of the valid file: `offset of two bytes, length of one, bytes`. The lowest bit of the first
-/// byte means that the checksums of the meta pages are corrected, and the next bit that the file is
-/// truncated.
+/// Applies patches to the valid file, each `two-byte offset, one-byte length, bytes`. If bit 0 of the first
+/// byte is set, the checksums of the meta pages are corrected. If bit 1 is set, the file is truncated.
 fn patched(input: &[u8]) -> Vec<u8> {
     let mut file = image();
     let mut input = Input(input);
@@ -362,7 +361,7 @@ pub(crate) const ROWS: Target = Target {
     len_max: 8 << 10,
 };
 
-/// Rows of small buckets are parsed into members, users, roles and leases. Each short row has entries in
+/// Rows of small buckets are parsed into members, users, roles and leases. Even a short row adds entries to
 /// maps, and the rows of members are JSON. The key index uses about 100 bytes per key.
 fn row_memory(input: &[u8]) -> usize {
     128 * input.len() + (512 << 10)

@@ -1,4 +1,5 @@
-//! The key ring. Blocks and records are authenticated before anything else reads them.
+//! Fuzzes the key ring. Blocks and records need no target, because they are authenticated before anything
+//! else reads them.
 
 use std::{path::Path, sync::Arc};
 

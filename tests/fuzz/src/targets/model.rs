@@ -392,8 +392,8 @@ fn select(range: &pb::RangeRequest, map: &Map) -> pb::RangeResponse {
         kvs.truncate(range.limit as usize);
     }
     if range.keys_only {
-        // Without values, the answer comes from the key index, which does not know leases. Sorting by value
-        // needs the values.
+        // Unless it is sorted by value, a keys-only range is answered from the key index, which does not know
+        // leases.
         let from_index = range.sort_target() != SortTarget::Value;
         for kv in &mut kvs {
             kv.value = Bytes::new();

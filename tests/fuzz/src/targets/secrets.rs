@@ -148,7 +148,7 @@ pub(crate) const CERTIFICATE: Target = Target {
     len_max: 4 << 10,
 };
 
-/// A name of two bytes becomes a string. TLS has already limited the certificate's length.
+/// Even a name encoded in two bytes becomes a `String`. TLS has already limited the certificate's length.
 fn certificate_memory(input: &[u8]) -> usize {
     50 * input.len() + (64 << 10)
 }

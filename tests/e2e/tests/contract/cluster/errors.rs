@@ -105,8 +105,8 @@ fn the_first_start_is_not_repeated() {
     cluster.restart(lost);
 }
 
-/// The leader stops answering without closing its connections. etcd refuses a read when there is a new
-/// leader, and a write that was sent to the old one is lost. This server retries both with the new leader
+/// The leader stops answering without closing its connections. etcd fails a pending read when a new leader is
+/// elected, and loses a write that was sent to the old leader. This server retries both with the new leader
 /// (contract/deviations.tsv), but not a membership change, whose result is then unknown.
 fn a_lost_leader() {
     // On a slow machine the change may reach the next leader and succeed.

@@ -151,7 +151,7 @@ fn members_count_snapshots_that_fail() {
         from: Some(learner.id),
         to: Some(status.header.unwrap().member_id),
         term: Some(status.raft_term),
-        // It has received the entry that adds it, and reports that it lacks the previous one.
+        // The learner rejects the entry that adds it to the cluster, because it lacks the previous entry.
         index: Some(status.raft_index - 1),
         reject: Some(true),
         ..Default::default()

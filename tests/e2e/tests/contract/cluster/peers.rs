@@ -212,7 +212,7 @@ fn messages_are_accepted() {
     put_ok(&ghost.client, "k", "still serving");
 }
 
-/// contract/semantics.md 15.8: a snapshot that is older than the member's state is accepted, but changes
+/// contract/semantics.md 15.7: a snapshot that is older than the member's state is accepted, but changes
 /// nothing.
 fn snapshots_are_accepted() {
     let ghost = Ghost::start();
@@ -343,7 +343,7 @@ fn unknown_leases_are_refused() {
     assert_eq!(ghost.refused("POST", "/leases/internal", &[], &time_to_live(77)), missing);
 }
 
-/// contract/semantics.md 15.11: a version that is not a valid downgrade target is not "enabled".
+/// contract/http.tsv: `/downgrade/enabled` answers `true` only while a downgrade is enabled.
 fn downgrade_requests_are_answered() {
     let server = Server::start(&[]);
     let client = server.client();

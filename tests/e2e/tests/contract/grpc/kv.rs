@@ -109,7 +109,7 @@ fn range_by_key_prefix_and_end() {
 fn range_sorts_filters_and_limits() {
     let server = Server::start(&[]);
     let client = server.client();
-    // The keys were modified at 2, 3, 5 and 6; y has version 2.
+    // The keys are created at revisions 2, 3, 5 and 6; y has version 2.
     for (key, value) in [("x", "3"), ("y", "9"), ("y", "1"), ("z", "2"), ("w", "2")] {
         put_ok(&client, key, value);
     }

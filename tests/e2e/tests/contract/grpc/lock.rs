@@ -151,7 +151,8 @@ fn a_lost_key_is_reported() {
     client.ok(LeaseRevokeRequest { id: b });
     client.ok(unlock(&format!("l/{a:x}")));
     assert_eq!(waits.next(), Err(promised("concurrency.ErrSessionExpired")));
-    // A new key with the same name does not count here, but it does in etcd (contract/deviations.tsv).
+    // If the waiter's key is deleted and recreated, Mainstay still treats it as lost, but etcd does not
+    // (contract/deviations.tsv).
     if is_etcd() {
         return;
     }

@@ -221,7 +221,7 @@ fn tokens_end() {
     let root = people(&client);
     let invalid = promised("ErrGRPCInvalidAuthToken");
     let unused = login(&client, "ann");
-    // The lease lives longer than an unused token. The requests for it keep root's token alive.
+    // The lease lives longer than an unused token. Polling the lease keeps root's token alive.
     let lease = grant(&root, 3);
     let ended = poll(|| {
         let left = root.ok(pb::LeaseTimeToLiveRequest { id: lease, keys: false }).ttl;

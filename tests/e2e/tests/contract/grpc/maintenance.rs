@@ -92,7 +92,7 @@ fn defragment_keeps_everything() {
         put_ok(&client, &format!("k{n:03}"), &value);
     }
     put_ok(&client, "keep", "this");
-    // The file is extended when its contents are written. Space that was never used cannot be released.
+    // Wait until the values are written and the file has grown. Otherwise there would be no space to release.
     let grown = e2e::server::poll(|| (client.ok(StatusRequest {}).db_size > 1_000_000).then_some(()));
     assert!(grown.is_some());
     client.ok(pb::DeleteRangeRequest { range_end: after("k0"), ..delete("k0") });

@@ -181,7 +181,7 @@ trait MessageAfter {
 }
 
 impl MessageAfter for WatchStream {
-    /// Returns the next message after a put, which proves that no other message was on its way.
+    /// Makes a put and returns the next message. If that is the put's event, no other message was on its way.
     fn message_after(&mut self, client: &e2e::client::Client) -> String {
         put_ok(client, "k", "end");
         events(&self.message()).join(" ")

@@ -48,7 +48,7 @@ pub(super) fn example(input: &mut Input<'_>) -> &'static (&'static Resource, Val
     &EXAMPLES[usize::from(u16::from_le_bytes([input.byte(), input.byte()])) % EXAMPLES.len()]
 }
 
-/// For every n-th example, an input that chooses it and continues with arbitrary bytes.
+/// For every `step`-th example, an input that selects that example and continues with arbitrary bytes.
 pub(super) fn seeds(step: usize) -> Vec<Vec<u8>> {
     let seed = |index: usize| {
         let mut random = crate::mutate::Random::new(index as u64);
