@@ -118,8 +118,8 @@ func (j *judge) record(suite *cases.Suite, real, ours [][]verdicts.Verdict) erro
 	return nil
 }
 
-// racesWithControllers reports whether a case really changes an object whose status the server
-// itself then writes.
+// racesWithControllers reports whether a case makes a real write (not a dry run) to an object whose status
+// the server itself then writes.
 func racesWithControllers(one *cases.Case) bool {
 	return one.Phase != "example" && servers.Controlled(one.Requests[0].Body) && slices.ContainsFunc(one.Requests[1:], cases.Request.Writes)
 }

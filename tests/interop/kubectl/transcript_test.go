@@ -145,7 +145,7 @@ func recorded(t *testing.T) []entry {
 }
 
 // difference is a line that only one of the servers prints, and the reason. If a title or line ends
-// in a star, it matches all that begin with the text before it.
+// in a star, it matches any text that begins with the part before the star.
 type difference struct {
 	title, line, reason string
 	seen                bool

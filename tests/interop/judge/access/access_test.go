@@ -94,7 +94,7 @@ func (r recording) configs() map[string]object {
 	return map[string]object{auditFlag: auditPolicy(r.Seed, r.Size), encryptionFlag: encryptionFile(r.Seed)}
 }
 
-// record returns the real server's version and verdicts. It needs one complete start of that server.
+// record returns the real server's version and verdicts. That server has to start up fully only once.
 func (b *bench) record(t *testing.T, r recording) (string, []record) {
 	all := families(r.Seed, r.Size)
 	real, err := b.start(t, true, tokenFile(all...), r.configs())

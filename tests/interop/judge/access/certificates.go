@@ -66,8 +66,8 @@ func authorityFiles() map[string]string {
 	return files
 }
 
-// clientFor returns a client that presents the step's certificate, whichever CAs the server asks for. Upgrade requests
-// also get a dedicated connection, because the real server silently closes it after a failed upgrade.
+// clientFor returns a client that presents the step's certificate, no matter which CAs the server asks for. Upgrade
+// requests also get a dedicated connection, because the real server silently closes it after a failed upgrade.
 func (s *server) clientFor(next step) *http.Client {
 	if next.Certificate == "" && !slices.Contains(next.Header, [2]string{"Connection", "Upgrade"}) {
 		return s.Client()

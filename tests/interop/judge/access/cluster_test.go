@@ -12,8 +12,8 @@ type setup struct {
 	families []family
 }
 
-// setups returns two servers: one configured as by kubeadm, with structured authentication, and one with webhooks and
-// the flags for OIDC.
+// setups returns two servers: one configured the way kubeadm does it, with structured authentication, and one with
+// webhooks and the flags for OIDC.
 func setups(r recording) []setup {
 	return []setup{{
 		slices.Concat(certificateFlags, []string{"--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--enable-bootstrap-token-auth"}),

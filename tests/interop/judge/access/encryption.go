@@ -15,7 +15,8 @@ import (
 
 const vault = "vault"
 
-// A stored resource: its name in the file, its path in the API and in the store, and the content of a valid object.
+// A stored resource: its name in the encryption configuration, its path in the API and in the store, and the
+// content of a valid object.
 type storedResource struct {
 	name, version, key string
 	content            object

@@ -17,7 +17,8 @@ type nodeScenario struct {
 }
 
 func nodeFamily(seed uint64, size int) family {
-	// Before it refuses a node, our server brings its index up to date with the cache.
+	// A refused request serves as the barrier: before our server refuses a node's request, it brings its
+	// index up to date with the cache.
 	barrier := func(int) []step {
 		return []step{get("/api/v1/pods?limit=1"), get("/api/v1/secrets").as("system:node:barrier", "system:nodes")}
 	}

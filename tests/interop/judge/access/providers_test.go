@@ -21,7 +21,7 @@ import (
 // What the real server has stored, by key.
 const sealedFile = "testdata/sealed.json"
 
-// The resources of the core API, with their provider and the name of its key.
+// The resources of the core API, each with its provider and that provider's key name.
 var sealedBy = map[string][2]string{
 	"secrets": {"kms", "plugin"}, "configmaps": {"aesgcm", "short"}, "serviceaccounts": {"aesgcm", "middle"},
 	"limitranges": {"aesgcm", "long"}, "resourcequotas": {"secretbox", "long"},
@@ -143,8 +143,8 @@ func TestProviders(t *testing.T) {
 		}
 	}
 
-	// With the plugin down, a server still reads values whose seed is cached. It is not ready while it
-	// waits for another seed.
+	// With the plugin down, a server still reads values whose seed is cached. It reports not ready while it
+	// waits for a seed that is not cached.
 	plugin.Close()
 	unknown := strings.Replace(string(own["/secrets/default/ours"]), "first", "other", 1)
 	ours.writeKey("/secrets/default/unknown", []byte(unknown))

@@ -113,7 +113,7 @@ func (d dice) limit(kind string) object {
 	return limit
 }
 
-// The real server runs without the quota controller. So nothing is deleted, and the judge sets each
+// The real server runs without the quota controller. So the scenarios delete nothing, and the judge sets each
 // quota's initial status.
 func quotaFamily(seed uint64, size int) family {
 	classes := scenario{"quota-classes", [][]step{{

@@ -99,8 +99,8 @@ func (s rbacScenario) setup() []step {
 			post(s.local("rolebindings"), named(fmt.Sprint("b", index), s.binding(false))),
 			post(rbacPath+"clusterrolebindings", named(fmt.Sprint(s.name, "-b", index), s.binding(true))))
 	}
-	// An aggregated role with its own rules selects all other roles or none. Even a role that is selected only briefly
-	// would overwrite those rules.
+	// If an aggregated role has rules of its own, we make it select either all the labelled roles or none. With a
+	// random selector, a role might match only briefly, and the controller would then overwrite those rules.
 	aggregated := pick(s.dice, []object{aggregating(s.selector(), s.selector())}, []object{aggregating(object{"matchLabels": object{"case": s.name}}), s.rules(true, 1)})
 	return append(all,
 		post(rbacPath+"clusterroles", labelled(s.name+"-r3", object{"above": s.name}, aggregated...)),

@@ -161,7 +161,7 @@ func merged(parts ...object) object {
 	return all
 }
 
-// within returns the object in a field, which is created if it is missing.
+// within returns the object nested under `fields`, and creates any objects that are missing on the way.
 func within(holder object, fields ...string) object {
 	for _, field := range fields {
 		if holder[field] == nil {

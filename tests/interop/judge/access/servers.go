@@ -106,7 +106,8 @@ var refusal = regexp.MustCompile(`audit|encryption|KMSv1|(?i:authoriz)|/absent|e
 
 // startsWith reports whether a server accepts a file: the verdict's code is 200 if so, and otherwise 400.
 func (b *bench) startsWith(t testing.TB, isReal bool, file startFile) verdict {
-	// Each server looks for this missing file after it has read the other files, and before it does anything costly.
+	// The start is meant to fail on this missing file. Each server looks for it after it has read the other files,
+	// and before it does anything costly.
 	const later = "missing-later-file"
 	flags := []string{"--kubelet-certificate-authority=" + later}
 	if isReal {

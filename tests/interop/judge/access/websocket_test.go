@@ -86,7 +86,7 @@ func TestWebSockets(t *testing.T) {
 			if chosen, first := socket.Header.Get("Sec-Websocket-Protocol"), nextFrame(t, socket, expected.kind); chosen != protocol || first != "" {
 				t.Errorf("%s: %s with %q", protocol, chosen, first)
 			}
-			// kube-apiserver drops the bytes that it reads together with the end of a log.
+			// kube-apiserver drops the last bytes of a log if the read that returns them also returns EOF.
 			if s.isReal {
 				continue
 			}

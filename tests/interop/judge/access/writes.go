@@ -23,7 +23,7 @@ var subjects = []subject{
 	{[]string{rbacGroup}, []string{"v1"}, []string{"clusterroles"}},
 }
 
-// An admissionScenario writes two of the subjects, so that its rules often match.
+// An admissionScenario writes only two or three of the subjects, so that its rules often match.
 type admissionScenario struct {
 	dice
 	name     string

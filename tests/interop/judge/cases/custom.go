@@ -92,8 +92,8 @@ func (c *Corpus) design(random *rand.Rand, kind string) (*Corpus, *example) {
 	return own, definition
 }
 
-// define returns the CRD of a resource. Some CRDs have a different storage version, which lacks a field
-// and has one more with a default.
+// define returns the CRD of a resource. Some CRDs have a different storage version, which drops one field and
+// adds another that has a default.
 func define(random *rand.Rand, resource *tables.Resource, root any) any {
 	version := tree.Map{"name": "v1", "served": true, "storage": true, "schema": tree.Map{"openAPIV3Schema": root}}
 	all := tree.Literal(`{"status":{},"scale":{"specReplicasPath":".spec.replicas","statusReplicasPath":".status.replicas","labelSelectorPath":".status.selector"}}`).(tree.Map)

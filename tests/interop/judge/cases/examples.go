@@ -138,7 +138,8 @@ func (e *example) shared() string {
 	return e.resource.Name
 }
 
-// collection returns the path of the example's collection. Kinds that affect their whole namespace get a dedicated one.
+// collection returns the path of the example's collection. Kinds that affect their whole namespace get a namespace of
+// their own.
 func (e *example) collection() string {
 	if slices.Contains([]string{"limitranges", "resourcequotas", "poddisruptionbudgets"}, e.resource.Name) {
 		return e.resource.Collection(Namespace + "-" + e.resource.Name)

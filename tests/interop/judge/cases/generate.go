@@ -56,8 +56,8 @@ func (c *Corpus) Generate(selection Selection) []*Suite {
 	return Merged(suites)
 }
 
-// size is a kind's share of the cases. It grows more slowly than the number of its fields, so that
-// the kinds with a pod template do not crowd out the others.
+// size is a kind's share of the cases. It grows more slowly than the kind's number of fields, so that the
+// kinds with a pod template do not crowd out the others.
 func (c *Corpus) size(kind string, field *regexp.Regexp) float64 {
 	if kind == CustomKind {
 		return math.Pow(3000, 0.7)

@@ -7,8 +7,8 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// grafts returns further examples of a kind. Each has a part from another example, often of another
-// kind, and its mistakes are made in that part. The result need not be valid.
+// grafts returns further examples of a kind. Each contains a part taken from another example, often of
+// another kind, and mistakes are introduced only in that part. The result need not be valid.
 func (c *Corpus) grafts(examples []*example, selection Selection) (grafts []*example) {
 	for _, e := range examples {
 		free := slices.DeleteFunc(slices.Clone(e.sites), func(s *site) bool {
@@ -31,8 +31,8 @@ func (c *Corpus) grafts(examples []*example, selection Selection) (grafts []*exa
 	return grafts
 }
 
-// reversed returns the case that writes an example with the edits, and then changes it back. It
-// reaches updates from states that no example has. It is nil if the edits cannot be stored.
+// reversed returns the case that writes an example with the edits, and then changes it back. This tests
+// updates from states that no example has. The result is nil if the edits cannot be stored.
 func (p *phase) reversed(e *example, edits []tree.Edit) *Suite {
 	first := p.request
 	if p.name == "update" {

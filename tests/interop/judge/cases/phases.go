@@ -82,8 +82,9 @@ func (c *Corpus) phases(e *example) []*phase {
 	return phases
 }
 
-// asPatch returns the phase with a patch in place of its request. A create becomes an apply; in an
-// update, a merge patch carries the whole object, which can express all edits but a removal.
+// asPatch returns the phase with a patch in place of its request. A create becomes an apply; an update
+// becomes a merge patch with the whole object, unless the edit is a removal, which such a patch cannot
+// express.
 func (p *phase) asPatch(e *example, edits []tree.Edit) *phase {
 	patched := *p
 	switch {
@@ -96,8 +97,8 @@ func (p *phase) asPatch(e *example, edits []tree.Edit) *phase {
 	return &patched
 }
 
-// suite returns the case that sends the edits. Most are dry runs after a shared setup; the others
-// make their own objects, write, and read back.
+// suite returns the case that sends the edits. Most cases are dry runs after a shared setup; the others make
+// their own objects, write, and read back.
 func (p *phase) suite(e *example, edits []tree.Edit, stored bool, media, query string) *Suite {
 	request := p.request.with(query)
 	request.Media = media

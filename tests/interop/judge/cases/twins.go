@@ -2,7 +2,7 @@ package cases
 
 import "strings"
 
-// twins are the groups and versions that serve the same objects as another one.
+// twins are pairs of API paths that serve the same objects in different groups or versions.
 var twins = [][2]string{
 	{"/apis/autoscaling/v1/", "/apis/autoscaling/v2/"},
 	{"/api/v1/namespaces/" + Namespace + "/events/", "/apis/events.k8s.io/v1/namespaces/" + Namespace + "/events/"},

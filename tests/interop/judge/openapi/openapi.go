@@ -34,7 +34,7 @@ var customVersions = []string{"described.example.com/v1", "described.example.com
 // Parts maps names such as `v2 schema NAME` and `v3 apps/v1 path PATH` to their content.
 type Parts map[string]any
 
-// Read defines the custom resources, and reads all documents. It leaves out descriptions, and what
+// Read defines the custom resources, and reads all documents. It leaves out descriptions, and anything that
 // does not belong to a group and version.
 func Read(server *servers.Server, t *tables.Tables) (parts Parts, err error) {
 	documents, err := tree.Documents(definitions)
@@ -170,7 +170,7 @@ func (r reader) plain(value, document any, names bool) any {
 }
 
 // sorted sorts a set. Request options are registered as kinds in every group, even in groups that are
-// not served; only the core group is kept.
+// not served; only their entry for the core group is kept.
 func (r reader) sorted(key string, list []any) []any {
 	if key == kindKey && len(list) > 1 {
 		list = slices.DeleteFunc(list, func(kind any) bool { return tree.String(kind, "group") != "" })

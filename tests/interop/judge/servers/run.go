@@ -47,7 +47,7 @@ func (s *Server) Prepare(fixtures []cases.Request) error {
 	return nil
 }
 
-// Run runs cases after a setup, and removes all that they created. It returns each case's replies;
+// Run runs cases after a setup, and removes everything that they created. It returns each case's replies;
 // none if the server refuses the setup.
 func (s *Server) Run(setup []cases.Request, list []*cases.Case) (replies [][]Reply, err error) {
 	shared := &session{Server: s, read: map[string]any{}, versions: map[string]string{}}

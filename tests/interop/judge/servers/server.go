@@ -57,8 +57,8 @@ func Connect(url string, codec *protobuf.Codec) *Server {
 	return &Server{URL: url, client: client, codec: codec}
 }
 
-// Start starts Mainstay's API server; or, if `kubernetes` is not empty, that program on Mainstay's
-// store. The codec is needed only for requests in protobuf.
+// Start starts Mainstay's API server. If `kubernetes` names a program, Start runs that program on Mainstay's
+// store instead. The codec is needed only for requests in protobuf.
 func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) (*Server, error) {
 	ports, err := freePorts(3)
 	if err != nil {

@@ -71,8 +71,8 @@ func (e Edit) String() string {
 	return e.Path.String() + " = " + Text(e.Value)
 }
 
-// Edited returns the value after the edits. It copies only what is on their paths, so no tree may
-// be changed in place. Missing parents are made, and an index past the end appends.
+// Edited returns the value after the edits. It copies only the nodes on the edits' paths and shares the rest,
+// so no tree may be changed in place. Missing parents are created, and an index past the end appends.
 func Edited(value any, edits ...Edit) any {
 	for _, edit := range edits {
 		if !edit.Remove || Has(value, edit.Path...) {

@@ -23,7 +23,7 @@ type Verdict struct {
 	Reason string `json:"reason,omitempty"`
 	// Fields are the fields that a refusal names.
 	Fields []string `json:"fields,omitempty"`
-	// Text has a line for each cause of a refusal, or its message.
+	// Text has a line for each cause of a refusal, or the refusal's message if it lists no causes.
 	Text     []string `json:"text,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	Object   any      `json:"object,omitempty"`

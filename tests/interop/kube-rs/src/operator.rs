@@ -32,8 +32,8 @@ const FINALIZER: &str = "hosting.example/name";
 /// The label of all children. Its value is the name of the site.
 pub const LABEL: &str = "hosting.example/site";
 const AGAIN: Duration = Duration::from_millis(200);
-/// Delay of each reconciliation. When kube-rs lists all sites again, it forgets new sites that it reconciles before the
-/// list is complete.
+/// Delay of each reconciliation. When kube-rs lists all sites again, it forgets any new site whose reconciliation
+/// starts before the list is complete.
 const DEBOUNCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]

@@ -183,7 +183,8 @@ func applyRendered(r *release) {
 	apply("replicas=1")
 	w := r.startWrites()
 	w.check(1)
-	// The two new pods are a majority of the cluster that their flags describe.
+	// The two new pods are a majority of the cluster that their flags describe, but must not form a second
+	// cluster.
 	apply("replicas=3")
 	for _, ordinal := range []int{1, 2} {
 		r.awaitLog(ordinal, "answers for cluster", 1)

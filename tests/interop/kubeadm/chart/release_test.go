@@ -114,7 +114,7 @@ func (r *release) settle(replicas int) []uint64 {
 	return ids
 }
 
-// loseVolume deletes the claim of a member and its pod, and returns when a new pod has a new claim.
+// loseVolume deletes a member's claim and pod, and returns when a new pod has a new claim.
 func (r *release) loseVolume(ordinal int) {
 	r.t.Helper()
 	r.t.Log("losing the volume of", pod(ordinal))

@@ -215,7 +215,8 @@ func TestOnlyAnInstallationMayMakeACluster(t *testing.T) {
 }
 
 func TestNetworkPolicyAllowsOnlyWhomItNames(t *testing.T) {
-	// The expected number of allowed peers for each port. On the client port, members and jobs count as two.
+	// The expected number of allowed peers for each port. On the client port, the members count as one peer
+	// and the jobs as another.
 	for lists, expected := range map[string]map[float64]int{
 		"": {2379: 2, 2380: 1},
 		"clients: [{podSelector: {}}], metrics: [{namespaceSelector: {}}]": {2379: 3, 2380: 1, 2381: 1},

@@ -46,7 +46,7 @@ func call[Client, Request, Reply any](
 	return method(client(connection), ctx, request)
 }
 
-// writes puts new keys through the service, and asks every pod for its cluster, until it is stopped.
+// writes puts new keys through the service, and asks every pod for its cluster id, until it is stopped.
 type writes struct {
 	*release
 	stop func()
@@ -138,8 +138,8 @@ func (w *writes) acknowledged() map[string]int64 {
 	return maps.Clone(w.revisions)
 }
 
-// check waits for the members and for further writes. Then each member must have every acknowledged write, and only
-// one cluster may have answered.
+// check waits for the members and for further writes. Then each member must have every acknowledged write, and all
+// answers must have come from the same cluster.
 func (w *writes) check(replicas int) {
 	w.t.Helper()
 	w.settle(replicas)

@@ -14,7 +14,8 @@ import (
 // room is the directory for the node's own files. It is in memory, and disappears with the namespaces.
 const room = "/run/node"
 
-// kernelSettings has the values that the kubelet would set for the whole machine, unless they are already set.
+// kernelSettings has the values that the kubelet would set for the whole machine if it did not find them
+// already set.
 var kernelSettings = map[string]string{
 	"vm/overcommit_memory": "1", "vm/panic_on_oom": "0", "kernel/panic": "10", "kernel/panic_on_oops": "1",
 	"kernel/keys/root_maxkeys": "1000000", "kernel/keys/root_maxbytes": "25000000",

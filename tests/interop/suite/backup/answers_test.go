@@ -207,7 +207,7 @@ func (b *bench) checkRestores(t *testing.T, name string, h *harmed, said report)
 	return from
 }
 
-// restore returns the restored revision, or 0, and the sample whose cluster had the same keys then.
+// restore returns the restored revision, or 0, and the sample whose cluster had the same keys at that revision.
 func (b *bench) restore(t *testing.T, args ...string) (int64, *sample, string) {
 	t.Helper()
 	dir := filepath.Join(b.dir, "restored")

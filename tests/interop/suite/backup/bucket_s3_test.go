@@ -45,8 +45,9 @@ func (u upstream) fullBackup(t *testing.T, bucket, folder string) string {
 	return "/" + bucket + "/" + folder + "/" + string(found[1])
 }
 
-// objectLock writes to a bucket with a default retention. AWS demands a checksum for that, and some
-// other servers know only Content-MD5. The response to the completion of the upload is lost.
+// objectLock writes to a bucket with a default retention. AWS requires a checksum on such writes, and some
+// other servers support only Content-MD5. The mock also drops the response to the request that completes the
+// upload.
 func (s stores) objectLock(t *testing.T) {
 	const retention = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>` +
 		`<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>`

@@ -44,8 +44,8 @@ func (v variables) set(t *testing.T) {
 	}
 }
 
-// isolate removes this machine's settings for object stores and proxies. The metadata services of all
-// providers get the address of a server that fails the test, until the test names a mock. That server
+// isolate removes this machine's settings for object stores and proxies. Until the test sets up a mock, every
+// provider's metadata address points to a trap server, which fails the test on any request. The trap server
 // is also the proxy, so that no request can leave the machine.
 func isolate(t *testing.T) {
 	t.Helper()
@@ -167,7 +167,7 @@ func certified(t *testing.T) (upstream, string) {
 	return upstream{scheme: "https", certificate: filepath.Join(dir, "public.crt"), transport: transport}, dir
 }
 
-// pass sends a request to the server, with its Host header unchanged. A failure has the status 502.
+// pass sends a request to the server, with its Host header unchanged. If that fails, it returns status 502.
 func (u upstream) pass(r *http.Request, body []byte) *answer {
 	to := r.Clone(r.Context())
 	to.RequestURI, to.URL.Scheme, to.URL.Host = "", u.scheme, u.address

@@ -89,8 +89,8 @@ type stores struct {
 	small, large source
 }
 
-// TestObjectStores keeps backups on real servers, and behind mocks with the rules of providers that
-// those servers lack.
+// TestObjectStores keeps backups on real servers, and behind mocks that add provider-specific rules which
+// those servers do not implement.
 func TestObjectStores(t *testing.T) {
 	s := stores{startMinIO(t), startSource(t, 0), startSource(t, 8)}
 	t.Run("ObjectLock", s.objectLock)

@@ -251,7 +251,8 @@ func TestBucket(t *testing.T) {
 	if !ok {
 		t.Fatal("the last state has no hash")
 	}
-	// Only the second process can store this revision. On SIGTERM, it stores all changes that it has received.
+	// Only the second process can store revision `after`. On SIGTERM, that process stores all changes that it
+	// has received.
 	reached(t, target, after)
 	run.end(syscall.SIGTERM)
 	reached(t, target, last.list.Header.Revision)

@@ -21,7 +21,7 @@ import (
 
 var all = []byte{0}
 
-// moment describes a revision, as the cluster reported it when this was the newest revision.
+// moment describes a revision, as the cluster reported it while it was the newest.
 type moment struct {
 	time time.Time
 	hash *pb.HashKVResponse
@@ -218,8 +218,7 @@ func write(ctx context.Context, c *harness.Client, seed uint64) {
 		return &pb.PutRequest{Key: key(), Value: value, Lease: lease}
 	}
 	for ctx.Err() == nil {
-		// Errors are ignored, because the test compares the backup with the state of the cluster
-		// only.
+		// Errors are ignored, because the test only compares the backup with the cluster's actual state.
 		switch random.IntN(10) {
 		case 0:
 			_, _ = c.KV.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("key-1"), RangeEnd: fmt.Appendf(nil, "key-1%d", random.IntN(9))})

@@ -74,8 +74,8 @@ func damage(t testing.TB, target string) string {
 	return filepath.Base(found[0])
 }
 
-// TestOwner has three clusters write to one folder: the second is refused, and the third was restored
-// from that folder.
+// TestOwner has three clusters write to one folder: the second is refused, but the third is accepted, because
+// it was restored from that folder.
 func TestOwner(t *testing.T) {
 	ours, target := harness.MustTarget(t), t.TempDir()
 	now := func(server *harness.Server) (string, error) {

@@ -99,7 +99,7 @@ func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mount, away := filepath.Join(dir, "mount"), filepath.Join(dir, "away")
-	// A symlink can be replaced atomically, before the writer creates the directory again.
+	// A symlink can be replaced atomically, so the writer has no chance to recreate the directory in between.
 	point := func(at string) {
 		if err := os.Symlink(at, away); err != nil {
 			t.Fatal(err)
@@ -216,7 +216,7 @@ func TestFullDatabase(t *testing.T) {
 }
 
 // TestNoQuorum backs up the two survivors of a five-member cluster. Each must supply the changes that
-// its backup lacks, and a full backup.
+// its backup lacks, and must allow a full backup to be taken.
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	ours := harness.MustTarget(t)
