@@ -1,4 +1,5 @@
-//! A program with an embedded store that counts how often it was started. The first argument is the data directory.
+//! A program that uses an embedded store to count how often it has been started. The first argument is the data
+//! directory.
 
 use mainstay_server::{Config, Member};
 

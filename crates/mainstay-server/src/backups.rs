@@ -137,8 +137,8 @@ impl Backup {
         Ok(Backup { stop, ended })
     }
 
-    /// Stores the last changes, and stops. The time is limited, so that a target that hangs does not prevent
-    /// the member from stopping.
+    /// Stores the last changes, and stops. The wait has a timeout, so that a hanging target does not prevent the member
+    /// from stopping.
     pub(crate) fn stop(self) {
         // Sending fails if the thread has already exited.
         let _ = self.stop.send(());

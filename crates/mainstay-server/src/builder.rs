@@ -62,8 +62,9 @@ pub struct Config {
 impl Config {
     /// A cluster of one member, with its data in this directory, which is created if necessary.
     ///
-    /// It listens on free ports of the loopback address, which other users of the machine can reach. With a flag for its
-    /// addresses, such as `listen-client-urls` or `join`, the server's defaults apply instead: 2379 and 2380.
+    /// It listens on free ports of the loopback address, which other users of the machine can reach. If a flag that
+    /// affects its addresses is set, such as `listen-client-urls` or `join`, the server's default ports apply instead:
+    /// 2379 and 2380.
     pub fn new(data_dir: impl Into<PathBuf>) -> Config {
         Config {
             data_dir: data_dir.into(),
@@ -81,8 +82,8 @@ impl Config {
         self
     }
 
-    /// Passes the member's log to `write`, as lines of JSON. It is called on the member's threads, which wait for it.
-    /// Without this, nothing is logged.
+    /// Passes the member's log to `write`, as lines of JSON. `write` is called on the member's threads, and blocks them
+    /// until it returns. By default, nothing is logged.
     pub fn log(mut self, level: Level, write: impl Fn(&str) + Send + Sync + 'static) -> Config {
         let level = match level {
             Level::Debug => log::Level::Debug,

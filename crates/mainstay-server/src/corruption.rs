@@ -34,7 +34,7 @@ pub(crate) struct Checks {
     pub(crate) initial: bool,
     /// Interval of complete comparisons; `None` for never.
     pub(crate) periodic: Option<Duration>,
-    /// Interval of comparisons of the hashes that compactions have stored; `None` for never.
+    /// How often the hashes stored by compactions are compared; `None` for never.
     pub(crate) compaction: Option<Duration>,
 }
 

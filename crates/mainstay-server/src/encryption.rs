@@ -54,8 +54,8 @@ pub(crate) struct Handle {
 /// The requests of a [`Handle`], queued until the key thread starts.
 pub(crate) struct Requests(Receiver<Request>);
 
-/// The key thread. The thread changes no key after this guard is dropped, which must happen while the member still
-/// owns its directory. The thread is not joined, so that a hanging source does not delay the stop.
+/// A guard for the key thread, which changes no key once the guard is dropped. Drop it while the member still owns its
+/// directory. The thread is not joined, so that a hanging source does not delay the stop.
 pub(crate) struct KeyThread(Arc<Mutex<bool>>);
 
 impl Handle {

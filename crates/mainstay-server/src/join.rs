@@ -50,7 +50,7 @@ fn next_step(
         name => name.to_owned(),
     };
     if let Some(member) = member_at(members, own) {
-        // A member that has started had a log here, which is now lost.
+        // If the member at these URLs has started before, it had a log here, and that log is now lost.
         return match member.name.is_empty() || may_replace {
             true => Step::Start,
             false => Step::Refuse(format!(
@@ -119,11 +119,11 @@ fn is_remote(url: &str) -> bool {
     !addresses.is_empty() && addresses.iter().all(is_foreign)
 }
 
-/// Asks the cluster to add this member. Returns the configuration with which it starts, or `None` if `pause`
+/// Asks the cluster to add this member. Returns the configuration to start the member with, or `None` if `pause`
 /// requests a stop.
 ///
 /// # Errors
-/// Fails if that is impossible, or if an operator must decide.
+/// Fails if the member cannot be added, or if an operator must decide.
 pub(crate) fn join(
     config: &node::Config,
     settings: &Settings,

@@ -227,7 +227,8 @@ fn begin_or_replace(
         if lost.is_none() && !replace::is_unfinished(&node)? {
             let may_found_now = std::mem::take(&mut may_found);
             match begin(plan_of(node::Config { may_found: may_found_now, ..node.clone() })?, setup, stop) {
-                // The members that know of the loss have stopped. The replacement waits for them.
+                // The members that know that this member lost its data are down. The replacement waits for them to
+                // return.
                 Err(error) if was_lost && Doubt::of(&error, settings).is_some() => {}
                 Err(error) if Doubt::of(&error, settings).is_some() => {
                     match founding::confirm(&node, settings, Doubt::MayBeLost, pause)? {

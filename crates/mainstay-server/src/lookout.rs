@@ -1,8 +1,8 @@
 //! Notices when another cluster answers at the addresses of this member's peers, and decides whether this
 //! member must stop in favor of that cluster.
 //!
-//! Another cluster alone is no reason to stop: a server may have been started by mistake at the address of a
-//! member that is down.
+//! The mere presence of another cluster is no reason to stop: a server may have been started by mistake at the address
+//! of a member that is down.
 
 use std::{
     cell::Cell,

@@ -133,7 +133,7 @@ impl Maintainer {
         Ok(Size::new(status.db_size, status.db_size_in_use, status.db_size_quota))
     }
 
-    /// Clears the alarms of members if all have room. Otherwise logs what to do.
+    /// Clears the members' alarms if all members have room. Otherwise logs advice for the operator.
     async fn clear(&self, alarmed: &[MemberId], own: Size, waiting: &mut Waiting) -> Result<(), node::Error> {
         if !own.has_room(self.request_bytes_max) {
             waiting.explain(self.summary.member_id, &own.to_string(), self.remedy());

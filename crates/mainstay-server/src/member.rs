@@ -40,7 +40,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// From the latest start. A member restarts by itself to repair its data.
+    /// Replaced at each start, because a member may restart by itself to repair its data.
     serving: Option<Serving>,
     ended: Option<Result<(), Error>>,
 }

@@ -104,8 +104,8 @@ impl Others {
         self.runtime.block_on(answer)
     }
 
-    /// Returns a client of a member that has a confirmed list of members, and this list. Learners and members
-    /// without a leader cannot provide it.
+    /// Returns a confirmed member list, and a client of the member that provided it. Learners and members without a
+    /// leader cannot provide such a list.
     pub(crate) fn members(&self) -> Result<(Client, Vec<pb::Member>), Trouble> {
         let first = match self.ask(self.endpoints.clone(), self.cluster.get()) {
             Err(Trouble::Now(why)) => why,
@@ -131,7 +131,7 @@ impl Others {
         self.ask(endpoints, Some(cluster))
     }
 
-    /// Asks one endpoint after the other. Skips endpoints that do not answer as members of `cluster`.
+    /// Asks each endpoint in turn. Skips endpoints that do not answer as members of `cluster`.
     fn ask(
         &self,
         endpoints: Vec<String>,
@@ -292,7 +292,7 @@ fn url_of(place: &str, secure: bool) -> String {
     format!("{}://{}", if secure { "https" } else { "http" }, with_usual_port(place))
 }
 
-/// The configuration with which this member joins the cluster that has added it.
+/// The configuration for joining the cluster that has added this member.
 pub(crate) fn joining(members: &[pb::Member], config: &node::Config) -> node::Config {
     // Only this member's name matters.
     let pairs = members.iter().flat_map(|member| {

@@ -89,7 +89,7 @@ fn client_config(tls: &config::Tls) -> Result<ClientConfig, String> {
     tls.config()
 }
 
-/// Requests the members from the cluster that this member joins, unless it has already joined. A member that
+/// Fetches the member list from the cluster that this member is joining, unless it has already joined. A member that
 /// creates a new cluster asks the others as well, because it may have lost its data directory.
 pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<()> {
     // The start itself reports unreadable files.

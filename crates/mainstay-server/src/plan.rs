@@ -146,7 +146,7 @@ fn node(settings: &Settings) -> node::Config {
 }
 
 /// Replaces a path that ends with `.` or `..` by a path that ends with the directory's name. When a lost member is
-/// replaced, a new directory name is derived from that name.
+/// replaced, the name is needed to derive a new directory name.
 fn named(dir: PathBuf) -> PathBuf {
     if dir.file_name().is_some() { dir } else { dir.canonicalize().unwrap_or(dir) }
 }

@@ -33,7 +33,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 )]
 pub(crate) struct Removed;
 
-/// The other members have revealed that this member cannot continue with its directory. The text includes a remedy.
+/// This member has learned from the others that it cannot continue with its directory. The text includes a remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Lost(pub(crate) String);
@@ -56,7 +56,7 @@ pub(crate) fn advise(error: anyhow::Error, config: &node::Config, settings: &Set
     anyhow!("{text} (if the other members have a quorum, start with --replace-lost-member)")
 }
 
-/// Whether a replacement was started but has no log yet. With the normal settings, the member would create a
+/// Whether a replacement has begun, but the member has no log yet. With the normal settings, the member would create a
 /// new cluster.
 ///
 /// # Errors
@@ -149,7 +149,7 @@ fn advance(
     Ok(None)
 }
 
-/// Requests the promotion of a member that the others have added as a learner, in the background.
+/// A background thread that requests this member's promotion after the others have added it as a learner.
 pub(crate) struct Promotion {
     /// Dropping it stops the thread.
     _goes_on: Sender<()>,

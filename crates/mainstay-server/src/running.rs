@@ -70,16 +70,16 @@ impl Running {
         Running::from_plan(plan, &setup, stop)
     }
 
-    /// Starts the member. When it has published itself, opens the listeners for clients. Without a quorum
-    /// this may never happen. Returns `None` if a stop is requested meanwhile, after the member was
-    /// stopped.
+    /// Starts the member. When it has published itself, opens the listeners for clients. Without a quorum this may
+    /// never happen. If a stop is requested meanwhile, stops the member and returns `None`.
     ///
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
     pub(crate) fn from_plan(plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
         let storage = &setup.storage;
         let Plan { node: mut config, peers, checks, network } = plan;
-        // Asks before opening the listeners. Otherwise members that start together would wait for each other.
+        // Asks the other members before opening the listeners. Otherwise members that start together would wait for
+        // each other.
         if let Some(plan) = peers.as_ref().filter(|_| !config.join_existing) {
             peers::ask_cluster(&mut config, plan)?;
         }
@@ -251,8 +251,7 @@ impl Running {
         self.member.handle().summary().is_damaged()
     }
 
-    /// Stops the servers for clients, then the member, which transfers its leadership and makes everything
-    /// durable.
+    /// Stops the client-facing servers, then the member, which transfers its leadership and makes everything durable.
     ///
     /// # Errors
     /// Returns the reason if the member or a server has failed.

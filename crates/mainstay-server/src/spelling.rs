@@ -9,9 +9,9 @@ use std::{
 
 use config::{Url, same_places};
 
-/// Respells the URLs in `config`: `--initial-cluster` as the `running` members spell it, if this member joins them, and
-/// the advertised URLs as in `--initial-cluster`. As in etcd, a joining member advertises the URLs that are listed for
-/// its name, whatever `--initial-advertise-peer-urls` says.
+/// Rewrites the URLs in `config`. If this member joins the `running` members, `--initial-cluster` takes their spelling.
+/// The advertised URLs then take the spelling of `--initial-cluster`. As in etcd, a joining member advertises the URLs
+/// that are listed for its name, whatever `--initial-advertise-peer-urls` says.
 pub(crate) fn make_alike(config: &mut node::Config, running: &[Vec<String>]) {
     let mut pairs: Vec<(String, String)> = pairs(&config.initial_cluster);
     if config.join_existing {

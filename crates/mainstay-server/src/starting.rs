@@ -12,7 +12,8 @@ use vfs::RealDisk;
 
 /// Minimum memory of a member with few keys under load, in bytes.
 const MEMBER_BYTES: u64 = 256 << 20;
-/// A member keeps the keys and recently used pages of the database in memory: about the file size divided by this.
+/// A member keeps the keys and recently used pages of the database in memory. They take about the file size divided by
+/// this number.
 const FILE_PART: u64 = 4;
 
 /// Logs all settings. `config` contains the members that discovery has found.

@@ -38,8 +38,8 @@ impl Storage {
         Storage { disk: Arc::new(RealDisk), encryption: None, backup_in_clear: false }
     }
 
-    /// Gets the keys of the directory, or makes keys for a new one. Writes nothing. Waits while the key source does
-    /// not answer, because a plugin may start after the member. Returns `None` if `pause` has returned `true`.
+    /// Gets the keys of the directory, or makes keys for a new one. Writes nothing. Waits while the key source does not
+    /// answer, because a plugin may start after the member. Returns `None` if `pause` requests a stop.
     ///
     /// # Errors
     /// Fails if the key is wrong, missing for an encrypted directory, or given for an unencrypted directory.

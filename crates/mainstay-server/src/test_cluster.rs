@@ -17,8 +17,8 @@ const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
 /// Interval between checks for a leader.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Members on free loopback ports, with their data in a temporary directory. Dropping it kills them and deletes the
-/// data.
+/// Members on free loopback ports, with their data in a temporary directory. Dropping the cluster kills them and
+/// deletes the data.
 ///
 /// Members are numbered from 0, and keep their addresses while they are down. They do not sync their files, which would
 /// only matter after a power loss. Methods that take a number panic if there is no such member.

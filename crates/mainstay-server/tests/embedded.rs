@@ -108,7 +108,7 @@ async fn members_share_no_data_metrics_or_log() {
 async fn no_thread_counts_in_the_metrics_of_the_process() {
     let before = format!("{:?}", *telemetry::metrics());
     let backups = tempfile::tempdir().unwrap();
-    // A member that is behind gets a snapshot, which uses the threads of the runtimes' pools.
+    // A member that is behind gets a snapshot, which exercises the runtimes' thread pools.
     let mut cluster = TestCluster::start_with(3, |_, config| {
         let config = config.flag("snapshot-count", 5).flag("snapshot-catchup-entries", 1);
         config.flag("backup-to", backups.path().display()).flag("auto-maintenance", true)

@@ -1,6 +1,6 @@
 //! Advice for failed starts, because the operating system's errors are short and rarely suggest a fix.
 
-/// Parts of error texts in lower case, with the advice. The first match is used.
+/// Lower-case substrings of error messages, each with its advice. The first match is used.
 const ADVICE: &[(&str, &str)] = &[
     (
         "bind: address already in use",

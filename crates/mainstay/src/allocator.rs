@@ -8,8 +8,8 @@ use std::{
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 
-/// Small requests mostly allocate memory of a few sizes on one thread and free it on another. mimalloc needs
-/// half the time of the system's allocator for that.
+/// Small requests mostly allocate blocks of a few sizes on one thread and free them on another. mimalloc does that in
+/// half the time of the system allocator.
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 

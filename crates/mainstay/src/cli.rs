@@ -132,7 +132,7 @@ fn etcd(args: &[String], run_server: RunServer) -> ExitCode {
     as_text(args, |args| etcd_of_text(args, run_server))
 }
 
-/// The usage of the server, under the name by which it was called.
+/// The server's usage text, with the name by which the program was called.
 fn usage(args: &[String]) -> String {
     let mut text = config::usage().replace("are\n    ignored", "are ignored");
     if args.first().is_some_and(|path| Path::new(path).file_name().is_none_or(|name| name != "etcd")) {

@@ -1,5 +1,5 @@
-//! Demonstrations: a single member on a loopback port with an empty directory, with a put, a get and a watch,
-//! or a whole cluster.
+//! Two demonstrations. One runs a put, a get and a watch against a single member that has a loopback port and an empty
+//! directory. The other runs a whole cluster.
 
 mod certificates;
 mod cluster;

@@ -43,7 +43,7 @@ impl Api {
         Api::with(&[], &[])
     }
 
-    /// A server with more flags. It runs in a directory that has these files, given by name and content.
+    /// A server with extra flags. It runs in a directory that has these files, given by name and content.
     fn with(files: &[(&str, &str)], flags: &[&str]) -> Api {
         let dir = tempfile::tempdir().unwrap();
         for (name, content) in [("tokens", "jane-token,jane,1,readers\n")].iter().chain(files) {

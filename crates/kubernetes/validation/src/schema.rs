@@ -39,7 +39,8 @@ impl Compiled {
         Ok(Compiled { patterns, rules: Expressions::read(schema) })
     }
 
-    /// The errors in a default value. `schema` is part of the compiled schema, all of whose defaults share `budget`.
+    /// The errors in a default value. `schema` is a part of the compiled schema. All defaults of the compiled schema
+    /// share `budget`.
     pub(crate) fn of_default(
         &self,
         schema: Schema<'_>,

@@ -1,4 +1,4 @@
-//! The rules that a kind sets for its writes. Nothing is accepted by default: a strategy must validate.
+//! The rules that a kind sets for its writes. Validation has no default: every strategy must implement it.
 
 mod entry;
 mod rules;
@@ -53,7 +53,7 @@ pub(crate) trait Strategy: 'static {
     /// Completes a new object, whose status has been reset.
     fn prepare_create(_new: Self::Mut<'_>, _cx: &Context<'_>) {}
 
-    /// Completes an update. The fields in `Rules::resets` already have their stored values again.
+    /// Completes an update. The fields in `Rules::resets` have already been reset to their stored values.
     fn prepare_update(_new: Self::Mut<'_>, _old: Self::Object<'_>, _cx: &Context<'_>) {}
 
     fn warnings(

@@ -217,7 +217,8 @@ impl Rules {
     }
 }
 
-/// Copies a field from the stored object. In `metadata`, the fields that every write changes are left alone.
+/// Copies a field from the stored object. In `metadata`, `managedFields` and `resourceVersion` are left alone, because
+/// every write changes them.
 fn restore(old: &Value, object: &mut Value, path: &str) {
     if path != "metadata" {
         return copy(old, object, path);

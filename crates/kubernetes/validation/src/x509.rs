@@ -1,4 +1,4 @@
-//! Reads certificates, signing requests and PEM text. Errors are worded as Go's library words them.
+//! Reads certificates, signing requests and PEM text. Error messages match those of Go's library.
 
 mod signature;
 

@@ -30,7 +30,7 @@ struct Trouble {
 struct State {
     /// `None` until the first inspection has finished.
     inspection: Option<Arc<Inspection>>,
-    /// The time until which this member has stored every write, while it is the writer.
+    /// The time up to which this member has backed up every write. Only set while it is the writer.
     stored: Option<Time>,
     writes: bool,
     troubles: VecDeque<Trouble>,

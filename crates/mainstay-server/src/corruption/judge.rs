@@ -1,5 +1,4 @@
-//! Determines corrupt members by their hashes (upstream: server/etcdserver/corrupt.go). Has no I/O except the
-//! log.
+//! Determines corrupt members by their hashes (upstream: server/etcdserver/corrupt.go). Does no I/O except logging.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +76,7 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
     }
 }
 
-/// Compares the leader's hashes, computed before and after the requests, with the other members' hashes. Reports at
+/// Compares the other members' hashes with the leader's, which are computed before and after it asks them. Reports at
 /// most one corrupt member.
 pub(super) fn periodic(me: MemberId, before: &Own, after: &Own, asked: &[Asked]) -> Verdict {
     let mut corrupt = None;

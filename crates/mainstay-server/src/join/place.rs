@@ -105,7 +105,8 @@ impl ChosenAddress {
         })
     }
 
-    /// The address of a member on the machine with this IP, if its ports are a pair that could have been chosen.
+    /// The address of `member` on the machine with this IP, if its peer port is its client port plus one, as in an
+    /// address that we choose.
     fn of(member: &pb::Member, ip: IpAddr) -> Option<ChosenAddress> {
         match ports_on(ip, std::slice::from_ref(member))[..] {
             [peer_port, client_port] if client_port.checked_add(1) == Some(peer_port) => {
@@ -172,7 +173,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
         }
     }
     let ip = own_address(&settings.cluster.join)?;
-    // Stopped members do not bind their ports. An unreachable cluster is reported later.
+    // We need the member list because the ports of stopped members look free. An unreachable cluster is reported later.
     let members = Others::new(&config, settings)?.members().map(|(_, members)| members).unwrap_or_default();
     // A member that has lost its data directory would join as a new member, and leave a dead voter behind. After two
     // such starts, a cluster of three has no quorum. Loopback addresses are exempt: they indicate a test cluster

@@ -10,7 +10,8 @@ use telemetry::log;
 /// Minimum free space that is worth a defragmentation, unless the quota is small. The next writes would use up a
 /// smaller amount anyway.
 const FREE_BYTES_MIN: u64 = 16 << 20;
-/// Pauses after defragmentations that reclaimed too little, for example because a snapshot was being sent.
+/// The first and the longest delay before retrying a defragmentation that reclaimed too little, for example because a
+/// snapshot was being sent.
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 /// Without an alarm, a defragmentation is followed by a pause of this many times its duration.

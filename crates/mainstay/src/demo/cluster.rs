@@ -257,8 +257,8 @@ impl Cluster {
         let program = std::env::current_exe().context("the path of this program is unknown")?;
         let free = free_addresses(3 * count)?;
         let (clients, others) = free.split_at(count);
-        // Browsers do not have the certificate. Like all other listeners, the web page's listeners are on the loopback
-        // interface.
+        // The web page gets its own plain HTTP listeners, because browsers do not have the certificate. Like all other
+        // listeners, they are on the loopback interface.
         let (peers, pages) = others.split_at(count);
         let initial: Vec<_> =
             peers.iter().enumerate().map(|(at, peer)| format!("m{at}=https://{peer}")).collect();

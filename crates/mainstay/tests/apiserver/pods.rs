@@ -69,7 +69,8 @@ fn pod_security_standards_are_enforced() {
     let debugger = json!({"spec": {"ephemeralContainers": [{"name": "e", "image": "i", "securityContext": {"privileged": true}}]}});
     assert_refused(api.merge(&format!("{PODS}/plain/ephemeralcontainers"), &debugger), 403, "privileged");
 
-    // An invalid level, which only a subresource lets through, counts as the strictest.
+    // An invalid Pod Security level can only be set through a subresource, and counts as the
+    // strictest level.
     assert_eq!(api.merge(&format!("{NAMESPACE}/status"), &label("enforce", "none")).0, 200);
     api.settle();
     assert_refused(api.post(PODS, &pod("other", &json!({}))), 403, "restricted:latest");

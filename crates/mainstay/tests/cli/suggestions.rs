@@ -94,8 +94,8 @@ fn sources(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// A source file without comments and tests. Continued lines are joined, and line breaks in strings are real
-/// ones.
+/// A source file without comments and tests. Continued lines are joined, and each `\n` in a string becomes a real line
+/// break.
 fn messages(source: &str) -> String {
     let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let mut text = String::new();
@@ -108,7 +108,7 @@ fn messages(source: &str) -> String {
     text.replace("\\\\\\n", "").replace("\\n", "\n").replace("\\\"", "\u{201c}")
 }
 
-/// The commands in a text, each with the rest of the text from where it begins.
+/// The commands in a text. Each is paired with all the text from the start of that command on.
 fn commands(text: &str) -> Vec<(&str, &str)> {
     let mut found = Vec::new();
     let mut done = 0;

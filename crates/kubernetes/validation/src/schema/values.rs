@@ -26,12 +26,12 @@ const EXACT_MAX: f64 = ((1u64 << 53) - 1) as f64;
 
 pub(super) struct Check<'a> {
     patterns: &'a BTreeMap<String, Pattern>,
-    /// The values of long enums as JSON, by the address of their list in the schema.
+    /// The values of each long enum, as JSON strings. The key is the memory address of the enum's list in the schema.
     enums: HashMap<*const Value, HashSet<String>>,
     /// The path prefix that messages omit.
     hidden: &'static str,
     is_default: bool,
-    /// The ranges of the current path that are map keys, each including its dot.
+    /// The byte ranges of the map keys within the current path. Each range includes the key's leading dot.
     keys: Vec<Range<usize>>,
     pub(super) causes: Vec<Cause>,
 }

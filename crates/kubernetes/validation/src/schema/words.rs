@@ -43,7 +43,7 @@ pub(crate) enum Steps {
     DotsAndBrackets,
 }
 
-/// The schema at a path such as `.a['b']`, and the path as errors write it.
+/// The schema at a path such as `.a['b']`, and the path as it appears in error messages.
 ///
 /// # Errors
 /// When the path is invalid, or the schema has no such field.
@@ -93,7 +93,8 @@ pub(super) fn keys_of(list: Schema<'_>, item: &Value) -> Value {
     keys.filter_map(|key| Some((key.to_owned(), item.get(key)?.clone()))).collect::<Map<_, _>>().into()
 }
 
-/// Finds the old element that a list element replaces. Only lists of type `map` have such pairs.
+/// Finds the old element that a list element replaces. Elements can only be matched in lists of
+/// type `map`.
 pub(super) struct OldElements<'s, 'v>(Schema<'s>, BTreeMap<String, &'v Value>);
 
 impl<'s, 'v> OldElements<'s, 'v> {

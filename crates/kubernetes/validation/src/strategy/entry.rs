@@ -13,13 +13,13 @@ pub(crate) struct Entry {
     /// The type of the objects that `steps` take, such as `apps.v1.Deployment`. Empty if they take any.
     pub(crate) type_name: &'static str,
     pub(crate) rules: Rules,
-    /// Whether it updates a part of an object. If so, it has only the rules about fields, and the other rules come from
-    /// the kind.
+    /// Whether the strategy updates only a part of an object. If so, `rules` has only the rules about fields, and the
+    /// other rules come from the kind.
     pub(crate) is_part: bool,
     pub(crate) steps: Box<dyn Steps>,
 }
 
-/// The functions of a [`Strategy`] on trees. `old` is `None` in a creation.
+/// The functions of a [`Strategy`], on untyped JSON trees. `old` is `None` in a creation.
 pub(crate) trait Steps: Send + Sync {
     fn validate(&self, new: &Value, old: Option<&Value>, cx: &Context<'_>, e: &mut Errors);
     fn prepare(&self, new: &mut Value, old: Option<&Value>, cx: &Context<'_>);

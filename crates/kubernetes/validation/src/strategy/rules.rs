@@ -11,7 +11,7 @@ pub struct Rules {
     pub(crate) generation: Option<&'static [&'static str]>,
     /// The fields that keep their stored values in an update. If `status` is among them, a creation clears it.
     pub(crate) resets: &'static [&'static str],
-    /// The fields of which the writer does not take ownership, if they differ from `resets`.
+    /// The fields that the writer does not take ownership of, if they differ from `resets`.
     pub(crate) unowned: Option<&'static [&'static str]>,
     /// A new object keeps the status that it was sent with.
     pub(crate) reported: bool,
@@ -21,7 +21,7 @@ pub struct Rules {
     pub(crate) loose_updates: bool,
     /// An update checks only that `generateName` is a valid path segment.
     pub(crate) loose_prefix: bool,
-    /// A creation also checks only that `generateName` is a valid path segment. The generated name is checked like any
+    /// Even a creation checks only that `generateName` is a valid path segment. The generated name is checked like any
     /// other name.
     pub(crate) any_prefix: bool,
     /// An update must name the revision that it is based on.

@@ -7,7 +7,8 @@ use kube_model::{
 };
 use serde_json::Value;
 
-/// Removes each empty list, empty map and zero time in a value of this kind. A field that is always written becomes null.
+/// Removes each empty list, empty map and zero time in a value of this kind. A field that is always serialized becomes
+/// null instead.
 pub(super) fn clear(kind: &Kind, value: &mut Value) {
     match (kind, value) {
         (Kind::Struct(id), Value::Object(members)) => {
