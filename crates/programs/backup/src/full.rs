@@ -84,7 +84,7 @@ pub(crate) fn take(
     Ok(full)
 }
 
-/// Refuses a snapshot that lacks revisions which the cluster had `reached` before the request. A proxy or a reconnect
+/// Refuses a snapshot that is older than `reached`, the cluster's revision before the request. A proxy or a reconnect
 /// can lead to a partitioned member, whose old data would then be stored with the current time.
 pub(crate) fn check_current(revision: i64, reached: i64) -> Result<()> {
     if revision >= reached {

@@ -39,7 +39,8 @@ pub enum Depth {
     /// The newest objects, up to the limits of an inspection. For the rest, the findings of other processes are
     /// trusted.
     Newest,
-    /// Also, in the background, every object that is needed to restore the newest state, and every changed object.
+    /// Like `Newest`, but also reads, in the background, every object that is needed to restore the newest state, and
+    /// every changed object.
     Needed,
     /// Everything, including the pages and rows of full backups, and the plaintext of encrypted objects if a key is
     /// given.
@@ -102,7 +103,7 @@ impl Inspector {
         }
     }
 
-    /// Lets a backup that consists of full backups alone count as current for this many milliseconds.
+    /// Sets how many milliseconds a backup counts as current if it has only full backups.
     #[must_use]
     pub fn allowing(self, full_age_max: Option<u64>) -> Inspector {
         Inspector { full_age_max, ..self }
@@ -185,7 +186,7 @@ impl Inspector {
             self.documents.insert(object.name.clone(), (listed, bytes.clone()));
             Ok(bytes)
         });
-        // Another process may have found an object intact that this process had found damaged.
+        // An object that this process found damaged may since have been found intact by another process.
         let is_revised = std::mem::replace(&mut self.noted, listing.documents.damage.clone()) != self.noted;
         let mut findings = std::mem::take(&mut self.findings);
         for (name, object) in
@@ -219,7 +220,8 @@ impl Inspector {
         names
     }
 
-    /// Reads the objects that are due. Returns `false` if one of them was gone, so that the listing is outdated.
+    /// Reads the objects that are due. Returns `false` if one of them was gone, which means that the listing is
+    /// outdated.
     fn read(
         &mut self,
         archive: &Archive,

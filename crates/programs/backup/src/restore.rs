@@ -122,8 +122,8 @@ pub(crate) struct Database {
     pub(crate) time: Option<Time>,
 }
 
-/// Builds the database of a state in `staging`, as a restore does, for reading its keys. The file is encrypted. Only
-/// reads the target.
+/// Builds the database of a state in `staging`, as a restore does, so that its keys can be read. The file is encrypted.
+/// Only reads the target.
 pub(crate) fn database(
     target: Target,
     until: Until,

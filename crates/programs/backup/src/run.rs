@@ -229,7 +229,8 @@ async fn hold(
     let waits = async {
         tokio::time::sleep(PAUSE_MIN).await;
         report(Event::Waits);
-        // A lock holder that the target rejects releases the lock before this pause ends.
+        // If the target rejected the lock holder, the holder would release the lock before this pause ends. So if we
+        // are still waiting afterwards, any earlier refusal is out of date.
         tokio::time::sleep(PAUSE_MAX).await;
         monitor.forget_refusal();
         std::future::pending::<()>().await;

@@ -132,7 +132,8 @@ impl Source {
     }
 
     /// Reads the `UsersVersion`, which adds an entry to the cluster's log. If the cluster seems idle, pass the previous
-    /// result as `last`. It is reused as long as the entry of that read is the only new log entry.
+    /// result as `last`. That result is reused if the log has gained no entry since, apart from the entry that its own
+    /// read added.
     pub(crate) async fn users(&self, is_idle: bool, last: Option<UsersSeen>) -> Result<UsersSeen> {
         let index =
             if is_idle { Some(self.client.status(pb::StatusRequest {}).await?.raft_index) } else { None };

@@ -41,7 +41,7 @@ fn is_left(about: &fs::Metadata) -> bool {
     about.modified().ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age > LEFT)
 }
 
-/// An unfinished file. It is removed unless it was stored, because a full disk needs the space.
+/// An unfinished file. Unless it was stored, it is removed on drop, so that it does not waste space on a full disk.
 pub(crate) struct Draft(pub(crate) LocalFile);
 
 impl Drop for Draft {

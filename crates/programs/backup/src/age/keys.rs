@@ -91,7 +91,7 @@ impl Identity {
     /// The private key as text. Store it only in files that no other user can read.
     ///
     /// # Errors
-    /// Never for keys that were created by this type.
+    /// Never fails for keys that were created by this type.
     pub fn secret_text(&self) -> Result<String, String> {
         let name = Hrp::parse(PRIVATE).map_err(|error| error.to_string())?;
         bech32::encode_upper::<Bech32>(name, &self.secret).map_err(|error| error.to_string())

@@ -8,7 +8,7 @@ use mvcc::KeyValue;
 use super::Archive;
 use crate::{Record, decide::names::DeltaName};
 
-/// Maximum number of deltas that are read to find keys, and again to compare their rows.
+/// Maximum number of deltas to read in each of the two passes: finding keys, and comparing their rows.
 const DELTAS_MAX: usize = 32;
 /// Maximum number of keys from each delta.
 const KEYS_MAX: usize = 16;
@@ -86,7 +86,7 @@ fn add_keys(records: &[Record<'_>], keys: &mut BTreeSet<Vec<u8>>) {
             let Some(fields) = KeyValue::decode(row).filter(|fields| !fields.key.starts_with(OWN)) else {
                 continue;
             };
-            // Deleted keys only exist in clusters that were restored to an earlier time.
+            // Deleted keys sort last, because they only exist in clusters that were restored to an earlier time.
             versions.insert(fields.key, if tombstone { i64::MAX } else { fields.version });
         }
     }

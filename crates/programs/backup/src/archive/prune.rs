@@ -15,7 +15,8 @@ impl Archive {
     /// The objects that the retention policy does not keep. Objects that are known to be damaged do not count as kept.
     ///
     /// # Errors
-    /// `Target` if a document could not be read: otherwise the changes after an intact full backup could be removed.
+    /// `Target` if a document could not be read. Pruning without it could remove the changes after an intact full
+    /// backup.
     pub fn pruning(&self, retention: Retention, now: Time) -> Result<Pruning> {
         self.check_read()?;
         Ok(self.without_noted_damage().catalogue.pruning(retention, now))

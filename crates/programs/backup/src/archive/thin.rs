@@ -1,4 +1,4 @@
-//! Reduces changes that are older than the period in which every point in time can be restored.
+//! Reduces changes to periodic states once they are older than the point-in-time restore window.
 
 use super::Archive;
 use crate::{

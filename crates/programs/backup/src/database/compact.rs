@@ -16,10 +16,11 @@ pub(crate) fn broken(error: BoltError) -> Error {
     Error::Damaged(format!("the new database: {error}"))
 }
 
-/// Removes all superseded rows up to revision `at`, as a member does in a compaction. Without this, a member that starts with
-/// incomplete changes would count versions wrongly until its next start.
+/// Removes all superseded rows up to revision `at`, as a member does in a compaction. Without this, a member restored
+/// from reduced changes would count versions wrongly until its next start.
 pub(crate) fn compact(db: &mut Db, at: i64) -> Result<()> {
-    // Two hashes of 64 bits: with only one, a collision among billions of keys could remove a row that is needed.
+    // Keys are tracked by two 64-bit hashes: with only one, a collision among billions of keys could remove a row that
+    // is needed.
     let hashers = [RandomState::new(), RandomState::new()];
     let (mut seen, mut gone) = (HashSet::new(), Vec::new());
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(broken)?;

@@ -1,5 +1,6 @@
-//! Compares all keys of a database with a hash that a member returned for `HashKV`. The hash leaves out superseded changes. To
-//! save memory, only keys that changed since the database's last compaction are tracked: every superseded row has such a key.
+//! Compares all keys of a database with a hash that a member returned for `HashKV`. The hash leaves out superseded
+//! changes. To save memory, only keys that changed since the database's last compaction are tracked: every superseded
+//! row belongs to such a key.
 
 use std::{
     collections::HashSet,

@@ -257,7 +257,7 @@ pub(super) mod tests {
         }
     }
 
-    /// `fulls` have lineage, revision and day; `deltas` have lineage, first and last revision.
+    /// Each of `fulls` is (lineage, revision, day); each of `deltas` is (lineage, first revision, last revision).
     pub(crate) fn catalogue(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)]) -> Catalogue {
         let (mut objects, mut documents) = (Vec::new(), Documents::default());
         for (number, revision, day) in fulls {

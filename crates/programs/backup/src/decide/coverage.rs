@@ -24,7 +24,7 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Everything that the backup claims can be restored, up to now. This is the only healthy verdict.
+    /// Everything that the backup claims to cover is restorable, up to the present. This is the only healthy verdict.
     Current,
     /// The backup seems current, but the last drill failed.
     DrillFailed,

@@ -43,7 +43,7 @@ impl std::fmt::Display for Broken {
     }
 }
 
-/// See the module. It reads from one stream at a time, each a watch over all keys.
+/// See the module documentation. A feed reads from one stream at a time. Each stream is a watch over all keys.
 #[derive(Debug)]
 pub struct Feed {
     /// Checksums of the last revisions.
@@ -105,7 +105,7 @@ impl Feed {
         }
     }
 
-    /// The next complete revision, if there is one, and the leases in rows since the previous call.
+    /// The next complete revision, if there is one, and the ids of the leases seen in rows since the previous call.
     pub fn take(&mut self) -> Option<(Whole, Vec<i64>)> {
         let whole = self.ready.pop_front()?;
         Some((whole, std::mem::take(&mut self.leases)))

@@ -25,7 +25,7 @@ pub(crate) struct Skipped {
 /// A revision with all its changes.
 pub(crate) type Whole = (i64, Vec<Row>);
 
-/// A revision and a checksum, which differs if the cluster has another history.
+/// A revision and its checksum. A cluster with a different history has a different checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevisionSum {
     /// The revision.
@@ -35,7 +35,7 @@ pub struct RevisionSum {
 }
 
 impl RevisionSum {
-    /// Computes the checksum of a revision. Each row consists of a flag for tombstones, and its bytes.
+    /// Computes the checksum of a revision. Each row is given as a tombstone flag and the row's bytes.
     pub(crate) fn new<'a>(revision: i64, rows: impl Iterator<Item = (bool, &'a [u8])>) -> RevisionSum {
         let add = |sum, (tombstone, row): (bool, &[u8])| {
             crc32c::crc32c_append(crc32c::crc32c_append(sum, &[u8::from(tombstone)]), row)

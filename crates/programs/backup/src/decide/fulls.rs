@@ -5,7 +5,7 @@ use super::{catalogue::Full, schedule::Schedule, time::Time, writer::Millis};
 /// Minimum delay before a retry, after a full backup failed or was older than the stored changes.
 const AGAIN: Millis = 30_000;
 /// Minimum total size of the deltas since the last full backup that triggers a new full backup. The deltas must also be
-/// larger than the last full backup, since that is when restores become slow.
+/// larger than the last full backup, because only then do restores become slow.
 const OUTGROWN_BYTES: u64 = 256 << 20;
 
 /// See the module.

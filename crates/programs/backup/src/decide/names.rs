@@ -175,7 +175,7 @@ impl Name {
     }
 }
 
-/// Whether a text can name a plan. Such names are parts of paths, and operators type them.
+/// Whether a string is a valid plan id. Plan ids appear in paths, and operators type them.
 pub(crate) fn is_plan_id(id: &str) -> bool {
     (1..=64).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

@@ -8,8 +8,8 @@ use super::time::{HOUR, Time, parse_span};
 /// time after it can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Number of recent full backups to keep. In addition, for this many of the most recent hours that have a full
-    /// backup, the hour's first full backup is kept, with all changes after it.
+    /// Number of recent full backups to keep. In addition, the first full backup of each of the most recent `last`
+    /// hours is kept, with all changes after it. Hours without a full backup do not count.
     pub last: usize,
     /// Number of days for which the day's newest full backup is kept.
     pub daily: usize,

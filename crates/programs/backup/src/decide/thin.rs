@@ -55,7 +55,8 @@ pub(crate) struct Limits {
     pub(crate) every: u64,
 }
 
-/// See the module. It receives the records of deltas in order. Deltas may overlap, so it ignores repeated revisions.
+/// See the module documentation. A thinner receives the records of deltas in order. Deltas may overlap, so it ignores
+/// repeated revisions.
 #[derive(Debug)]
 pub(crate) struct Thinner {
     limits: Limits,

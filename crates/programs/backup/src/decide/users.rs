@@ -54,8 +54,8 @@ impl Changes {
         }
     }
 
-    /// Chooses the users for a revision, or for a time at which it was the newest. `fulls` belong to the lineage of
-    /// `base`.
+    /// Chooses the users for a revision, or for a time at which that revision was the newest. `fulls` belong to the
+    /// lineage of `base`.
     pub(crate) fn choose<'a>(
         &self,
         base: &'a Full,
@@ -68,8 +68,8 @@ impl Changes {
                 && change.unchanged.zip(time).is_none_or(|(unchanged, time)| unchanged < time)
         };
         let changes = self.0.iter().filter(is_before).filter(|change| change.version > base.users());
-        // A starting writer records each change again, with an earlier revision, if no full backup contains it yet. So
-        // the record with the latest revision is preferred.
+        // If a change is not in any full backup yet, a writer records it again at startup, with an earlier revision. We
+        // therefore prefer the record with the latest revision.
         let Some(last) = changes.max_by_key(|change| (change.version, change.since)) else {
             return UsersFrom::Base;
         };

@@ -1,4 +1,5 @@
-//! The writer of a backup, as a state machine: the caller carries out the work that it asks for, and reports the results.
+//! The writer of a backup, as a state machine: the caller carries out the work that the writer asks for, and reports
+//! the results.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -32,7 +33,8 @@ const STATE_EVERY: Millis = 10_000;
 const USERS_EVERY: Millis = 10_000;
 /// A watch that has been behind for this long is reopened at another member.
 const STALLED: Millis = 10_000;
-/// Maximum number of leases whose TTL is read in one question. Any further leases get the default TTL in a restore.
+/// Maximum number of leases whose TTL is read each time the cluster is queried. Any further leases get the default TTL
+/// in a restore.
 const LEASES_MAX: usize = 200;
 /// Maximum number of leases whose TTL is remembered as known. At this limit the set is cleared, and the TTLs are read
 /// again.
@@ -408,8 +410,8 @@ impl Writer {
         self.is_storing
     }
 
-    /// Stores the remaining changes and the progress, when no more changes will follow. Must be called after each write has
-    /// ended, until it returns `false`.
+    /// Stores the remaining changes and the progress, when no more changes will follow. Call this again after each
+    /// write finishes, until it returns `false`.
     pub fn end(&mut self, now: Millis) -> bool {
         if self.queue.is_empty() {
             let last = self.moments.iter().rev().find(|moments| moments.revision < self.next).copied();

@@ -102,7 +102,7 @@ fn differs(choice: &Choice, hash: &HashRecord) -> Error {
     ))
 }
 
-/// The hash of the old cluster that the full backup matched when it was taken.
+/// The old cluster's hash that the full backup was verified against when it was taken.
 fn of_full(choice: &Choice, extent: Extent, db: &Db) -> Result<Option<HashRecord>> {
     let is_there = |hash: &HashRecord| hash.revision >= extent.compacted;
     let Some(known) = choice.full.seal.hash.filter(is_there) else { return Ok(None) };
@@ -123,7 +123,7 @@ fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
     opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
 }
 
-/// The writes that create the leases which keys refer to, but which the full backup lacks.
+/// The writes that create missing leases: those that keys refer to, but that the full backup lacks.
 fn leases(db: &Db, keys: &Keys, granted: &BTreeMap<i64, i64>, path: &Path) -> Result<Vec<Write>> {
     let broken = damaged(path);
     let named: BTreeSet<LeaseId> = keys.leases.iter().map(|(lease, _)| *lease).collect();

@@ -15,7 +15,8 @@ use crate::{
     error::{Error, Result},
 };
 
-/// How far revisions are raised above the newest backed-up revision. No cluster writes this many after its last backup.
+/// How far revisions are raised above the newest backed-up revision. No cluster writes this many revisions after its
+/// last backup.
 const RAISED_BY: i64 = 1_000_000_000;
 /// Value of `--plan` for a new plan.
 const ANOTHER: &str = "new";

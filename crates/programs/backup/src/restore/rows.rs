@@ -25,7 +25,7 @@ pub(crate) struct DeltaMetadata {
     pub(crate) hash: Option<HashRecord>,
     /// The changes of users.
     pub(crate) users: Changes,
-    /// The last revision after which the writer has checked the users, and when.
+    /// The last revision after which the writer checked the users, and the time of that check.
     pub(crate) checked_users: Option<(i64, Time)>,
     /// The last time at which the restored revision was the newest.
     pub(crate) time: Option<Time>,

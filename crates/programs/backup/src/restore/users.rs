@@ -23,7 +23,7 @@ const AHEAD_MAX: usize = 16;
 pub(super) enum Wanted {
     /// The users as of the restored revision, or as of the time if one is given.
     OfMoment(Option<Time>),
-    /// The users of the full backup that was taken at this time, as on the other members.
+    /// The users of the full backup that was taken at this time. The other members were restored with these users.
     OfFull(Time),
 }
 
@@ -67,7 +67,7 @@ pub(super) fn choose(
             return Ok(full.clone());
         }
     };
-    // A later full backup with the same users shows that they have not changed.
+    // A later full backup with the same users confirms that the users have not changed.
     let confirms = |later: &Full| later.revision() >= choice.revision && later.users() == full.users();
     if !is_known && !fulls.iter().any(confirms) {
         let time = told.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));

@@ -1,4 +1,5 @@
-//! Receives the changes of a cluster. When a watch breaks, a new watch resumes from there, possibly on another member.
+//! Receives the changes of a cluster. When a watch breaks, a new watch resumes where it left off, possibly on another
+//! member.
 
 use std::time::Duration;
 

@@ -19,7 +19,8 @@ use crate::{
 const LOOK: Duration = Duration::from_secs(60);
 /// Time without a change in the target after which a writer counts as stuck. Writers record their progress every ten seconds.
 const STUCK: Duration = Duration::from_secs(180);
-/// Size of the object that tests whether this process can write to the target: a smaller one may fit on a full disk.
+/// Size of the object that tests whether this process can write to the target. A smaller object might fit even on a
+/// full disk.
 const PROBE_BYTES: usize = 1 << 20;
 
 /// Watches the holder of the lock `name`, and revokes its lease if it is stuck. Never returns.

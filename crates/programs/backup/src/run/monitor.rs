@@ -173,7 +173,8 @@ impl Monitor {
     }
 }
 
-/// Identifies a problem. Gaps are only counted, because the end of a gap moves while the writer stores changes.
+/// Identifies a problem. It includes only the number of gaps, because the end of a gap moves while the writer stores
+/// changes.
 type Problem = (crate::Verdict, usize, usize);
 
 fn is_news(reported: &mut Option<Problem>, found: &Inspection) -> bool {

@@ -62,7 +62,7 @@ impl Claim {
                 // is not writable.
                 let key_name = target.claim.get_or_init(|| key_name).clone();
                 let owner = Owner { format: FORMAT, time: at.time, cluster, key: key_name };
-                // The key is written first: a document without it would lock this cluster out.
+                // The key is written first: an owner document without the key would lock this cluster out.
                 if !source.put(&key(&owner), &random()?).await? {
                     return Ok(Claim { owner: None, secret: None });
                 }
@@ -159,8 +159,8 @@ async fn is_descendant(source: &Source, archive: Archive, at: &Now) -> Result<bo
 }
 
 /// Fails if a target without an owner belongs to another cluster, namely the last cluster that wrote there. Earlier
-/// versions recorded no owner, so that cluster may still exist even if it has stopped writing. An empty cluster with
-/// the old addresses has the same id, but not the same revisions.
+/// releases recorded no owner, and the last writer's cluster may still exist even if it has stopped writing. An empty
+/// cluster with the old addresses has the same id, but not the same revisions.
 fn check_free(archive: &Archive, at: Now) -> Result<()> {
     let is_same = |newest: &History| {
         let mut revisions =

@@ -21,7 +21,7 @@ use super::{
     owner::Claim,
 };
 
-/// A cluster that has written to a target within this many milliseconds still uses it.
+/// A cluster that has written to a target within this many milliseconds is considered to be still using it.
 const IN_USE: u64 = 60_000;
 /// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
 const PATIENCE: Duration = Duration::from_secs(10);

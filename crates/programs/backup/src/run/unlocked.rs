@@ -145,14 +145,14 @@ impl Heartbeat {
     }
 }
 
-/// Stores the changes that a member without a quorum has and the backup lacks. Everything that the member has applied
-/// is committed, so any number of processes may do this concurrently. No time is recorded, because other members may
-/// have newer revisions.
+/// Reads the changes that the backup lacks from a member without a quorum, and stores them. Everything that the member
+/// has applied is committed, so any number of processes may do this concurrently. No time is recorded, because other
+/// members may have newer revisions.
 pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Report) -> Result<()> {
     let source = source.without_quorum();
     let mut start = resume::start(&source, &settings.target).await?;
     let known = start.state.map(|state| state.time).max(start.full.as_ref().map(crate::Full::time));
-    // A lineage that cannot be resumed may just mean that this member is behind, so no new lineage is begun.
+    // If the lineage cannot be resumed, this member may just be behind, so we do not begin a new lineage.
     let Some(time) = known.filter(|_| start.anew.is_none()) else { return Ok(()) };
     let newest = source.ask().await?.revision;
     let mut delta = Builder::default();

@@ -336,7 +336,8 @@ fn prune(settings: &Settings, now: Time) -> Result<usize> {
         removed += sweep(&read()?, settings.retention, now)?;
     }
     settings.target.tidy()?;
-    // Probes the delete permission. Otherwise its absence would only show when the first full backup expires.
+    // Probes the delete permission. Otherwise a missing permission would only be noticed when the first full backup
+    // expires.
     settings.target.remove("probes/delete")?;
     Ok(removed)
 }

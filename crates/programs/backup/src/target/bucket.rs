@@ -1,7 +1,7 @@
 //! Stores backups in a bucket of S3 or Google Cloud Storage, or in a container of Azure Blob Storage.
 //!
 //! The crate `object_store` makes the requests, parses the responses, and obtains the credentials of roles. It gets its
-//! settings from `s3`, `azure` and `gcs`. It is never left to choose credentials, because it would fall back to the
+//! settings from `s3`, `azure` and `gcs`. We never let it choose credentials, because it would fall back to the
 //! instance's metadata service. All requests pass through `transport`, which authorizes and retries them.
 
 mod azure;

@@ -133,7 +133,7 @@ impl Store for Directory {
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let path = self.path.join(name);
         // If two processes create the object at the same time, only one can create the hard link. Some network mounts
-        // do not support links.
+        // do not support links, so we fall back to a rename.
         let draft = self.prepare(bytes)?;
         if let Some(folder) = path.parent() {
             make_folder(folder)?;

@@ -86,7 +86,7 @@ pub(super) struct Draft {
     at: u64,
 }
 
-/// A complete journal. Its file is unlinked until [`Journal::keep`], and locked from then on.
+/// A complete journal. Its file has no name until [`Journal::keep`] is called, and is locked from then on.
 pub(super) struct Journal {
     pub(super) header: Header,
     file: File,

@@ -61,7 +61,7 @@ impl Private {
         Ok(private)
     }
 
-    /// Keeps other processes from cleaning up while a new scratch directory is not locked yet.
+    /// Keeps other processes from cleaning up while a scratch directory has been created but not yet locked.
     fn lock(&self) -> Result<File> {
         File::open(&self.0).and_then(|dir| dir.lock().map(|()| dir)).map_err(file(&self.0))
     }
@@ -114,9 +114,9 @@ fn remove(path: &Path) -> Result<()> {
 }
 
 impl Scratch {
-    /// Starts a guard process that removes the directory when its input closes, which happens however this process
-    /// exits. The guard has its own process group, so that terminal signals do not reach it. Without a shell there is
-    /// no guard.
+    /// Starts a guard process that removes the directory when the guard's input closes, which happens no matter how
+    /// this process exits. The guard has its own process group, so that terminal signals do not reach it. Without a
+    /// shell there is no guard.
     pub(super) fn guarded(mut self) -> Scratch {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", r#"read -r line; exec rm -rf -- "$0""#]).arg(&self.path).process_group(0);

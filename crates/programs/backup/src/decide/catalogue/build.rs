@@ -85,7 +85,7 @@ impl Catalogue {
         }
         history.deltas.sort_unstable();
         history.thinned.sort_unstable();
-        // The writer may still be checking a snapshot without a seal, or was killed before it finished.
+        // If a snapshot has no seal, its writer is either still checking it or was killed before finishing.
         let stray = snapshots.iter().filter(|(full, _)| !sealed.contains(*full));
         self.stray.extend(stray.map(|(full, (_, form))| (Name::Full(*full, *form), full.time)));
         for name in sealed {
@@ -94,7 +94,7 @@ impl Catalogue {
         history
     }
 
-    /// Adds a full backup that has a seal. `stored` are the size and the form of its snapshot.
+    /// Adds a full backup that has a seal. `stored` holds the size and the form of its snapshot.
     fn add_full(
         &mut self,
         history: &mut History,

@@ -25,7 +25,8 @@ pub struct Seal {
     /// Size of the snapshot before it was compressed or encrypted; `None` if it was neither.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unpacked: Option<u64>,
-    /// SHA-256 in hexadecimal, of the database in the snapshot, or of the stored object if it is compressed or encrypted.
+    /// Hexadecimal SHA-256 of the database in the snapshot. If the stored object is compressed or encrypted, the hash
+    /// covers that object instead.
     pub sha256: String,
     /// The compacted revision; -1 for none.
     pub compacted: i64,
@@ -43,7 +44,7 @@ pub struct Seal {
     /// revisions can be detected even if all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<(i64, i64)>,
-    /// Whether the member had no quorum, so that other members may have had newer revisions.
+    /// Whether the member had no quorum. If so, other members may have had newer revisions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_quorum: bool,
 }

@@ -1,10 +1,11 @@
 //! Finds the changes that are too recent to be reduced. Their age is measured by the times that writers have recorded,
-//! because clocks can jump and writers can stop for weeks. Neither should make the last good state count as old.
+//! because clocks can jump and writers can stop for weeks. Neither a jump nor an outage should make the last good state
+//! count as old.
 
 use super::Catalogue;
 use crate::decide::time::{HOUR, Time};
 
-/// Maximum number of milliseconds that are counted between two recorded times. If changes are further apart than this,
+/// A gap between two recorded times counts as at most this many milliseconds. If changes are further apart than this,
 /// they are kept for longer than the configured period.
 const APART: u64 = HOUR;
 
@@ -62,7 +63,7 @@ mod tests {
     fn neither_jumps_nor_pauses_make_changes_old() {
         let exact = |hours: &[u64], now: u64| busy(hours).exact_since(2 * DAY, Time(now * HOUR)).0;
         assert_eq!(exact(&[], 240), 8 * DAY);
-        // The clock jumps ahead, or the writer was down for a year. That counts as an hour.
+        // The clock jumps ahead, or the writer was down for a year. The whole gap counts as one hour.
         assert_eq!(exact(&[], 9000), 8 * DAY + HOUR / 2);
         assert_eq!(exact(&[9000, 9001], 9001), 8 * DAY + 3 * HOUR / 2);
         // The clock is corrected after the jump.

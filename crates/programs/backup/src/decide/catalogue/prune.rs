@@ -109,7 +109,7 @@ impl Catalogue {
         Pruning { names: names.collect(), kept_from: kept_from.collect() }
     }
 
-    /// Whether nothing is added to a lineage any more, and all its full backups are known.
+    /// Whether a lineage is no longer written to, and all its full backups are known.
     fn is_over(&self, history: &History) -> bool {
         let is_newest = self.lineages.last().is_some_and(|newest| newest.lineage == history.lineage);
         // A full backup that cannot be read now may become readable again.
@@ -119,8 +119,8 @@ impl Catalogue {
         !is_newest && broken == gone
     }
 
-    /// Objects of a lineage, other than full backups, that no kept full backup needs. Changes are kept from the
-    /// revision `from` on. `is_alive` is true if a full backup of the lineage is kept.
+    /// Objects of a lineage, other than full backups, that are not needed by any retained full backup. Changes are kept
+    /// from the revision `from` on. `is_alive` is true if a full backup of the lineage is kept.
     fn unused(&self, history: &History, from: Option<i64>, is_alive: bool) -> Vec<Name> {
         let is_over = self.is_over(history);
         let mut names = Vec::new();

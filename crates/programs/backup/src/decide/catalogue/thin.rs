@@ -10,8 +10,8 @@ use crate::decide::{
 /// Milliseconds for which all objects of a restore plan are kept, because other members may still have to restore from
 /// them.
 const PLAN_HOLDS: u64 = 7 * DAY;
-/// Plans can be newer than the last recorded time if there was no writer for a while. A plan that is further ahead than
-/// this was made with a wrong clock, and would never expire.
+/// Plans can be newer than the last recorded time if there was no writer for a while. If a plan is further ahead than
+/// this, its time came from a wrong clock, and the plan would never expire.
 const PLAN_AHEAD: u64 = 366 * DAY;
 
 /// Ranges of revisions that deltas cover without gaps.

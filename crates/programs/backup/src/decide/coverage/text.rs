@@ -1,4 +1,4 @@
-//! The answer as text, which every command and the web page show. Times are in UTC.
+//! The answer to "can I restore?" as text, as shown by every command and the web page. Times are in UTC.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::decide::{
 /// Maximum number of gaps that a summary lists, applied separately to lost gaps and to other gaps.
 const GAPS_MAX: usize = 5;
 
-/// The answer without the location of the backup and the texts of errors, which only administrators may see.
+/// The answer without the backup's location or any error messages, because only administrators may see those.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// The answer in one word.

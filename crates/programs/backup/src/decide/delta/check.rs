@@ -14,12 +14,12 @@ pub(crate) struct Contents {
     pub(crate) stamp: Option<Stamp>,
     /// The last times recorded in the delta.
     pub(crate) last: Option<Moments>,
-    /// When users were last seen unchanged before their first change in the delta, and their version after the last
-    /// change.
+    /// If users change in the delta: the last time they were seen unchanged before the first change, and their version
+    /// after the last change.
     pub(crate) users: Option<(Time, UsersVersion)>,
 }
 
-/// Checks the stamp among the records, and summarizes them.
+/// Summarizes the records, and checks the stamp record against the name.
 ///
 /// # Errors
 /// Describes the damage.

@@ -44,7 +44,7 @@ pub(super) struct Service {
     pub(super) transport: Transport,
     /// The URL of the bucket.
     pub(super) url: Url,
-    /// The server, if other servers may have a bucket of the same name.
+    /// The server. Only set if other servers may have a bucket of the same name.
     pub(super) server: Option<String>,
 }
 
@@ -101,7 +101,8 @@ impl Objects {
             let page = page.map_err(self.failed(Action::List))?;
             for object in page.result.objects {
                 let Some(name) = self.name(object.location.as_ref()).map(str::to_owned) else { continue };
-                // Timestamps may only have a resolution of seconds, and some servers list no ETags.
+                // The version combines the timestamp and the ETag: timestamps may only have a resolution of seconds,
+                // and some servers list no ETags.
                 let tag = crc32c::crc32c(object.e_tag.unwrap_or_default().as_bytes());
                 let version =
                     object.last_modified.timestamp_millis().cast_unsigned() ^ (u64::from(tag) << 32);
@@ -124,7 +125,8 @@ impl Objects {
             Ok(piece) => return Ok(piece),
             Err(error) => Failure::from(error),
         };
-        // An empty object has no first byte, and some servers return a small object whole.
+        // Retries without a range, because an empty object has no first byte, and some servers ignore the range for a
+        // small object.
         let is_empty =
             failure.refusal().is_some_and(|refusal| refusal.status == StatusCode::RANGE_NOT_SATISFIABLE);
         if at == 0 && (is_empty || matches!(failure, Failure::Unexpected(_))) {

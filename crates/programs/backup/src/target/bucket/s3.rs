@@ -69,7 +69,8 @@ fn bucket_url(profile: &Profile, endpoint: &Endpoint, bucket: &str) -> Result<St
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
     };
-    // An IP address has no subdomains, and the names of some old buckets are not valid in DNS.
+    // The bucket goes in the path if it cannot be a subdomain: an IP address has no subdomains, and the names of some
+    // old buckets are not valid in DNS.
     if !is_virtual || endpoint.is_address || !bucket.split('.').all(is_label) {
         return Ok(format!("{}/{bucket}", endpoint.url()));
     }

@@ -56,7 +56,7 @@ const PROXIES: [[&str; 4]; 2] = [
 /// Provider-specific processing of the requests and responses of `object_store`.
 #[async_trait]
 pub(super) trait Hook: Send + Sync {
-    /// Completes a request before each attempt. The request's body is one contiguous buffer.
+    /// Adjusts a request before each attempt. The request's body is one contiguous buffer.
     async fn prepare(&self, _request: &mut HttpRequest) -> Result<(), Failure> {
         Ok(())
     }

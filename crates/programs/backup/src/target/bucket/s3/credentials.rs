@@ -118,7 +118,7 @@ fn in_files(profile: &Profile) -> Result<Option<Arc<AwsCredential>>, String> {
 }
 
 impl Role {
-    /// The role of a web identity, of the container, or of the instance, whichever comes first.
+    /// The first role that is available: that of a web identity, of the container, or of the instance.
     fn find(
         profile: &Profile,
         region: &str,

@@ -58,7 +58,7 @@ impl Profile {
         Ok(profile)
     }
 
-    /// The first of the variables that is set, or else a setting of the files.
+    /// The first of the variables that is set, or else the setting `name` from the profile's files.
     pub(super) fn setting(&self, variables: &[&str], name: &str) -> Result<Option<&str>, String> {
         if let Some(value) = self.variables.first(variables)? {
             return Ok(Some(value));
