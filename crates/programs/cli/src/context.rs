@@ -126,7 +126,7 @@ impl Context {
         Ok(Some((name.to_owned(), password.to_owned())))
     }
 
-    /// Whether `flag` is on the command line, while `than` comes from the environment.
+    /// Whether the flag named `flag` was set on the command line, and the flag named `than` in the environment.
     fn is_nearer(&self, flag: &str, than: &str) -> bool {
         let from_variable = |name: &str| self.from_variables.contains(&name);
         self.flags.changed(flag) && !from_variable(flag) && from_variable(than)

@@ -44,7 +44,7 @@ impl Format {
     }
 }
 
-/// A row: its fields for JSON and YAML, and its cells for tables, where control characters are escaped.
+/// A row: its fields for JSON and YAML, and its cells for tables. Control characters in cells are escaped.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
     pub(crate) fields: Map<String, Value>,

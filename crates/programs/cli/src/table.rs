@@ -1,4 +1,5 @@
-//! Tables without frames, so that other tools can process them. On terminals, they have colours and fit the width.
+//! Tables without borders, so that other tools can process them. On a terminal, they are coloured and fitted to its
+//! width.
 
 use std::io::{self, IsTerminal};
 

@@ -38,8 +38,8 @@ pub enum DiscoveryError {
     Client(#[from] Error),
 }
 
-/// Registers the member `id` with the URLs `name=url,..` below `token`, and waits until all members have
-/// registered. Returns them in the format of `--initial-cluster`.
+/// Registers the member `id` and its URLs (`name=url,..`) under `token`, and waits until all members have registered.
+/// Returns them in the format of `--initial-cluster`.
 ///
 /// # Errors
 /// See [`DiscoveryError`]. If the service does not respond, the request is retried indefinitely, at least every 256 s.

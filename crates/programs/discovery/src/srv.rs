@@ -31,7 +31,7 @@ pub trait Names {
     /// Fails if there are none, or if no name server responds.
     async fn services(&self, name: &str) -> io::Result<Vec<Service>>;
 
-    /// The address of a host that etcd would use: see [`preferred`].
+    /// The address that etcd would use for a host: see [`preferred`].
     ///
     /// # Errors
     /// Like [`Names::services`].
@@ -253,7 +253,7 @@ mod tests {
         for _ in 0..queries {
             let mut query = [0; 512];
             let Ok((len, from)) = socket.recv_from(&mut query) else { return };
-            // The question follows the header of 12 bytes: labels, a zero, type and class.
+            // The question follows the 12-byte header, and consists of labels, a zero byte, the type and the class.
             let end = 12 + query[12..len].iter().position(|byte| *byte == 0).expect("a name ends") + 5;
             let kind = u16::from_be_bytes([query[end - 4], query[end - 3]]);
             let records: Vec<Vec<u8>> = match kind {

@@ -2,7 +2,8 @@
 
 use crate::{Finding, Metrics, Weight};
 
-/// Minimum number of samples for a quantile. With fewer, a slow start alone would be reported.
+/// Minimum number of samples for a quantile. With fewer, a few slow samples at startup would be
+/// enough to cause a finding.
 const SAMPLES_MIN: f64 = 1000.0;
 
 /// Checks disks, file descriptors, leader changes and old revisions.

@@ -51,7 +51,7 @@ impl Quorum {
         }
     }
 
-    /// The number of voting members that may still fail; 0 if the quorum is lost.
+    /// How many more voting members can fail without the quorum being lost; 0 if it is already lost.
     pub fn spare(&self) -> usize {
         self.answering.saturating_sub(self.needed)
     }

@@ -75,7 +75,7 @@ pub(crate) fn reason(error: &Error) -> Option<&str> {
     }
 }
 
-/// Prints the cause of an error when the command prints the error message itself. etcdctl logs such causes.
+/// Prints the cause of an error, for commands that print the error message themselves. etcdctl logs such causes.
 pub(crate) fn tell_reason(reason: Option<&str>) {
     if let Some(reason) = reason {
         tell(&format!("Warning: {reason}\n"));

@@ -6,7 +6,8 @@ use cmdline::words;
 
 use crate::fail::{Done, Failed};
 
-/// The exit code for a closed output pipe. Shells report the same code for programs killed by SIGPIPE, such as etcdctl.
+/// The exit code for a closed output pipe. Shells report the same code for programs killed by SIGPIPE, which is what
+/// happens to the original etcdctl.
 const CLOSED_PIPE: u8 = 141;
 
 /// Writes to standard output.

@@ -92,7 +92,7 @@ fn answer(program: &'static Program<Run>, words: &[String]) -> u8 {
     }
 }
 
-/// Runs bbolt's commands with the words after its name. Returns the exit code.
+/// Runs a bbolt command. `words` are the words after `bbolt`. Returns the exit code.
 pub fn run_bbolt(words: &[String]) -> u8 {
     crate::bbolt::run(words, &mut BufWriter::new(io::stdout().lock()), &mut io::stderr())
 }

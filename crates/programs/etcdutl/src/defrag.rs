@@ -30,7 +30,7 @@ const COMMIT_BYTES: u64 = 16 << 20;
 /// Defragments the database of a data directory that is not in use.
 ///
 /// # Errors
-/// With etcdutl's message. The file is unchanged then.
+/// With etcdutl's message. The file is then unchanged.
 pub(crate) fn defrag(data_dir: &str, patience: Patience, key: Key<'_>, log: Log) -> Result<(), Failure> {
     let path = dbfile::db_path(data_dir);
     let done = dbfile::check_there(&path)
@@ -150,7 +150,7 @@ fn not_etcds(name: &[u8]) -> BoltError {
 /// defragmented it.
 fn keep_owner(old: &Path, new: &Path) -> io::Result<()> {
     let about = fs::metadata(old)?;
-    // The directory's owner could replace the new file with a symlink to another user's file.
+    // Do not follow symlinks: the directory's owner could replace the new file with a symlink to another user's file.
     let file = rustix::fs::open(new, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
     fchown(file, Some(about.uid()), Some(about.gid()))
 }

@@ -1,10 +1,11 @@
 //! Offline tools for the files of a member that is not running.
 //!
-//! There are three command lines:
+//! There are four command lines:
 //! - [`run`] is etcdutl, with the output, exit codes and files of version 3.7.4.
 //! - `etcdutl bbolt ...` contains the read-only commands of bbolt's tool.
 //! - [`migrate_check`] reports what a data directory or snapshot contains, and what may surprise the operator
 //!   when another server uses it.
+//! - `mainstay repair` reports what a damaged data directory has lost.
 //!
 //! They are built on the crate `snapshots`.
 //!

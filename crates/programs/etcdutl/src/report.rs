@@ -30,7 +30,7 @@ pub(crate) enum Weight {
     Blocks,
 }
 
-/// A remark that the operator should know before another server uses the directory.
+/// Something that the operator should know before another server uses the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remark {
     pub(crate) weight: Weight,

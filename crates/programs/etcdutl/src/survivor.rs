@@ -32,7 +32,7 @@ pub struct Survivor {
     pub id: String,
     /// The cluster's id in hexadecimal.
     pub cluster: String,
-    /// All members of the cluster. Includes this survivor even if it is not a member.
+    /// All members of the cluster. Includes this survivor even if it was removed or has not finished joining.
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.
     pub terms: Vec<(u64, u64)>,

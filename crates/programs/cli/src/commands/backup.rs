@@ -47,7 +47,7 @@ impl From<Error> for Failed {
     }
 }
 
-/// Where the backup is, as the user wrote it. Commands that read accept both `--to` and `--from`.
+/// Where the backup is, as the user wrote it. Commands that read a backup accept either `--to` or `--from`.
 fn location(context: &Context) -> Done<&str> {
     let flags = &context.flags;
     match [flag::TO, flag::FROM].map(|name| flags.changed(name).then(|| flags.get(name))) {

@@ -1,7 +1,7 @@
 //! `debug`: writes an archive for a bug report.
 //!
-//! It contains the state and the load of the cluster, but no values. Keys are replaced by keyed hashes, with
-//! a different secret for each archive. From a log, it contains only fields that cannot include keys.
+//! It contains the state and the load of the cluster, but no values. Keys are replaced by keyed hashes, with a
+//! different secret for each archive. Logs are reduced to the fields that cannot contain keys.
 
 use std::{
     fs,
@@ -211,7 +211,8 @@ fn end_of_log(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// A line of the log, with numbers and the texts in [`LOG_TEXTS`] only; `None` if it is not JSON.
+/// Redacts a log line, keeping only numbers, booleans, nulls and the string fields named in [`LOG_TEXTS`]; `None` if
+/// the line is not JSON.
 fn plain_line(line: &str) -> Option<String> {
     let fields: Map<String, Value> = serde_json::from_str(line).ok()?;
     let kept = fields.into_iter().map(|(name, value)| match value {

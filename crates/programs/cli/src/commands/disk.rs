@@ -89,7 +89,7 @@ struct Scratch(PathBuf);
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // If this fails, the name of the file shows which program has left it.
+        // If this fails, the name of the file shows which program left it behind.
         let _ = std::fs::remove_file(&self.0);
     }
 }

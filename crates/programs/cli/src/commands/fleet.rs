@@ -76,7 +76,7 @@ impl Report {
 /// Checks all clusters of a file once, or serves the results as a page.
 ///
 /// # Errors
-/// If the file is invalid; without a message, if a cluster is red.
+/// If the file is invalid, or if a cluster is red. In the second case, the error has no message.
 pub(crate) async fn run(context: Context) -> Done {
     let clusters = file::read(context.arg(0), context.timeout())?;
     let address = context.flags.get(flag::LISTEN);

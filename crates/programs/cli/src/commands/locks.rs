@@ -1,7 +1,7 @@
 //! `lock` and `elect`.
 //!
 //! The client waits for servers without a time limit, except while it holds a lock. When the lease expires, the command
-//! is terminated immediately, and releasing a lock takes at most `--timeout`.
+//! is terminated immediately. Releasing a lock takes at most `--timeout`.
 
 mod ending;
 
@@ -41,7 +41,7 @@ async fn session(context: &Context, client: &Client) -> Done<Session> {
     Ok(Session::open(client, ttl).await?)
 }
 
-/// Waits for `work`, and prints the reason if that takes longer than a moment.
+/// Waits for `work`, and prints what it is waiting for if that takes longer than a moment.
 async fn patiently<T>(what: &str, work: impl Future<Output = T>) -> T {
     /// A free lock is acquired within this time.
     const MOMENT: Duration = Duration::from_secs(1);

@@ -132,7 +132,7 @@ fn check_urls(urls: &[String]) -> Done {
     }
 }
 
-/// A client URL for a member with this peer URL: the peer port minus one, or etcd's default port.
+/// A client URL for a member with this peer URL. Its port is the peer port minus one, or else etcd's default port.
 fn client_url(peer: &str) -> String {
     let peer = peer.trim_end_matches('/');
     let port = peer.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));

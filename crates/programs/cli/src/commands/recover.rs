@@ -186,9 +186,9 @@ pub(crate) async fn apply(context: Context) -> Done {
     output::one(context.format, row, plain)
 }
 
-/// Checks whether the old cluster is still running, by connecting to the other members. Two clusters side by side
-/// would each have their own clients. If a listener might be a member with newer data, returns a warning that
-/// `apply` must not ignore.
+/// Checks whether the old cluster is still running, by connecting to the other members. Two clusters side by side would
+/// each have their own clients. If a server that accepts the connection might be a member with newer data, returns a
+/// warning that `apply` must not ignore.
 ///
 /// # Errors
 /// When the old cluster has a leader, or another survivor has become a new cluster.

@@ -42,7 +42,7 @@ pub(super) async fn members(client: &Client) -> Done<Vec<Seen>> {
         asked.spawn(ask(member, settings.clone()));
     }
     let mut seen = asked.join_all().await;
-    // By name, with m2 before m10. Members without a name have not been started, and come last.
+    // Sorts by name, with m2 before m10. Members without a name have not been started, and come last.
     seen.sort_by_cached_key(|one| {
         let stem = one.name.trim_end_matches(|letter: char| letter.is_ascii_digit());
         (one.name.is_empty(), stem.to_owned(), one.name.len(), one.name.clone(), one.id)
@@ -95,7 +95,7 @@ impl State {
     }
 }
 
-/// The error for a command that no member has answered, if the reason is a lost quorum.
+/// The error to report if no member answered a command because the quorum is lost.
 pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
     /// This is short, because the command has already waited.
     const TIME: Duration = Duration::from_secs(1);

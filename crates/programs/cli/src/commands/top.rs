@@ -1,8 +1,8 @@
 //! `top`: shows the load of a cluster, and refreshes it.
 //!
-//! The state of members is read as by `status`, and their load from the page `/mainstay/top`. Members without
-//! that page, such as etcd members, only provide counts. Their load is the difference between two reads of
-//! their metrics.
+//! The state of members is read the same way as in `status`. Their load comes from the page `/mainstay/top`. Members
+//! without that page, such as etcd members, only provide counts. For those members, the load is the difference between
+//! two reads of their metrics.
 
 mod keyboard;
 

@@ -26,7 +26,7 @@ const PERF_TIME: Duration = Duration::from_secs(60);
 /// Maximum time for the clean-up.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A workload: its names; writes per second and clients for `perf`; keys and clients for `datascale`.
+/// A workload and its names. `perf` uses `writes` (per second) and `clients`; `datascale` uses `keys` and `clients`.
 struct Workload {
     names: &'static [&'static str],
     writes: u32,

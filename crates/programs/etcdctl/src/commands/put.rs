@@ -29,7 +29,7 @@ fn from_stdin() -> Option<Vec<u8>> {
 /// Builds the request from flags and arguments. `otherwise` reads the value if it is not an argument.
 ///
 /// # Errors
-/// When they contradict each other.
+/// When the flags and arguments contradict each other.
 pub(crate) fn request(
     flags: &Flags,
     args: &[String],

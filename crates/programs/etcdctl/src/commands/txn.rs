@@ -171,7 +171,7 @@ fn parse_compare(line: &str) -> Result<pb::Compare, String> {
     })
 }
 
-/// The parts of a comparison. After the first error, all parts are missing.
+/// The parts of a comparison. Parsing stops at the first error, and the remaining parts are `None`.
 #[derive(Default)]
 struct Parts {
     key: Option<Vec<u8>>,
@@ -224,7 +224,7 @@ mod tests {
             [some("put k \"one\n\ntwo\""), some("put l 1"), None]
         );
         assert_eq!(words("put k \"one\ntwo\"").unwrap(), ["put", "k", "one\ntwo"]);
-        // A backslash at the end of a line does not join the following operations.
+        // A backslash at the end of a line does not make the value swallow the operations that follow.
         let script = "put k \"one \\\ntwo\"\nput l 1\n\n";
         assert_eq!(lines(script), [some("put k \"one \\\ntwo\""), some("put l 1"), None]);
         assert!(words("put k \"one \\\ntwo\"").unwrap_err().contains("twice"));

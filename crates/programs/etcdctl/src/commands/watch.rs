@@ -101,7 +101,7 @@ fn read_lines() -> mpsc::Receiver<Result<String, std::io::Error>> {
     lines
 }
 
-/// Executes an interactive line. A new watch and its command are returned to the caller.
+/// Executes an interactive line. If the line asks for a new watch, returns the watch request and its command.
 async fn take_line(
     watches: &mut Watches,
     line: &str,

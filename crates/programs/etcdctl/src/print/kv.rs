@@ -182,8 +182,8 @@ fn txn_json(reply: &pb::TxnResponse) -> Result<String, Failed> {
     Ok(json.finish())
 }
 
-/// Formats a watch response like the struct in Go's client. It differs from the message: field names are
-/// capitalized, and empty fields are included.
+/// Formats a watch response like the struct in Go's client. That struct differs from the protobuf message: field names
+/// are capitalized, and empty fields are included.
 fn watch_json(reply: &pb::WatchResponse) -> Result<String, Failed> {
     let events = match reply.events.is_empty() {
         true => "null".to_owned(),

@@ -173,8 +173,8 @@ fn state_in(disk: &Arc<dyn Disk>, database: &Path) -> Result<State, Failure> {
     open_state(&dbfile::open(&LocalFile::on(Arc::clone(disk), database), For::ReadingCopy, None)?)
 }
 
-/// The directory of a log outside its default location. `None` for the default location, even if the user named it
-/// explicitly: the log is then replaced together with the `member` directory.
+/// The log's directory, if it is outside the default location. `None` for the default location, even if the user named
+/// it explicitly: the log is then replaced together with the `member` directory.
 ///
 /// # Errors
 /// When the directory cannot be exchanged separately: it has no name, or is elsewhere within the member's
@@ -210,7 +210,7 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     Ok(Some(named))
 }
 
-/// The error for files that no member can start with. `old` is the result of [`old_log`].
+/// The error for files that a member cannot be started from. `old` is the result of [`old_log`].
 fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathBuf>) -> Failure {
     let mut text = format!("no member can start on {}: {why}", database.display());
     if let Some(old) = old {

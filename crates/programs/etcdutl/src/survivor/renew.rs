@@ -3,8 +3,8 @@
 //!
 //! The slow steps use a temporary directory. The rest of the log is applied to a copy of the database, which then
 //! becomes the database of a new cluster, as in `snapshot restore`. Then the old and the new directory are swapped
-//! atomically. A crash therefore never leaves a data directory without `member`, in which a server would create an
-//! empty cluster. Some file systems need two renames; between them, servers refuse to start.
+//! atomically. A crash therefore never leaves the data directory without `member`; if it did, a server would create an
+//! empty cluster there. Some file systems need two renames; between them, servers refuse to start.
 
 use std::{
     fs, io,
@@ -208,8 +208,8 @@ fn exchange(new: &Path, old: &Path) -> Result<PathBuf, Failure> {
         // Some file systems cannot exchange two directories in one step.
         Err(error) if [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
             fs::rename(&aside, new).map_err(failed)?;
-            // After a power loss between the next two steps, the server finds the new member and refuses to create
-            // an empty cluster.
+            // After a power loss between the next two steps, the server finds the new member directory and refuses to
+            // create an empty cluster.
             sync_parent(new)?;
             sync_parent(old)?;
             fs::rename(old, &aside).map_err(failed)?;

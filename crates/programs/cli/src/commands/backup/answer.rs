@@ -1,4 +1,5 @@
-//! `backup show` and `backup verify`, and how all commands print whether a backup can be restored.
+//! `backup show` and `backup verify`. Also has the code that all commands use to print whether a backup can be
+//! restored.
 
 use backup::{Archive, Coverage, Depth, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
 use serde_json::{Value, json};
@@ -113,8 +114,8 @@ fn tell_damage(coverage: &Coverage) {
     }
 }
 
-/// Reads the whole backup. Any damage is recorded there, so that the writer and commands that read only a part of the
-/// backup know about it.
+/// Reads the whole backup. Any damage is recorded in the target, so that the writer and commands that read only a part
+/// of the backup know about it.
 pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     let (mut inspector, told) = (Inspector::new(target), ProgressPrinter::new());
     let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));

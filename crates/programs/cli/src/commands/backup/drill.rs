@@ -156,7 +156,7 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         target: target.clone(),
         until: Until::Newest,
         lineage: None,
-        // The revisions are kept, so that the hashes can be compared with those of the cluster.
+        // Revision numbers are not raised, so that the hashes can be compared with those of the cluster.
         keep_revisions: true,
         plan: None,
         member: NewMember {
@@ -199,7 +199,7 @@ fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &Drill
     ] {
         command.args([flag, value]);
     }
-    // Environment variables with flags are meant for the member that normally runs on this machine.
+    // `ETCD_*` variables set flags for the member that normally runs on this machine, not for the drill's member.
     let variables = std::env::vars_os().map(|(name, _)| name);
     variables.filter(|name| name.to_string_lossy().starts_with("ETCD_")).for_each(|name| {
         command.env_remove(name);

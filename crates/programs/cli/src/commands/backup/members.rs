@@ -1,4 +1,4 @@
-//! Asks the members that keep a backup whether it can be restored, for `status`, `doctor` and `fleet`.
+//! Asks the members that write backups whether the backup can be restored. Used by `status`, `doctor` and `fleet`.
 
 use std::time::Duration;
 

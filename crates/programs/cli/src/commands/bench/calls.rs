@@ -55,7 +55,7 @@ impl Caller {
         let settings = first.settings();
         let endpoint = Endpoint::parse(endpoint, settings.secure)?;
         let socket = client::connect(&endpoint, settings, b"h2").await?;
-        // The header table only takes static strings, and the program exits after this run.
+        // The header table only takes static strings. Leaking is fine, because the program exits after this run.
         let authority = if endpoint.socket.is_some() { "localhost" } else { &*endpoint.authority.leak() };
         let mut client = load_client::Client::new(socket, authority, endpoint.secure, load_client::WINDOW);
         if let Some(token) = first.token() {

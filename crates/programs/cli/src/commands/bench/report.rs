@@ -11,7 +11,7 @@ use crate::{
     output::{self, Row},
 };
 
-/// Above this CPU usage, in percent, requests have waited for this program rather than for the cluster.
+/// If this program's CPU usage exceeds this percentage, it was the bottleneck, rather than the cluster.
 const OWN_SHARE_MAX: f64 = 80.0;
 /// Shorter runs are not checked for this bottleneck, because the system counts CPU time in ticks.
 const JUDGED_FROM: Duration = Duration::from_millis(200);

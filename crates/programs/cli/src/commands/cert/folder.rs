@@ -1,5 +1,5 @@
-//! The directory with certificates and keys, `NAME.crt` and `NAME.key`, and for browsers `NAME.p12`. The authority has
-//! the name `ca`.
+//! The directory with certificates (`NAME.crt`), keys (`NAME.key`), and bundles for browsers (`NAME.p12`). The
+//! authority has the name `ca`.
 
 use std::{
     fmt,
@@ -159,7 +159,7 @@ impl Folder {
     /// kept: members need all authorities in a bundle, and clients may need the rest of a chain.
     ///
     /// # Errors
-    /// When the file cannot be read or written. It is unchanged then.
+    /// When the file cannot be read or written. In that case, it is left unchanged.
     pub(super) fn replace(&self, path: &Path, certificate: &str) -> Done {
         let old = tls::certificates(path).map_err(|error| Failed::new(error.to_string()))?;
         let others: String = old.iter().skip(1).map(|other| pem(other)).collect();

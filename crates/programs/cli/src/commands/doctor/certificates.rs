@@ -21,7 +21,7 @@ pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Findi
     Ok(())
 }
 
-/// The finding for a certificate that expires in this many seconds, if any.
+/// The finding, if any, for a certificate that expires in this many seconds.
 fn judge(member: String, seconds: i64) -> Option<Finding> {
     let (weight, what) = match seconds.div_euclid(DAY) {
         ..0 => (Weight::Fail, "the certificate has expired".to_owned()),

@@ -86,7 +86,8 @@ async fn in_time<T: Send + 'static>(
     }
 }
 
-/// The modification time of the newest snapshot in a directory, and with `descends` in its direct subdirectories.
+/// The modification time of the newest snapshot in a directory. If `descends` is set, its direct subdirectories are
+/// searched too.
 fn newest(directory: &Path, descends: bool) -> io::Result<Option<SystemTime>> {
     let mut found = None;
     for entry in fs::read_dir(directory)? {

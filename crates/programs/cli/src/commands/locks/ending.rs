@@ -1,7 +1,7 @@
 //! Terminates a command that has lost its lock, along with the processes that it has started.
 //!
-//! They are found by parent process id. A separate process group would be simpler, but the command could then
-//! neither read from the terminal nor be interrupted there.
+//! Those processes are found by their parent process id. A separate process group would be simpler, but the command
+//! could then neither read from the terminal nor be interrupted there.
 
 use std::{
     io,

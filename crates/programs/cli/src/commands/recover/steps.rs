@@ -152,7 +152,8 @@ fn start(member: &Peer, data_dir: &str) -> String {
     command
 }
 
-/// The URL on which a member listens for an advertised URL. A host name may refer to any address of the machine.
+/// The listen URL that corresponds to an advertised URL. A host name becomes `0.0.0.0`, because it may refer to any
+/// address of the machine.
 fn listened(url: &str) -> String {
     match config::Url::parse(url) {
         Ok(parsed) if !parsed.is_bindable() => format!("{}://0.0.0.0:{}", parsed.scheme(), parsed.port()),

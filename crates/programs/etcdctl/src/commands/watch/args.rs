@@ -37,8 +37,8 @@ impl Options {
     }
 }
 
-/// Parses a command line: its words, the arguments that remain without flags, and the range from environment
-/// variables.
+/// Parses a command line. `line` has all its words, `args` the words that remain once flags are removed, and
+/// `variables` the range from environment variables.
 pub(super) fn from_line(line: &[String], args: &[String], variables: &[String]) -> Result<Asked, String> {
     let begin = line.iter().position(|word| word == "watch").map_or(0, |at| at + 1);
     let raw = &line[begin..];

@@ -39,7 +39,7 @@ fn action_name(action: Action) -> &'static str {
     }
 }
 
-/// The name in JSON, and the reason why a key is not written.
+/// The outcome's name in JSON, and the reason why a key is not written.
 fn outcome_name(outcome: Outcome) -> (&'static str, &'static str) {
     match outcome {
         Outcome::Pending => ("pending", ""),
