@@ -107,7 +107,7 @@ func (u *undoing) compact() {
 	u.must(u.c.KV.Compact(u.ctx, &pb.CompactionRequest{Revision: newest(u.t, u.c), Physical: true}))
 }
 
-// undone is a process of `mainstay undo`, and its JSON output when it has ended.
+// undone holds a `mainstay undo` process and, once it has exited, its JSON output.
 type undone struct {
 	cmd            *exec.Cmd
 	stdout, stderr bytes.Buffer

@@ -29,9 +29,9 @@ const (
 	// perConnection is the maximum memory for each connection that has not authenticated yet, and
 	// slackBytes is what the process may use in addition.
 	perConnection, slackBytes = 64 << 10, 48 << 20
-	// samples is the number of timed calls of well-behaved clients. quietSamples is used with a
-	// release build on an idle machine (BADINPUT_QUIET). It is so large that the calls before the
-	// server recognises an attack are less than one percent.
+	// samples is the number of timed calls of well-behaved clients. quietSamples is used with a release
+	// build on an idle machine (BADINPUT_QUIET). It is large enough that less than one percent of the
+	// calls are made before the server recognises an attack.
 	samples, quietSamples = 2000, 10000
 	// patience limits the time for these calls, because each may wait for a CPU on a busy machine. With
 	// fewer than `enough` samples, the 99th percentile has no meaning.
@@ -118,8 +118,8 @@ func attackUntilEnd(ctx context.Context, addr string, attack attack, begun chan<
 }
 
 // TestAbuse runs attacks that cost the attacker little and the server much, and that need no
-// authentication. Well-behaved clients must not be delayed much more than on a machine that is
-// equally busy.
+// authentication. Well-behaved clients must not be delayed much more than they are on an equally busy
+// machine without an attack.
 func TestAbuse(t *testing.T) {
 	for name := range attacks {
 		t.Run(name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func measureDuring(t *testing.T, s *harness.Server, name string) (p99 time.Durat
 	return p99, grown, rounds
 }
 
-// TestCancels is not an attack, but a busy client that cancels a thousand calls a second on one
+// TestCancels simulates not an attack but a busy client that cancels a thousand calls a second on one
 // connection. Each of its calls is reset, and none may fail for another reason.
 func TestCancels(t *testing.T) {
 	const rate, seconds = 1000, 5
@@ -259,8 +259,8 @@ func TestCrowd(t *testing.T) {
 			t.Logf("p99 %v before, %v beside %d connections, %d KiB more", before, during, count, grown>>10)
 			judge(t, before, during, grown, count)
 			if secure || name == "half a big header" {
-				// The server must close the connection soon. Without TLS, clients have a minute for the
-				// start of their first request.
+				// The server must close the connection soon. The other cases are not checked: without TLS,
+				// a client has a minute to start its first request.
 				_ = conns[0].SetReadDeadline(time.Now().Add(30 * time.Second))
 				if _, err := io.Copy(io.Discard, conns[0]); err != nil && !strings.Contains(err.Error(), "reset") {
 					t.Errorf("it is still open: %v", err)
@@ -321,7 +321,8 @@ func resident(t *testing.T, s *harness.Server) int {
 	return bytes
 }
 
-// raiseLimit allows this process and its children to have this number of connections.
+// raiseLimit raises the limit on open files, so that this process and its children can hold count
+// connections.
 func raiseLimit(t *testing.T, count int) {
 	t.Helper()
 	var limit syscall.Rlimit

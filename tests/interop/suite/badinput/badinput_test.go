@@ -26,7 +26,7 @@ const (
 	exact aspect = iota
 	// statusOnly ignores the text, because it comes from upstream's libraries.
 	statusOnly
-	// staysWell ignores the reply. The server must only answer the next valid request.
+	// staysWell ignores the reply. The server only has to answer the next valid request.
 	staysWell
 )
 

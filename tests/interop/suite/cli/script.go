@@ -35,7 +35,7 @@ type command struct {
 	// until is for commands that do not exit on their own. Once the output contains this text, the
 	// command is interrupted.
 	until string
-	// capture is the name under which the first group of pattern's match in the output is stored.
+	// capture is the name under which the text matched by the first group of pattern is stored.
 	capture string
 	pattern *regexp.Regexp
 	// alarm raises an alarm on the server before the command runs.
@@ -179,8 +179,8 @@ var normalisation = []struct {
 	{regexp.MustCompile(`remaining\(\d+s\)`), "remaining(N)"},
 	{regexp.MustCompile(`"ttl":\d+`), `"ttl":N`},
 	{regexp.MustCompile(`"TTL" : \d+`), `"TTL" : N`},
-	// The speed of the machine, and the progress bar. With etcdctl 3.4, the bar may be printed
-	// before the next line.
+	// These patterns hide the progress bar and output that depends on the speed of the machine.
+	// With etcdctl 3.4, the bar may be printed before the next line.
 	{regexp.MustCompile(`Compacting with revision \d+\n?`), ""},
 	{regexp.MustCompile(`\r?[ \t]*\d+ / \d+ [^\r\n]*[\r\n]*`), ""},
 	{regexp.MustCompile(`PASS: Throughput is \d+ writes/s`), "PASS: Throughput"},

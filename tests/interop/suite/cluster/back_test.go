@@ -45,7 +45,8 @@ func TestBackTo36Emulated(t *testing.T) {
 	g.takeOver(l, h, old, target)
 	g.reaches("3.6.0", "3.6.0", "")
 
-	// Restarts all members with the target at once, so that each must rely on its own directory.
+	// Restart all members at once with the target binary, so that each must rely on its own
+	// directory.
 	for _, s := range g.Members {
 		s.Kill()
 	}
@@ -86,8 +87,9 @@ func (g *group) takeOver(l *load, h *hashes, old, target harness.Binary) {
 	}
 }
 
-// reaches waits until every member reports this cluster version, this storage version, and this
-// target of a downgrade (empty without one). The cluster version is read from the /version page.
+// reaches waits until every member reports the given cluster version, storage version and downgrade
+// target (empty if no downgrade is in progress). The cluster version is read from the /version
+// page.
 func (g *group) reaches(cluster, storage, target string) {
 	g.Helper()
 	for _, s := range g.Members {

@@ -20,7 +20,7 @@ const (
 	// callPause is the pause between two calls of one client. Without it, members of etcd cannot
 	// keep up on two cores, and refuse requests for minutes.
 	callPause = 5 * time.Millisecond
-	// shownErrors limits the number of printed errors when the service fails for a long time.
+	// shownErrors limits how many errors are printed if the service fails for a long time.
 	shownErrors = 10
 )
 

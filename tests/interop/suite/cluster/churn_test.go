@@ -112,9 +112,9 @@ func (g *group) refusals() {
 	}
 }
 
-// refusedWith repeats a request until the expected error is returned. A leader of etcd discards a
+// refusedWith repeats a request until the expected error is returned. An etcd leader discards a
 // change if an earlier one is not applied yet. A Mainstay follower then returns a timeout after seven
-// seconds, and a follower of etcd never answers.
+// seconds, and an etcd follower never answers.
 func (g *group) refusedWith(s *harness.Server, want string, do func(context.Context) error) {
 	g.Helper()
 	for g.ctx.Err() == nil {

@@ -1,5 +1,4 @@
-// Package cluster tests clusters whose members are both upstream's server and the server under
-// test.
+// Package cluster tests clusters that mix upstream's server with the server under test.
 package cluster
 
 import (
@@ -240,8 +239,8 @@ func TestKillEachMember(t *testing.T) {
 	})
 }
 
-// TestSnapshotToFollower stops a member for so long that it needs a snapshot. Each of the other
-// members sends one as the leader.
+// TestSnapshotToFollower stops a member for so long that it needs a snapshot. It does so for each
+// member in turn, each time with a different leader.
 func TestSnapshotToFollower(t *testing.T) {
 	args := []string{"--snapshot-count=50", "--snapshot-catchup-entries=10"}
 	eachMix(t, args, func(g *group, bins []harness.Binary) {

@@ -25,10 +25,10 @@ const (
 	hashWait = 5 * time.Second
 )
 
-// hashes compares HashKV of all members while other clients write. It compares each multiple of
-// [hashEvery] once every member has reached it, and the revisions around each compaction. It runs
-// the compactions itself, after the comparisons, so that no multiple is compacted too early. It
-// waits for members that are down.
+// hashes compares HashKV of all members while other clients write. It compares them at each revision
+// that is a multiple of [hashEvery], once every member has reached it, and at the revisions around each
+// compaction. It runs the compactions itself, after the comparisons, so that no multiple is compacted
+// too early. It waits for members that are down.
 type hashes struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
@@ -74,8 +74,9 @@ func (g *group) compareHashes() *hashes {
 	return h
 }
 
-// agreeNow compares the members in their current state. If a background comparison runs, it waits
-// for its next results, because compactions would disturb a direct comparison.
+// agreeNow compares the members in their current state. If the background comparison is running,
+// agreeNow waits for its next result instead, because its compactions would disturb a direct
+// comparison.
 func (g *group) agreeNow() {
 	g.Helper()
 	if g.hashes == nil {
@@ -244,7 +245,7 @@ func sameAt(compacted int64) judgement {
 	}
 }
 
-// sameOf expects correct hashes at the revision of a compaction itself. Members that ran the compaction
+// sameOf judges the hashes at the exact revision of a compaction. Members that ran the compaction
 // return the cached hash of the revisions since the previous compaction. Members that were restarted or
 // received a snapshot since then calculate it from the remaining data.
 func sameOf(previous, compacted int64) judgement {

@@ -28,7 +28,8 @@ func TestHashes(t *testing.T) {
 				g.must(g.Members[i].Pause())
 				l.await(g, 100)
 				g.must(g.Members[i].Resume())
-				// Otherwise the next leader could send this member a snapshot, which would delay the next snapshot.
+				// Wait until the member has caught up. Otherwise the next leader could send it a snapshot and then
+				// keep the whole log for a while, which would delay the snapshot that the next round needs.
 				g.caughtUp(g.Members[i].Client(t))
 			}
 			h.await(g, *thousandsFlag)

@@ -144,7 +144,7 @@ func (l *load) write(ctx context.Context, t testing.TB, id int) {
 	}
 }
 
-// spin changes a key that is changed all the time. The outcome is not checked.
+// spin puts or deletes one of a few keys under spinPrefix. The outcome is not checked.
 func spin(ctx context.Context, c *harness.Client, id, n int) {
 	ctx, cancel := context.WithTimeout(ctx, putWait)
 	defer cancel()

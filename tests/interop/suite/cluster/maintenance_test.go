@@ -163,8 +163,8 @@ func TestMaintenanceKeepsHistory(t *testing.T) {
 	manual.isFull()
 }
 
-// TestMaintenanceForOthers clears the alarm of a member without --auto-maintenance, but only once that
-// member has space.
+// TestMaintenanceForOthers checks that a member with --auto-maintenance clears the alarm of a member without
+// it, but only once that member has space.
 func TestMaintenanceForOthers(t *testing.T) {
 	t.Parallel()
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {

@@ -23,7 +23,7 @@ func TestMigration(t *testing.T) {
 }
 
 // TestMigrationFrom36 migrates a cluster from etcd 3.6 to the target. Before that, two members are
-// switched to the target and back, which needs no downgrade while a member of 3.6 remains.
+// switched to the target and back, which needs no downgrade while a 3.6 member remains.
 func TestMigrationFrom36(t *testing.T) {
 	old, target := harness.MustEtcd(t, "3.6"), harness.MustTarget(t)
 	g := start(t, []string{"--snapshot-count=100"}, old, old, old)
@@ -57,10 +57,10 @@ func (g *group) replaceBinaries(service *service, bin harness.Binary) {
 
 // replaceBinary replaces the binary of one member while clients send requests.
 //
-// While a leader of etcd transfers its leadership, it silently drops requests that followers
-// forward to it, and their clients time out. If the member is such a leader, the leadership is
-// therefore transferred first, and errors during the transfer are excused. Mainstay is stopped
-// directly, and no errors are excused.
+// While an etcd leader transfers its leadership, it silently drops requests that followers forward to
+// it, and their clients time out. If the member is such a leader, the leadership is therefore
+// transferred first, and errors during the transfer are excused. Mainstay is stopped directly, and no
+// errors are excused.
 func (g *group) replaceBinary(service *service, i int, bin harness.Binary) {
 	g.Helper()
 	service.await(g, 200)

@@ -55,9 +55,9 @@ func (g *group) journey(service *service, target harness.Binary, rounds int) {
 	g.reaches("3.6.0", "3.6.0", "")
 }
 
-// TestBeside35 joins a new cluster of etcd 3.5, whose log still contains the first entry. It must
-// keep working when the 3.5 member restarts, because that member publishes its name through the v2
-// API each time.
+// TestBeside35 adds the target to a new etcd 3.5 cluster, whose log still contains the first entry.
+// The target must keep working when the 3.5 member restarts, because that member publishes its name
+// through the v2 API each time.
 func TestBeside35(t *testing.T) {
 	t.Parallel()
 	old, target := harness.MustEtcd(t, "3.5"), harness.MustTarget(t)

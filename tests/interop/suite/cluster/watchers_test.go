@@ -25,11 +25,11 @@ const (
 	// leaseTTL is the shortest TTL in seconds if there are few leases. TTLs range up to twice the
 	// shortest one. granters is the number of clients that create leases at the same time.
 	leaseTTL, granters = 6, 16
-	// installTries is the maximum number of pauses until the paused member needs a snapshot.
+	// installTries is how many times a member is paused, at most, to make it need a snapshot.
 	installTries = 8
-	// bulkBytes is the size of the values that a paused member misses, and bulk is their number.
-	// Together they are larger than the buffers of the connections, and 16 times as many are larger
-	// than the queue of a Mainstay leader.
+	// bulkBytes is the size of each value that a paused member misses, and bulk is their number. In
+	// total they exceed the connection buffers, and 16 times as many exceed the queue of a Mainstay
+	// leader.
 	bulkBytes, bulk = 64 << 10, 200
 )
 

@@ -76,7 +76,7 @@ func TestTooManyOperations(t *testing.T) {
 	})
 }
 
-// An allocator that reserves all that the limit allows leaves nothing for the stacks of threads.
+// If the allocator reserved all the memory that the limit allows, none would be left for thread stacks.
 func TestStartsUnderACapJustAboveAGibibyte(t *testing.T) {
 	t.Parallel()
 	for _, mib := range []int{1100, 1200} {
@@ -243,7 +243,8 @@ func (r *run) term() uint64 {
 	return reply.RaftTerm
 }
 
-// judge compares an answer with etcd's. In a measurement, it accepts replies and the refusals of stated limits.
+// judge compares an answer with etcd's. In a measurement, it accepts any reply, and any refusal that is due to a
+// stated limit.
 func (r *run) judge(request Request, ours answer, watches []*pb.WatchCreateRequest) {
 	isLimit := func(text string) bool { return r.etcd == nil && strings.HasPrefix(text, "mainstay: ") }
 	refusal := status.Convert(ours.err)

@@ -53,7 +53,7 @@ func Probe(ctx context.Context, task Task, work func()) (waits Waits, err error)
 		return waits, err
 	}
 	reports := json.NewDecoder(output)
-	// The first report says that the probes run, and the end of their input stops them.
+	// The first report signals that the probes are running. Closing their input stops them.
 	if err = reports.Decode(&waits); err == nil {
 		work()
 		err = errors.Join(input.Close(), reports.Decode(&waits))

@@ -18,7 +18,7 @@ type Raw struct {
 	Len   int
 }
 
-// AsRaw is the option of a call whose replies are received into a *Raw.
+// AsRaw is a call option that makes the call receive its replies into a *Raw.
 var AsRaw = grpc.ForceCodecV2(rawCodec{})
 
 type rawCodec struct{}

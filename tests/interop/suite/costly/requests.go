@@ -109,13 +109,13 @@ func Reads(d Data) []Request {
 		}
 	}
 
-	// The same pair again and again, until the reply is as large as all pairs.
+	// Read the same pair repeatedly, until the reply is as large as all pairs together.
 	gets := slices.Repeat([]*pb.RequestOp{get(&pb.RangeRequest{Key: Key(0)})}, min(64, max(1, d.Within(replyBytesMax)/16)))
 	all = append(all, txn("nested txns: gets of one key", nil, slices.Repeat([]*pb.RequestOp{nested(gets...)}, 16)...))
 	counts := slices.Repeat([]*pb.RequestOp{get(&pb.RangeRequest{Key: First, RangeEnd: End, CountOnly: true})}, 16)
 	all = append(all, txn("nested txns: counts", nil, slices.Repeat([]*pb.RequestOp{nested(counts...)}, 16)...))
 
-	// Spread over all keys, so that few of the values are in memory.
+	// Spread the puts over all keys, so that few of the values are in memory.
 	var keeps []*pb.RequestOp
 	for n, count := 0, min(128, d.Keys); n < count; n++ {
 		keeps = append(keeps, put(&pb.PutRequest{Key: Key(n * (d.Keys / count)), IgnoreValue: true, PrevKv: true}))
@@ -126,7 +126,7 @@ func Reads(d Data) []Request {
 
 	all = append(all, txn("writing txn: 32 compares of versions", compares(32, pb.Compare_VERSION), write()))
 	if large {
-		// A write that takes longer than 7 s times out, also in etcd.
+		// Limit the range, because a write that takes longer than 7 s times out, as it does in etcd.
 		some := compares(1, pb.Compare_VALUE)
 		some[0].RangeEnd = Key(d.Within(replyBytesMax))
 		return append(all, txn("read-only txn: a compare of values", compares(1, pb.Compare_VALUE)),

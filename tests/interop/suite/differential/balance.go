@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// catchUp is the percentage of steps that are chosen for the rarest feature.
+// catchUp is the percentage of steps that are chosen in order to produce the rarest feature.
 const catchUp = 50
 
 // balance learns from earlier steps which choices of the menu produce which features.

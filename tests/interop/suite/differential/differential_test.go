@@ -43,7 +43,8 @@ var serverArgs = []string{
 	"--heartbeat-interval=10",
 	"--election-timeout=1000",
 	"--watch-progress-notify-interval=250ms",
-	// Never used for connections. With the same URL for both servers, their member lists are equal.
+	// This URL is never used for connections. Both servers get the same one, so that their member
+	// lists are equal.
 	"--advertise-client-urls=http://127.0.0.1:2379",
 }
 
@@ -57,14 +58,14 @@ func TestSelf(t *testing.T) {
 	compare(t, harness.MustEtcd(t, "3.7"), min(*stepsFlag, 2500))
 }
 
-// TestAuthDifferential compares both servers with authentication enabled and requests of many
-// users. Tokens are simple ones.
+// TestAuthDifferential compares both servers with authentication enabled and requests from many
+// users. It uses simple tokens.
 func TestAuthDifferential(t *testing.T) {
 	compareUsers(t, harness.MustTarget(t), *stepsFlag)
 }
 
-// TestAuthDifferentialSigned does the same with signed tokens, which every change of users or roles
-// invalidates.
+// TestAuthDifferentialSigned does the same with signed tokens, which are invalidated by every
+// change to users or roles.
 func TestAuthDifferentialSigned(t *testing.T) {
 	compareUsers(t, harness.MustTarget(t), *stepsFlag/2, signedTokens(t))
 }

@@ -8,7 +8,7 @@
 // Watches are compared differently. Each side has a tap, which is a watch on all keys. The events
 // that each watcher must receive are calculated from the tap of the reference (history.go).
 //
-// Some inputs are excluded because they crash upstream's server: the compaction of a revision in
-// which a key was deleted and put again, a transaction with both a delete with range_end "\0" and a
-// put with ignore_value or ignore_lease, and undefined alarm actions.
+// Some inputs are excluded because they crash upstream's server: compacting a revision in which a
+// key was deleted and put again; a transaction that combines a delete with range_end "\0" and a put
+// with ignore_value or ignore_lease; and undefined alarm actions.
 package differential

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// differencesMax is the number of different kinds of differences after which a run ends, because
-// later ones are usually consequences of the first.
+// differencesMax ends a run once it has found this many kinds of difference, because later ones are
+// usually consequences of the first.
 const differencesMax = 8
 
 // settleEvery is the number of steps between two comparisons of all watchers.
@@ -47,7 +47,7 @@ type driver struct {
 	// compared is the number of compared changes in the two histories.
 	compared int
 	index    int
-	// done contains the steps that have run, for the search for a shorter sequence.
+	// done contains the steps that have run. They are the input of the search for a shorter sequence.
 	done []step
 }
 
@@ -157,9 +157,9 @@ func eventsOf(changes []change) []*mvccpb.Event {
 	return out
 }
 
-// settle waits until every watcher on both sides has received its events, and compares them with
-// the history of the reference. It reports whether it had to replace a stream, because the events
-// of a watcher were compacted before it received them.
+// settle waits until every watcher on both sides has received its events, and compares them with the
+// history of the reference. It reports whether a stream had to be replaced because events were
+// compacted before a watcher received them.
 func (d *driver) settle() (replaced bool, err error) {
 	for n, sl := range d.gen.slots {
 		overtaken := false
@@ -249,11 +249,11 @@ func (d *driver) settleWatcher(s *side, n int, id int64, w *watcher, want []*mvc
 	return false, nil
 }
 
-// catchUpTime is the time that a watcher that starts at an old revision may need to find that there are
-// no events for it. There is no way to observe when it is finished.
+// catchUpTime is how long a watcher starting at an old revision may need to catch up if it has no
+// events to receive. There is no way to observe when it has finished.
 const catchUpTime = 250 * time.Millisecond
 
-// beforeCompaction waits for watchers that catch up, so that a compaction rarely removes their
+// beforeCompaction waits for watchers that are catching up, so that a compaction rarely removes their
 // events. [driver.settle] handles the remaining cases.
 func (d *driver) beforeCompaction(st step) {
 	u, ok := st.(unary)

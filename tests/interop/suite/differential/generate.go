@@ -241,8 +241,8 @@ var specialKeys = []string{
 // manyKeys is the number of ordinary keys.
 const manyKeys = 60
 
-// key returns one of a small number of keys, so that requests often use the same ones. It is rarely
-// empty.
+// key returns one of a small number of keys, so that requests often use the same ones. Occasionally
+// the key is empty.
 func (g *generator) key() []byte {
 	switch n := g.rng.IntN(200); {
 	case n == 0:

@@ -114,7 +114,7 @@ func (g *generator) planAuthPhase() {
 		plan("UserChangePassword", &pb.AuthUserChangePasswordRequest{Name: user, Password: password})
 	}
 	plan("RoleAdd", &pb.AuthRoleAddRequest{Name: "root"})
-	// Recreates the role without its permissions, because upstream does not define the order of
+	// Recreate the role without its permissions, because upstream does not define the order of
 	// several permissions with the same key.
 	plan("RoleDelete", &pb.AuthRoleDeleteRequest{Role: "r1"})
 	plan("RoleAdd", &pb.AuthRoleAddRequest{Name: "r1"})

@@ -32,8 +32,8 @@ func (g *generator) delete() planned {
 	return g.call(mDelete, g.deleteRequest(4), "DeleteRange")
 }
 
-// deleteRequest returns a random delete. wide is the percentage that get an arbitrary range end,
-// which may cover all keys. It is small, because an empty store tests little.
+// deleteRequest returns a random delete. wide is the percentage of deletes that get an arbitrary
+// range end, which may cover all keys. It is small, because an empty store tests little.
 func (g *generator) deleteRequest(wide int) *pb.DeleteRangeRequest {
 	r := &pb.DeleteRangeRequest{Key: g.key(), PrevKv: g.marked(30, "delete/prev_kv")}
 	switch {
@@ -127,7 +127,7 @@ func (g *generator) filters(r *pb.RangeRequest) {
 // compact plans a compaction. A background compaction is often followed by a physical one at the same
 // revision. The physical one fails, but only after the background one has finished.
 func (g *generator) compact() planned {
-	// Chooses a revision in the older half, so that most of the history remains.
+	// Choose a revision in the older half, so that most of the history remains.
 	rev := g.compacted + 1 + g.rng.Int64N(max((g.rev-g.compacted)/2, 1))
 	switch n := g.rng.IntN(100); {
 	case n < 18:

@@ -16,8 +16,8 @@ const usersSteps = 400
 // strangers are unknown users with invalid tokens.
 var strangers = map[string]string{"stranger": "abcdefghijklmnop.1", "nonsense": "nonsense", "empty": "", "bearer": "Bearer abc.1"}
 
-// aboutUsers makes the run test users: authentication is enabled most of the time, and every
-// request comes from a user.
+// aboutUsers turns the run into a test of users: authentication is enabled most of the time, and
+// every request comes from a user.
 func (g *generator) aboutUsers() {
 	g.usersOnly = true
 	g.leftOut = append(g.leftOut, "watch", "restart", "health", "unknown")

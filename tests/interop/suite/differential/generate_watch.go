@@ -27,8 +27,8 @@ type watcher struct {
 	at int
 	// requested is the start_revision of the request.
 	requested int64
-	// cutOff is the compacted revision if the watcher began below it, and otherwise 0. Such a
-	// watcher must receive only a cancellation that contains this revision.
+	// cutOff is the compacted revision if the watcher began below it, and otherwise 0. A watcher
+	// that began below it must receive only a cancellation that contains this revision.
 	cutOff int64
 	// mayCancel is the revision of a compaction that may have removed events before the watcher
 	// received them, or 0.
@@ -113,8 +113,8 @@ func (g *generator) watchRequest(n int) *pb.WatchCreateRequest {
 	return r
 }
 
-// partedPuts is the number of puts with values near the request limit that together exceed the
-// maximum size of a reply, which is the limit plus 512 KiB.
+// partedPuts is a number of puts, each near the request limit, that is enough to exceed the maximum
+// size of a reply (the request limit plus 512 KiB).
 const partedPuts = 12
 
 // watchInParts plans a watch of a history that is so large that the reply is split into fragments.

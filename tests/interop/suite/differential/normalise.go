@@ -19,7 +19,7 @@ type rule int
 const (
 	// sameSign requires both values to be zero (or empty), or both to be non-zero.
 	sameSign rule = iota + 1
-	// withinOne permits a difference of one, for seconds that may pass between the two calls.
+	// withinOne permits a difference of one, because a second may pass between the two calls.
 	withinOne
 	// anyOrder is for lists whose order is undefined.
 	anyOrder
@@ -30,8 +30,8 @@ const (
 // normalisation lists all fields that need not be equal. Cluster and member ids are not included:
 // both sides announce the same URLs and token, so their ids must be equal.
 //
-// Some values differ even between two runs of upstream: the order of alarms, which are stored in a
-// hash map, the spaces in some error texts, which Go's protobuf library varies between builds, and
+// Some values differ even between two runs of upstream: the order of alarms (they are stored in a
+// hash map), the spaces in some error texts (Go's protobuf library varies them between builds), and
 // random tokens.
 var normalisation = map[protoreflect.FullName]rule{
 	"etcdserverpb.ResponseHeader.raft_term":        sameSign,
@@ -160,8 +160,8 @@ func short(v protoreflect.Value) string {
 	return text[:min(len(text), 4*shortMax)]
 }
 
-// untie removes differences between replies that are permitted when several sort values are equal:
-// their order, and which of them a limit excludes.
+// untie removes the differences that are permitted when several keys have the same sort value: the
+// order of those keys, and which of them a limit excludes.
 func untie(req, reply proto.Message) {
 	switch reply := reply.(type) {
 	case *pb.RangeResponse:

@@ -122,8 +122,8 @@ func (k keepAlive) run(ctx context.Context, s *side) outcome {
 
 func (k keepAlive) String() string { return fmt.Sprintf("LeaseKeepAlive{ID:%d}", k.id) }
 
-// sequence executes several calls and compares all replies. A link can fill its request from
-// earlier replies, for ids that each server chooses freely.
+// sequence executes several calls and compares all replies. A call can copy values from earlier
+// replies into its request, which is needed for ids that each server chooses freely.
 type sequence struct {
 	title string
 	calls []link

@@ -296,7 +296,7 @@ func (w *watchStream) forbidProgress() {
 	}
 }
 
-// faults returns and resets the violated rules, and control replies that were not requested.
+// faults returns and clears the recorded faults: rule violations and unrequested control replies.
 func (w *watchStream) faults() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

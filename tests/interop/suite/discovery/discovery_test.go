@@ -48,7 +48,7 @@ func put(ctx context.Context, t *testing.T, c *harness.Client, key, value string
 	}
 }
 
-// foundEachOther checks that all members are in the same cluster under their names.
+// foundEachOther checks that all members are in the same cluster, and that it lists them by name.
 func foundEachOther(ctx context.Context, t *testing.T, cluster *harness.Cluster) {
 	t.Helper()
 	var names []string

@@ -98,7 +98,7 @@ func TestProxiesByDNS(t *testing.T) {
 				wait(ctx, t, text)
 			}
 			for {
-				// Waits until the port is open, because a client that is refused waits a second
+				// Wait until the port is open, because a client that is refused waits a second
 				// before it tries again.
 				if conn, err := net.Dial("tcp", addr); err == nil {
 					_ = conn.Close()

@@ -26,8 +26,8 @@ const (
 	fails  = "fail"
 )
 
-// does changes the state of the disk from its next sync on. A sync that is stalled continues when
-// the disk works again.
+// does sets how the disk behaves, starting with its next sync. A sync that is stalled continues
+// when the disk works again.
 func (d disk) does(what string) {
 	d.t.Helper()
 	// The file is replaced atomically, because the member may read it at any time.
@@ -40,7 +40,7 @@ func (d disk) does(what string) {
 	}
 }
 
-// disks returns n working disks, and the places that make members use them.
+// disks returns n working disks, and for each a [harness.Place] that makes a member use it.
 func disks(t *testing.T, n int) ([]disk, []harness.Place) {
 	t.Helper()
 	dir := t.TempDir()

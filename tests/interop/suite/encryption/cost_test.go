@@ -162,8 +162,8 @@ func BenchmarkRotationCost(b *testing.B) {
 	}
 }
 
-// steady puts at fixed times while a function runs. It returns the milliseconds from when each put
-// was due until its reply.
+// steady sends puts on a fixed schedule while a function runs. It returns the milliseconds from when
+// each put was due until its reply.
 func steady(t testing.TB, c *harness.Client, during func()) (took []float64) {
 	const rate, workers = 2000, 50
 	ctx, stop := context.WithCancel(t.Context())

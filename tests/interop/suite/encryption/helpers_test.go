@@ -64,7 +64,8 @@ func ours(t testing.TB, flags ...string) harness.Binary {
 	return bin
 }
 
-// attempt runs mainstay with additional variables. It returns both outputs and the exit code.
+// attempt runs mainstay with additional environment variables. It returns stdout, stderr and the
+// exit code.
 func attempt(t testing.TB, env []string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -146,7 +147,7 @@ func newKey(t testing.TB) keyFile {
 
 func (k keyFile) flag() string { return "--encryption-key-file=" + k.path }
 
-// keyStatus is the field key of `encryption status -o jsonl`.
+// keyStatus is the `key` field in the output of `encryption status -o jsonl`.
 type keyStatus struct {
 	KeyID    string `json:"key_id"`
 	Source   string
@@ -262,7 +263,8 @@ func digest(t testing.TB, dir string) string {
 	return fmt.Sprintf("%x", hash.Sum(nil))
 }
 
-// refuses checks that a server exits with a text in its log, and has served nothing.
+// refuses checks that a server fails without ever serving, and that its log contains the given
+// text.
 func refuses(t testing.TB, bin harness.Binary, dir, text string) {
 	t.Helper()
 	s, err := harness.Spawn(bin, harness.Options{WorkDir: t.TempDir(), DataDir: dir})

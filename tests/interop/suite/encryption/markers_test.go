@@ -17,8 +17,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestMarkers takes marked data through everything that writes files. With a key, no file contains a
-// marker. Without a key, every marker is found.
+// TestMarkers runs data with markers through every operation that writes files. With a key, no file
+// contains a marker. Without a key, every marker is found.
 func TestMarkers(t *testing.T) {
 	t.Parallel()
 	for _, encrypted := range []bool{true, false} {

@@ -30,7 +30,8 @@ func TestIndependentReader(t *testing.T) {
 	t.Parallel()
 	python, key := python(t), newKey(t)
 	s := harness.Start(t, ours(t, key.flag()), harness.Options{})
-	// The database must hold the first `count` pairs, and the log those numbered `logged` and up.
+	// The database must hold the first `count` pairs, and the log must hold those numbered `logged`
+	// and up.
 	check := func(dataKey, logged, count int) {
 		t.Helper()
 		must(t, s.Stop())

@@ -25,7 +25,8 @@ func TestKeyFileChanges(t *testing.T) {
 	secrets := strings.Fields(read(t, key.path) + read(t, stranger.path))
 	reaches(t, s, func(now keyStatus) bool { return now.KeyID == added && now.DataKey == 1 && now.Problem == "" })
 
-	// A file with only another key changes nothing, until a rotation is asked for.
+	// If the key file holds only an unrelated key, the member keeps its current key until a
+	// rotation is requested.
 	must(t, os.Rename(stranger.path, key.path))
 	reaches(t, s, func(now keyStatus) bool { return now.Problem == "wrong_key" })
 	if stored := statusOf(t, s.DataDir); stored.KeyID != added {

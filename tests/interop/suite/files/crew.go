@@ -22,7 +22,8 @@ const (
 	crewWorkers = 32
 	// workerKeys is the number of keys that belong to each worker.
 	workerKeys = 60
-	// valueMax is the maximum size of an ordinary value. One in every largeEvery values has largeBytes.
+	// valueMax is the maximum size of an ordinary value. One in every largeEvery values is largeBytes
+	// long.
 	valueMax, largeEvery, largeBytes = 2500, 1000, 512 << 10
 	// crewLease is the id of the first lease for puts, and crewLeases is their number.
 	crewLease, crewLeases = 7000, 4
@@ -294,7 +295,7 @@ func (w *worker) settle(r *pb.RangeResponse) error {
 	return nil
 }
 
-// differences returns some of the keys whose content differs from the expected one.
+// differences returns some of the keys whose content differs from what is expected.
 func differences(want, got map[string]held) []string {
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(want)) {

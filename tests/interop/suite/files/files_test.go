@@ -23,7 +23,8 @@ type journey struct {
 	dir  string
 	// known is the last description, which the next server must confirm.
 	known *Manifest
-	// legs is the number of servers so far, so that each makes different writes.
+	// legs counts the servers started so far. It varies the seed, so that each server gets
+	// different writes.
 	legs uint64
 }
 

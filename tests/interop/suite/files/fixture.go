@@ -74,8 +74,9 @@ func (f Fixture) Make(ctx context.Context, workDir, dataDir string, seed uint64)
 
 // MakeWith creates the data directory with the given server, and describes it.
 //
-// The description comes from a second server on a copy. After a kill, only this shows which data
-// has survived. Reading the original would also write pending data to its database.
+// The description comes from a second server that runs on a copy. After a kill, that is the only
+// way to see which data has survived. Reading the original would also write pending data to its
+// database.
 func (f Fixture) MakeWith(ctx context.Context, bin harness.Binary, workDir, dataDir string, seed uint64) (*Manifest, error) {
 	if err := f.write(ctx, bin, workDir, dataDir, seed); err != nil {
 		return nil, err

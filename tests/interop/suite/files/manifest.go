@@ -17,7 +17,7 @@ import (
 )
 
 // Manifest describes the content of a data directory, as seen through the API of the server that
-// wrote it. Another server on a copy must return the same.
+// wrote it. Another server that runs on a copy must return the same data.
 type Manifest struct {
 	// Name is the name of the fixture, and Server is the binary that wrote it.
 	Name   string `json:"name"`
@@ -30,8 +30,9 @@ type Manifest struct {
 	MemberID        string `json:"member_id"`
 	Revision        int64  `json:"revision"`
 	CompactRevision int64  `json:"compact_revision"`
-	// RaftTerm and AppliedIndex were read after the server had started for the description. In the
-	// directory itself, the term is one lower, and the last index is one or two lower.
+	// RaftTerm and AppliedIndex were read after a server had been started to create this
+	// description. In the directory itself, the term is one lower, and the last index is one or two
+	// lower.
 	RaftTerm     uint64 `json:"raft_term"`
 	AppliedIndex uint64 `json:"applied_index"`
 	Keys         int64  `json:"keys"`

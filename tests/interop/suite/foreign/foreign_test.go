@@ -1,8 +1,8 @@
 // Package foreign tests clients from other projects with a server that uses TLS: etcd3gw from PyPI
 // over the JSON gateway, and etcd3 from npm over gRPC.
 //
-// The programs are in ../../foreign, with pinned versions of their packages, which foreign/install
-// installs. If an interpreter or a package is missing, the tests are skipped, or fail if CI is set.
+// The programs are in ../../foreign, and foreign/install installs pinned versions of their
+// packages. If an interpreter or a package is missing, the tests are skipped, or fail if CI is set.
 package foreign
 
 import (

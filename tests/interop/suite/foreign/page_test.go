@@ -93,7 +93,7 @@ func manifest(t *testing.T, dir, root, dependencies string) string {
 	}
 	own := "[package]\nname = \"reader\"\nversion = \"0.1.0\"\nedition = \"2024\"\n\n"
 	write(t, filepath.Join(dir, "Cargo.toml"), own+strings.Replace(dependencies, "URL of this repository", "file://"+clone, 1))
-	// Uses the versions of other crates from this repository, because they are already downloaded.
+	// Use this repository's versions of third-party crates, because they are already downloaded.
 	lock, err := os.ReadFile(filepath.Join(root, "Cargo.lock"))
 	if err != nil {
 		t.Fatal(err)

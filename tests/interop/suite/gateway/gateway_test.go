@@ -225,7 +225,7 @@ func exchange(t *testing.T, s *harness.Server, r request) reply {
 	return out
 }
 
-// canonical formats JSON independently of spaces and order. It returns other texts unchanged.
+// canonical normalises the whitespace and field order of JSON. It returns any other text unchanged.
 func canonical(s string) string {
 	decoder := json.NewDecoder(strings.NewReader(s))
 	decoder.UseNumber()

@@ -24,8 +24,8 @@ var label = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
 // gRPC proxy, which upstream's server only exports by accident.
 var notOurs = regexp.MustCompile(`^(go_|promhttp_|os_fd_|etcd_grpc_proxy_)`)
 
-// TestMetrics checks that the target has the same metrics with the same label names as upstream
-// after the same requests.
+// TestMetrics checks that, after the same requests, the target exports the same metrics and label
+// names as upstream.
 func TestMetrics(t *testing.T) {
 	a := harness.Start(t, harness.MustEtcd(t, "3.7"), harness.Options{})
 	b := harness.Start(t, harness.MustTarget(t), harness.Options{})

@@ -39,7 +39,7 @@ type call struct {
 	until string
 	// untilKey is like until, but interrupts the command once this key exists on the server.
 	untilKey string
-	// capture is the name under which the first group of pattern's match in the output is stored.
+	// capture is the name under which the text matched by the first group of pattern is stored.
 	capture string
 	pattern *regexp.Regexp
 	// alarm raises an alarm on the server before the call.

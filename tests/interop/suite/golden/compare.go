@@ -126,7 +126,7 @@ func undoUnequalLearners(t *testing.T, a, b *side) bool {
 			t.Fatal(err)
 		}
 	}
-	// Waits for the next second, because the id derived from the current one may now be marked as
+	// Wait for the next second, because the id derived from the current one may now be marked as
 	// removed.
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	return true

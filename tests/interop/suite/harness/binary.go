@@ -58,8 +58,8 @@ func Target() (Binary, error) {
 	return b, nil
 }
 
-// Ctl returns the path of an upstream command-line tool, for example "etcdctl" and "3.7". cmd/build
-// builds these tools.
+// Ctl returns the path of an upstream command-line tool, given its name and release, such as
+// "etcdctl" and "3.7". cmd/build builds these tools.
 func Ctl(name, minor string) (string, error) { return tool(name + "-" + minor) }
 
 // MustEtcd is [Etcd] for tests. If the binary is missing, it skips the test, or fails it if CI is

@@ -61,7 +61,7 @@ func StartRestored(t testing.TB, restore Restore, bins ...Binary) *Cluster {
 	return startCluster(t, Options{restore: restore}, make([]Place, len(bins)), bins)
 }
 
-// StartSecureCluster is [StartCluster] with TLS for clients and members, all of which need
+// StartSecureCluster is [StartCluster] with TLS for clients and members. Both must present
 // certificates.
 func StartSecureCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 	t.Helper()

@@ -23,7 +23,7 @@ type caller struct {
 	rng        *rand.Rand
 	// calls is the number of calls so far. It makes each written value unique.
 	calls int
-	// last is the content of the key lastKey that the caller saw last.
+	// last is the content of lastKey, as the caller most recently saw it.
 	last    Seen
 	lastKey string
 }

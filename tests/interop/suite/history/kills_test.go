@@ -23,7 +23,7 @@ const (
 	progressWait = 30 * time.Second
 	// answersBetween is the number of answered calls between two kills.
 	answersBetween = 150
-	// allEvery is the number of kills of a minority after which all members are killed.
+	// allEvery sets how often all members are killed: once after this many kills of a minority.
 	allEvery = 4
 )
 

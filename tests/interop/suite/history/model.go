@@ -22,7 +22,7 @@ type state struct {
 //
 // Unanswered deletes differ only in their start times. So if any order explains the history, an
 // order with these deletes sorted by start time does too. Trying only that order avoids a search
-// through all their subsets: a cluster without a leader refuses dozens in a second.
+// through all their subsets: a cluster without a leader refuses dozens of deletes a second.
 type search struct {
 	state
 	// deletes is the number of such deletes so far.
@@ -125,7 +125,7 @@ func byKey(ops []Op) map[string][]Op {
 }
 
 // operations converts the calls for porcupine. Calls without a reply are treated as never returning.
-// The output of such a delete is its position among them; see [search].
+// The output of an unanswered delete is its position among the unanswered deletes; see [search].
 func operations(ops []Op) []porcupine.Operation {
 	var end int64
 	for _, op := range ops {

@@ -112,8 +112,8 @@ func TestProgressWaitsForTheFuture(t *testing.T) {
 			a.Fatalf("%v", second)
 		}
 		a.must(w.Send(askProgress))
-		// The server sends the created reply after it has processed the progress request. A reply
-		// to that request would arrive before the next events.
+		// Create a third watcher: its "created" reply shows that the server has processed the progress
+		// request. A reply to the progress request would arrive before the next events.
 		a.must(w.Send(create(&pb.WatchCreateRequest{Key: []byte("/registry/pods/c"), StartRevision: rev + 3})))
 		for created := false; !created; {
 			r := a.next(w)
@@ -165,8 +165,8 @@ func TestNoLeader(t *testing.T) {
 		a.wantError(err, codes.Unavailable, "etcdserver: no leader")
 		_, err = a.KV.Range(clientv3.WithRequireLeader(a.ctx), &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 		a.wantError(err, codes.Unavailable, "etcdserver: no leader")
-		// Restarts the other two members. The watch that does not require a leader must receive
-		// their writes.
+		// Restart the other two members. The watch that does not require a leader must receive their
+		// writes.
 		cluster.Revive(1, bin)
 		_, err = a.KV.Put(a.ctx, &pb.PutRequest{Key: []byte("/registry/pods/a")})
 		for status.Code(err) == codes.Unavailable && a.ctx.Err() == nil {

@@ -75,7 +75,8 @@ func TestFlagsOfOlderKubeadm(t *testing.T) {
 	a := &apiserver{T: t, ctx: harness.Context(t, time.Minute), server: s, Client: s.Client(t)}
 	w := a.watch("/registry/pods/", "/registry/pods0", 0)
 	rev := a.create("/registry/other/1", "x")
-	// There was no progress request, so this reply proves that the interval has an effect.
+	// No progress request was sent, so a reply here proves that the progress notify interval is in
+	// effect.
 	for {
 		if r := a.next(w); r.Header.Revision == rev {
 			return

@@ -122,7 +122,8 @@ func TestPeriodicProgress(t *testing.T) {
 	})
 }
 
-// TestOneRevisionInOneReply checks that a revision is never split if fragments are not enabled.
+// TestOneRevisionInOneReply checks that a revision is never split across replies unless fragments
+// are enabled.
 func TestOneRevisionInOneReply(t *testing.T) {
 	each(t, func(a *apiserver) {
 		w := a.watch("/registry/pods/", "/registry/pods0", 0)

@@ -214,8 +214,8 @@ func TestPromoteThroughFollower(t *testing.T) {
 					t.Fatalf("promoted: %v", reply)
 				}
 			}
-			// The leader first checks whether the member has caught up, and then whether it is a
-			// learner.
+			// Promote the member again. The leader checks whether it has caught up before checking
+			// whether it is a learner, so retry until the first check passes.
 			for {
 				_, err = promote(learner)
 				if status.Convert(err).Message() != notInSync {

@@ -19,7 +19,8 @@ import (
 const (
 	// limit is the maximum duration of the test.
 	limit = 2 * time.Minute
-	// pause is the real time between two scrapes. The monitor's clock advances by 30 seconds.
+	// pause is the real time between two scrapes. The monitor's clock advances by 30 seconds per
+	// scrape.
 	pause = 300 * time.Millisecond
 	// patience is the maximum time until the queries have the expected results, about six times what
 	// they usually need.
@@ -171,7 +172,7 @@ func (l load) use(s *harness.Server) {
 }
 
 // call sends a request with the require-leader option, so that a member without a leader refuses the
-// request immediately. Otherwise the request would time out, and it depends on timing whether the
+// request immediately. Otherwise the request would time out, and timing would decide whether the
 // server counts that as a failure or as a cancellation.
 func (l load) call(c *harness.Client, name string) {
 	tick := time.NewTicker(10 * time.Millisecond)

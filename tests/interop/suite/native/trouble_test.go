@@ -115,7 +115,8 @@ func TestFormsOfKeys(t *testing.T) {
 	})
 }
 
-// TestSnapshotPlaces saves snapshots to a pipe, through a link, and appended to a file.
+// TestSnapshotPlaces writes a snapshot to a pipe, writes one through a link, and appends one to a
+// file.
 func TestSnapshotPlaces(t *testing.T) {
 	const sector, checksum = 512, 32
 	each(t, func(t *testing.T, c tool) {

@@ -53,7 +53,7 @@ func programs(t *testing.T) (amd64 harness.Binary, arm64 func(machine string) ha
 	t.Helper()
 	qemu := needsQemu(t)
 	binary := unpackBinary(t, "arm64")
-	// Fails early if the binary cannot run. Otherwise the tests would retry their commands until they
+	// Fail early if the binary cannot run. Otherwise the tests would retry their commands until they
 	// time out.
 	must(t, exec.Command(qemu, binary, "version"))
 	return harness.Binary{Label: "amd64", Path: unpackBinary(t, "amd64"), Prefix: []string{"server"}}, func(machine string) harness.Binary {

@@ -17,7 +17,7 @@ import (
 )
 
 // debianEnv is the environment variable with the path of a Debian system with systemd, created by
-// debootstrap. The test does not change it.
+// debootstrap. The test does not change that system.
 const debianEnv = "MAINSTAY_DEBIAN"
 
 // enter runs a script with one argument, in a new cgroup namespace. The remaining arguments are

@@ -17,8 +17,8 @@ type cut struct {
 type parts struct {
 	// dropped contains the links that drop packets.
 	dropped []link
-	// silent contains the members that must not answer, and serving the members of which at least one
-	// must answer.
+	// silent contains the members that must not answer. Of the members in serving, at least one must
+	// answer.
 	silent, serving []int
 	// flaps is true if the links alternately drop and pass packets.
 	flaps bool

@@ -9,7 +9,7 @@ import (
 	"mainstay.dev/tests/interop/suite/history"
 )
 
-// flapMost is the maximum time for which unstable links drop or forward packets.
+// flapMost is the longest time that a flapping link stays up or down.
 const flapMost = 500 * time.Millisecond
 
 // TestPartitions tests clusters with all kinds of partitions.

@@ -65,7 +65,7 @@ func (x *trial) disturb(t *testing.T, forwarders []*forwarder, w weather) {
 		x.serves(t, everybody...)
 		x.lasts(t, since+*holdFlag*time.Duration(n+1)/4)
 	}
-	// During a short fault, so few chunks are forwarded that by chance none may be disturbed.
+	// A short fault sees so few chunks that, by chance, all of them might pass undisturbed.
 	lucky := func() bool {
 		_, spoiled := counts(forwarders)
 		return (w.loss > 0 || w.reset > 0) && spoiled == before

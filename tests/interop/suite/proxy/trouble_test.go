@@ -74,8 +74,8 @@ func TestFrozenMember(t *testing.T) {
 		var watches []clientv3.WatchChan
 		for _, kind := range kinds {
 			addr := start(t, proxy, kind, endpoints)
-			// The gRPC proxy has a stream for each of these contexts, and the gateway a connection for each
-			// client. Both use the endpoints in turn.
+			// The gRPC proxy opens a stream for each of these contexts, and the gateway opens a connection
+			// for each client. Both use the endpoints in turn.
 			for _, ctx := range []context.Context{ctx, clientv3.WithRequireLeader(ctx)} {
 				c := dial(t, addr)
 				watch := c.Watch(ctx, "last", clientv3.WithCreatedNotify())
@@ -114,7 +114,8 @@ func TestFrozenMemberWithClientCertificates(t *testing.T) {
 	})
 }
 
-// TestMemberWithoutLeader uses members of two clusters as endpoints, so that one can lose its quorum alone.
+// TestMemberWithoutLeader uses members of two clusters as endpoints, so that one endpoint can lose its
+// quorum while the other keeps working.
 func TestMemberWithoutLeader(t *testing.T) {
 	eachServer(t, func(t *testing.T, ctx context.Context, server, proxy harness.Binary) {
 		pair, single := harness.StartCluster(t, nil, server, server), harness.Start(t, server, harness.Options{})
@@ -135,7 +136,7 @@ func TestMemberWithoutLeader(t *testing.T) {
 		single.Kill()
 		for i, c := range clients {
 			settles(t, ctx, fmt.Sprint("serializable read ", i), func(ctx context.Context) error {
-				// Uses a new key each time, so that the gRPC proxy cannot answer from its cache.
+				// Use a new key each time, so that the gRPC proxy cannot answer from its cache.
 				_, err := c.Range(ctx, &pb.RangeRequest{Key: fmt.Append(nil, time.Now().UnixNano()), Serializable: true})
 				return err
 			})

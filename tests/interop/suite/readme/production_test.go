@@ -44,8 +44,8 @@ export -f chown systemctl
 trap 'tail -n 15 */log' EXIT
 `
 
-// refusals is a script that runs after the page's commands. In it, a fourth machine tries to join with
-// certificates that must be rejected.
+// refusals is a script that runs after the page's commands. In the script, a fourth machine tries to
+// join with certificates that must be rejected.
 const refusals = `
 refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
 test "$(mainstay get shop/open --endpoints 10.0.0.3)" = yes

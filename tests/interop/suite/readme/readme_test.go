@@ -119,7 +119,8 @@ func blocks(page string) []string {
 	}
 }
 
-// command returns a shell in a directory, with the binary on the PATH under all its names.
+// command returns a shell command that runs a script in a directory, with the binary on the PATH
+// under all its names.
 func command(t *testing.T, target harness.Binary, dir, script string) *exec.Cmd {
 	t.Helper()
 	bin := t.TempDir()
@@ -196,7 +197,7 @@ func paste(t *testing.T, shell *exec.Cmd) {
 }
 
 // serves writes through each member and reads through the next one. It then kills as many members
-// as the cluster can lose, and repeats this.
+// as the cluster can lose, and repeats the writes and reads.
 func serves(t *testing.T, size int) {
 	ctx := harness.Context(t, limit)
 	clients := make([]*harness.Client, size)

@@ -121,8 +121,8 @@ func TestCrowd(t *testing.T) {
 	})
 }
 
-// TestGivingUp checks that a client that stops waiting leaves no key, and that no other client gets
-// the lock because of that.
+// TestGivingUp checks that a client that stops waiting leaves no key behind, and that its departure
+// does not hand the lock to another client.
 func TestGivingUp(t *testing.T) {
 	compare(t, func(w *world) {
 		for _, k := range kinds {
@@ -170,8 +170,8 @@ func TestLostLeases(t *testing.T) {
 	})
 }
 
-// TestLostWhileWaiting checks that a client whose lease expires while it waits gets an error when
-// its turn comes.
+// TestLostWhileWaiting checks that if the lease of a waiting client expires, the client gets an
+// error when its turn comes.
 func TestLostWhileWaiting(t *testing.T) {
 	compare(t, func(w *world) {
 		for _, k := range []kind{service, library} {

@@ -33,7 +33,7 @@ func TestJoin(t *testing.T) {
 				p.waitForLog(t, moment)
 				p.kill()
 			}
-			// Waits until this member is ready. Otherwise the next member could take its ports first.
+			// Wait until this member is ready. Otherwise the next member could take its ports first.
 			serve(t, dir, second).waitForLog(t, "ready to serve client requests")
 			// The client port and the peer port of any member are accepted.
 			serve(t, dir, "mainstay server --data-dir m3 --join http://127.0.0.1:2380")

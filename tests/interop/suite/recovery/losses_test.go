@@ -19,8 +19,9 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestLosses takes clusters of 1, 3 and 5 members through random losses and repairs. No two clusters
-// may answer, no empty or outdated store may be served, and no refused command may change a directory.
+// TestLosses takes clusters of 1, 3 and 5 members through random losses and repairs. In each run, only
+// the current cluster may answer, no empty or outdated store may be served, and no refused command may
+// change a directory.
 //
 // MEMBERSHIP_SEEDS=FIRST-LAST chooses other seeds, and MEMBERSHIP_STEPS makes the runs longer.
 func TestLosses(t *testing.T) {
@@ -309,7 +310,8 @@ func (h *history) forceLearner() {
 	n := h.vacant()
 	h.insist("member", "add", fmt.Sprintf("m%d", n), h.peerURL(n))
 	existing := []string{"--initial-cluster-state=existing", "--initial-cluster=" + h.list(append(slices.Clone(h.members), n))}
-	// The learner contacts all members at its start, so each of them must have applied its addition.
+	// The learner contacts all members when it starts, so each of them must have applied the entry that
+	// adds the learner.
 	h.write()
 	m := h.start(n, existing...)
 	h.until("the learner", func(context.Context) bool { return m.said("ready to serve client requests") })
@@ -384,8 +386,9 @@ func (h *history) rollBack() {
 	}
 }
 
-// putBack starts a member on the copy of its directory, and reports whether the member exits. A leader
-// that was elected meanwhile knows nothing of the lost entries, and sends them again.
+// putBack starts a member on the copy of its directory, and reports whether the member exits. The
+// member keeps running if a new leader was elected meanwhile: that leader does not know that the member
+// had acknowledged the lost entries, and simply sends them again.
 func (h *history) putBack(n int) bool {
 	h.write()
 	h.wipe(n)

@@ -23,8 +23,8 @@ import (
 // prefix is the prefix of the watched keys.
 const prefix = "maps/"
 
-// source lists and watches keys like the API server of Kubernetes. A list has a revision, and a
-// watch continues after it.
+// source lists and watches keys like the Kubernetes API server. A list has a revision, and a watch
+// continues after it.
 type source struct{ client *clientv3.Client }
 
 // object converts a key to a Kubernetes object.
@@ -96,9 +96,9 @@ func (s source) Watch(options metav1.ListOptions) (watch.Interface, error) {
 	return proxy, nil
 }
 
-// TestWatcherNoticesARestore connects a cache of Kubernetes' client library to a member. After an
-// older state was restored with default options, the cache must list the keys again, and remove
-// those that the backup does not contain.
+// TestWatcherNoticesARestore connects a client-go cache to a member. After an older state has been
+// restored with default options, the cache must list the keys again, and remove those that the
+// backup does not contain.
 func TestWatcherNoticesARestore(t *testing.T) {
 	t.Parallel()
 	ours, backup := target(t), filepath.Join(t.TempDir(), "backup")

@@ -17,8 +17,8 @@ import (
 const blockLen = 4096
 
 // TestDamage damages each block of a snapshot, and the digest. The commands restore and status must
-// refuse the file, and must not write anything. With -short, it leaves out seven of eight blocks in
-// the middle.
+// refuse the file, and must not write anything. With -short, the test skips seven of every eight
+// blocks in the middle of the file.
 func TestDamage(t *testing.T) {
 	us := ours(t)
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {

@@ -11,8 +11,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// TestOverflowPages compares the tools while a page's overflow count takes every value, up to more pages than the
-// file has. The last commit has grown the file, so the two meta pages record different sizes.
+// TestOverflowPages compares the tools for every value of a page's overflow count, from zero to more pages than
+// the file has. The last commit has grown the file, so the two meta pages record different sizes.
 func TestOverflowPages(t *testing.T) {
 	us, up, dir := ours(t), upstream(t), t.TempDir()
 	path := filepath.Join(dir, "db")

@@ -110,7 +110,7 @@ func (m made) restoreAndServe(t *testing.T, r restorer, file string, servers []h
 			return want.CheckHashes(ctx, c)
 		})
 		if err == nil {
-			// Repeats the check, this time on a directory that the server has opened before.
+			// Repeat the check, this time on a directory that the server has opened before.
 			err = files.WithServer(ctx, server, t.TempDir(), replica, func(c *harness.Client) error { return want.CheckHashes(ctx, c) })
 		}
 		if err != nil {

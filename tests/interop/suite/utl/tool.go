@@ -28,7 +28,8 @@ var mains = map[string]string{"etcdutl": "go.etcd.io/etcd/etcdutl/v3", "bbolt": 
 // tools are the two programs of one side.
 type tools struct {
 	label string
-	// paths contains the path of each program, and words the arguments that precede all others.
+	// paths contains the path of each program, and words contains the arguments that precede all
+	// others.
 	paths map[string]string
 	words map[string][]string
 }

@@ -35,7 +35,7 @@ const (
 
 // load measures everything except the start.
 func (r *running) load(took figures) error {
-	// Waits until the servers have finished the work that they postpone during the start.
+	// Wait until the servers have finished the work that they defer at startup.
 	time.Sleep(2 * time.Second)
 	took["memory after the start, MB"] = r.memory()
 	client := &http.Client{Transport: transport()}

@@ -108,7 +108,7 @@ func measureCluster(s system, dir string) (figures, error) {
 	return took, nil
 }
 
-// startScheduler returns a process that does not count as a part of the system.
+// startScheduler starts the scheduler. Its process does not count as part of the measured system.
 func (r *running) startScheduler() (*running, error) {
 	own := &running{dir: filepath.Join(r.dir, "scheduler"), niceness: r.niceness + 7}
 	config := filepath.Join(own.dir, "kubeconfig")

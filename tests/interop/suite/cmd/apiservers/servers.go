@@ -192,8 +192,8 @@ func (r *running) memory() (total float64) {
 
 func milliseconds(time time.Duration) float64 { return float64(time.Microseconds()) / 1000 }
 
-// transport creates separate connections. It is used only for servers that this program has
-// started, so it need not verify their new certificates.
+// transport returns a new transport with its own connections. It is used only for servers that this
+// program has started, so it need not verify their new certificates.
 func transport() *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},

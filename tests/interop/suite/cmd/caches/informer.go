@@ -81,7 +81,7 @@ func (d *delays) part(part float64) int {
 	return 0
 }
 
-// informer reads through an informer with this number of handlers, or through a plain watch if it
+// informer reads through an informer with args[2] handlers, or through a plain watch if that number
 // is 0.
 func informer(args []string) error {
 	address, prefix := args[0], args[1]

@@ -83,7 +83,8 @@ func compare(address, bench string) error {
 	}
 	plain, ours, theirs := readers[0], readers[1], readers[2]
 	fmt.Printf("\n%-16s %s\n%-16s %s\n", ours.name, ours.median(), theirs.name, theirs.median())
-	// At least 0.1 ms, because the delays of the store itself vary by more between runs.
+	// beyond returns the delay that a reader adds to that of a plain watch. The result is at least
+	// 0.1 ms, because the store's own delays vary by more than that between runs.
 	beyond := func(of reader, delay func(figures) float64) float64 {
 		return max(100, delay(of.median())-delay(plain.median()))
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// deviation names the reason why we must refuse a leaf for which Go has found these chains, or is empty if we
-// must accept it. Each reason is part of a row of contract/deviations.tsv.
+// deviation returns the reason why we must refuse a leaf for which Go has found these chains, or "" if we must accept
+// it. Each reason appears in a row of contract/deviations.tsv.
 func deviation(chains [][]*x509.Certificate, host string) (reason string) {
 	if host != "" && !hasUsualName(chains[0][0], host) {
 		return "single label"
@@ -81,7 +81,8 @@ func deviationOf(chain []*x509.Certificate) string {
 	return ""
 }
 
-// deviationOfConstraints looks for constraints that the TLS library cannot apply to the names below them.
+// deviationOfConstraints looks for name constraints in c that the TLS library cannot apply to the certificates below
+// it.
 func deviationOfConstraints(c *x509.Certificate, below []*x509.Certificate) string {
 	value, _ := extension(c, 30)
 	if value == nil {

@@ -80,7 +80,8 @@ func verify(trusted, presented [][]byte, host string) ([][]*x509.Certificate, er
 }
 
 // search returns all paths. Go gives up after 100 signatures, even if it has found a valid path, while we stop at the
-// first valid path (contract/deviations.tsv). If Go gives up, it is asked again without each of others[from:] in turn.
+// first valid path (contract/deviations.tsv). If Go gives up, search retries, leaving out one certificate of
+// others[from:] at a time.
 func search(leaf *x509.Certificate, others []*x509.Certificate, from int, options x509.VerifyOptions) ([][]*x509.Certificate, error) {
 	options.Intermediates = x509.NewCertPool()
 	for _, other := range others {

@@ -33,7 +33,8 @@ func newKeys() *keys {
 	return k
 }
 
-// A certificate before it is signed. The fields after the template are what crypto/x509 does not write.
+// certificate is a certificate before it is signed. The fields after the embedded template describe what
+// crypto/x509 does not write.
 type certificate struct {
 	x509.Certificate
 	key    crypto.Signer

@@ -35,7 +35,7 @@ func unpack(dir string) (string, error) {
 		return source, nil
 	}
 	return source, modules.Unpack(module, source, func(dir string) error {
-		// Some tests run shell scripts in this directory, which need to be executable.
+		// Some tests run the shell scripts in this directory, so the scripts must be executable.
 		_, err := modules.Output(dir, "find", ".", "-name", "*.sh", "-exec", "chmod", "+x", "{}", "+")
 		return err
 	})

@@ -1,8 +1,8 @@
-// Command everyday generates the load of a control plane with etcd's own client: one client at each member, each with a
-// watch of the prefix with previous values; updates by compare-and-put, and half as many linearizable gets, at random
-// moments. `bench compare` starts it, and measures the members (docs/benchmarks.md).
+// Command everyday generates the load of a control plane with etcd's own client. Each member has one client, which
+// watches the prefix and asks for previous values. At random moments, the clients send compare-and-put updates and half
+// as many linearizable gets. `bench compare` starts this command and measures the members (docs/benchmarks.md).
 //
-// It prints "ready" when the keys are written and the load runs, and its latencies as JSON when the time is over.
+// It prints "ready" once the keys are written and the load is running, and prints its latencies as JSON at the end.
 package main
 
 import (

@@ -22,8 +22,8 @@ const size = 3
 // clusters counts the clusters so far. Each has addresses of its own.
 var clusters atomic.Int32
 
-// equipment defines which faults a cluster can have. Each kind adds some latency, so
-// rows ask only for what they use.
+// equipment defines which faults can be injected into a cluster. Each kind adds some latency, so each
+// row of the results enables only the kinds that it needs.
 type equipment struct{ network, disks bool }
 
 // cluster is three members with default flags.
@@ -98,7 +98,8 @@ func (c *cluster) start(member int) (err error) {
 	return err
 }
 
-// revive starts the members that do not run, and waits until each member has acknowledged a write.
+// revive starts the members that are not running, and waits until each member has acknowledged a
+// write.
 func (c *cluster) revive() error {
 	for i, p := range c.members {
 		if p == nil || !p.running() {

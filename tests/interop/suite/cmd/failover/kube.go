@@ -74,7 +74,7 @@ func kube(knowsAll bool) func(server) (result, error) {
 	}
 }
 
-// killLeader kills the leader, and starts it again when the writers are served.
+// killLeader kills the leader, and restarts it once the writers' calls succeed again.
 func killLeader(c *cluster, l *load, spareFirst bool) error {
 	var v view
 	err := until(func() (err error) {
@@ -113,7 +113,8 @@ func startAPIServer(c *cluster, endpoints []string) (*apiServer, error) {
 	if err := os.WriteFile(tokens, []byte(kubeToken+",admin,1,system:masters\n"), 0o600); err != nil {
 		return nil, err
 	}
-	// The namespace has no other listeners. The certificate is new, and signed by the server itself.
+	// The port is free, because this network namespace has no other listeners. The server's certificate
+	// is new and self-signed, so the client does not verify it.
 	port := 6443 + c.number
 	api := &apiServer{
 		url:    fmt.Sprintf("https://127.0.0.1:%d", port),

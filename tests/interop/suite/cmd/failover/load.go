@@ -122,7 +122,7 @@ func (c *caller) since(moment time.Time) []call {
 	return c.calls[first:len(c.calls):len(c.calls)]
 }
 
-// served waits until each caller has had three successful calls that began after a moment.
+// served waits until each caller has had three successful calls that began after the given time.
 func served(callers []*caller, after time.Time) error {
 	return until(func() error {
 		for _, c := range callers {

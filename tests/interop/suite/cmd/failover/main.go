@@ -94,7 +94,8 @@ func measure(chosen []row, servers []server) (results, error) {
 				measured.add(r.name, s.name, result)
 				return nil
 			}
-			// Elections are counted for both servers at once, so that both see the same machine.
+			// Elections are counted for both servers at once, so that both run under the same
+			// machine load.
 			if r.group == "elections" {
 				together = append(together, one)
 			} else {

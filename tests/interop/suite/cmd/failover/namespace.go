@@ -21,7 +21,8 @@ func enterNamespace() (inside bool, err error) {
 		return false, err
 	}
 	if outer := os.Getenv(outerEnv); outer != "" {
-		// The variable alone proves nothing, and the machine's own network must never be changed.
+		// Check that the namespace really is new. The variable alone does not prove it, and the
+		// machine's own network must never be changed.
 		interfaces, err := net.Interfaces()
 		if err != nil {
 			return false, err

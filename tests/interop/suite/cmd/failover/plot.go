@@ -14,7 +14,8 @@ const plotBefore, plotAfter = 1, 8
 // plotStep is the interval for which the slowest put is shown.
 const plotStep = 50 * time.Millisecond
 
-// point is the time from the kill until a put was acknowledged, and how long it had waited, in ms.
+// point holds two times in ms: from the kill until a put was acknowledged, and how long that put
+// had waited.
 type point [2]float64
 
 // plotKill records the puts at both followers across a kill of the leader.

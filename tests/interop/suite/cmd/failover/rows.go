@@ -22,7 +22,7 @@ const (
 // row is one kind of fault.
 type row struct {
 	name, group, title string
-	// figures are the names of its figures, in the order of the table.
+	// figures are the names of the row's figures, in the order of the table.
 	figures []string
 	measure func(server) (result, error)
 }

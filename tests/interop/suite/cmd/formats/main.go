@@ -29,7 +29,8 @@ var (
 	parts   = []string{"/", "/", ".", "..", "a", "b c"}
 	starts  = []string{"", "/", "//", "http://", "HTTPS://", "unix://", "unix:", "1x:", ":"}
 	pieces  = []string{"x", "x.y", "[::1]", "[", ":", ":80", "@", "/", "?", "#", "%", "%25", " ", "<", "|", "*", "\u00e9", "\x01"}
-	// Whether a character is printable depends on the version of Unicode, so all of these are old or unassigned.
+	// Whether a character is printable depends on the version of Unicode, so each of these characters is either long
+	// established or unassigned.
 	letters = []string{"a", " ", "'", "\"", "\\", "\x00", "\a", "\b", "\t", "\n", "\v", "\f", "\r", "\x1b", "\x7f",
 		"\x80", "\xc3", "\xff", "\xed\xa0\x80", "\u0085", "\u00a0", "\u00ad", "\u00e9", "\u0301", "\u200b", "\u200d",
 		"\u2028", "\u202e", "\u3000", "\u4e16", "\ue000", "\ufe0f", "\ufeff", "\ufffd", "\uffff", "\U0001f600",
@@ -54,7 +55,8 @@ func duration(text string) string {
 	return fmt.Sprint(int64(parsed), " ", parsed)
 }
 
-// link prints the parts of a URL with their escapes. The only valid escape among the pieces is that of a percent sign.
+// link returns the parts of a URL in escaped form. Only percent signs need to be escaped again, because %25 is the
+// only valid escape in `pieces`.
 func link(text string) string {
 	u, err := url.Parse(text)
 	if err != nil {

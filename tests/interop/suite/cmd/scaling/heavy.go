@@ -156,7 +156,8 @@ func (s *server) bindToManyRules(user string) error {
 	}))
 }
 
-// disturb sends a request several times at once, and shows the longest wait for /livez meanwhile.
+// disturb sends a request several times at once, and shows the longest wait for /livez during that
+// time.
 func (s *server) disturb(name string, count, code int, r request) error {
 	ask := func(client *http.Client, r request, code int) error {
 		answer, err := s.open(client, r)

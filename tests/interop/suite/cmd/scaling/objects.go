@@ -24,7 +24,7 @@ func pod(name string, node int) string {
 		`[{"name":"web","image":"registry.example/web:1.0","resources":{"requests":{"cpu":"100m"}}}]}}`, name, node)
 }
 
-// objects measures what depends on the number of pods, and on the number of their watches.
+// objects measures how costs depend on the number of pods and on the number of pod watches.
 func objects(s *server) error {
 	var creates, pages [2]cost
 	stored := 0

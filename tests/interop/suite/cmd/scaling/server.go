@@ -59,8 +59,8 @@ func start(program string) (*server, error) {
 	return s, nil
 }
 
-// newClient has a connection of its own. It talks only to servers that this program has started,
-// so it need not verify their new certificates.
+// newClient returns a client with its own connection. It talks only to servers that this program has
+// started, so it need not verify their new certificates.
 func newClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
 }
@@ -108,8 +108,8 @@ func (s *server) remove() {
 	os.RemoveAll(s.dir)
 }
 
-// request is what a client sends. A method can be followed by the content type. Without a user, the
-// request is sent as the administrator.
+// request is what a client sends. In `method`, the HTTP method may be followed by a space and a content
+// subtype. Without a user, the request is sent as the administrator.
 type request struct{ method, path, body, accept, user string }
 
 func (s *server) open(client *http.Client, r request) (*http.Response, error) {

@@ -162,8 +162,8 @@ func judge(result, reason string) (note string, expected bool) {
 	return reason, true
 }
 
-// excuse returns the reason for a test with proxies, given the reason for the same test without
-// them. The test may also pass, because etcd may run behind the proxies.
+// excuse derives the reason why a test may fail with proxies from the reason why it fails without them.
+// With proxies the test may also pass, because the servers behind them may be etcd's.
 func excuse(reason string) string {
 	if reason == "" || strings.HasPrefix(reason, atTimes) {
 		return reason
@@ -257,8 +257,8 @@ func binaries() (string, error) {
 // immediately.
 const network = "ip link set lo up && ip address add 192.0.2.1/24 dev lo && ip route add local default dev lo src 192.0.2.1"
 
-// leaks is the message of a test that has passed, but found a goroutine that still reads from a process
-// that has exited. This sometimes happens with etcd too.
+// leaks is the message printed when a test has passed but has left a goroutine reading from an exited
+// process. This sometimes happens with etcd too.
 const leaks = "Unexpected goroutines running after all test(s)."
 
 // settings has environment variables for the members of single tests.

@@ -61,14 +61,16 @@ type edit struct{ file, from, to string }
 
 // edits are all our changes to the tests.
 var edits = []edit{
-	// Every scenario would be skipped, because the server has no failpoints compiled in.
+	// Without this edit, every scenario would be skipped, because the server has no failpoints
+	// compiled in.
 	{"scenarios/scenarios.go", "WithGoFailEnabled(true)", "WithGoFailEnabled(false)"},
-	// This fault cuts only the connections to a member, and waits for it to fall behind. A follower
-	// does so only if its leader's window fills before it reconnects, and our window is too large.
+	// This fault cuts only the connections to a member, and waits for the member to fall behind. A
+	// follower falls behind only if its leader's window fills before it reconnects. Our window is
+	// too large for that, so the edit picks the leader.
 	{"failpoint/network.go", "return nil, Blackhole(",
 		"if tb.waitTillSnapshot { member = clus.Procs[clus.WaitLeader(t)] }; return nil, Blackhole("},
-	// Each founding member writes the first configuration changes itself. etcd 3.6 encodes their id
-	// of 0, which etcd 3.7 and Mainstay omit.
+	// Each founding member writes the first configuration changes itself. Their id is 0: etcd 3.6
+	// encodes it, but etcd 3.7 and Mainstay omit it.
 	{"report/wal.go", "bytes.Equal(e1.GetData(), e2.GetData())",
 		`(bytes.Equal(e1.GetData(), e2.GetData()) || e1.GetTerm() == 1 && e1.GetType() == raftpb.EntryConfChange &&
 		strings.TrimPrefix(string(e1.GetData()), "\x08\x00") == strings.TrimPrefix(string(e2.GetData()), "\x08\x00"))`},

@@ -1,4 +1,5 @@
-// Package fakenodes loads an API server like the kubelets of a large cluster, without running containers.
+// Package fakenodes puts the same kind of load on an API server as the kubelets of a large cluster, without running
+// containers.
 package fakenodes
 
 import (
@@ -72,7 +73,7 @@ type Period struct {
 	// Calls are the same latencies, including the wait for a connection. Starts are the times from a
 	// pod's creation until it runs.
 	Calls, Starts []time.Duration
-	// Failures counts the writes and gets without a response, or with 429 or an error of the server.
+	// Failures counts the writes and gets that received no response, a 429 or a server error.
 	Failures int
 	// Lists counts lists, and watches that begin with all objects. Resumed counts the other watches.
 	Lists, Resumed int

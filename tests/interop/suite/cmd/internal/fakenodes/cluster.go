@@ -21,7 +21,7 @@ const (
 	writers = 32
 )
 
-// Cluster is the nodes of a server, and a client that replaces pods.
+// Cluster consists of the fake nodes of one API server and a client that replaces pods.
 type Cluster struct {
 	URL       string
 	Authority *Authority
@@ -31,7 +31,7 @@ type Cluster struct {
 	admin    *core.CoreV1Client
 	kubelets []*kubelet
 	record   record
-	// created has the time at which each pod that does not run yet was created.
+	// created holds the creation time of each pod that is not running yet.
 	created sync.Map
 }
 
@@ -89,7 +89,7 @@ func (c *Cluster) create(ctx context.Context, pod *corev1.Pod) error {
 	return c.admin.RESTClient().Post().Namespace(pod.Namespace).Resource("pods").Body(pod).Do(ctx).Error()
 }
 
-// RunNodes starts the nodes, spread over one interval of their leases. They run until the context ends.
+// RunNodes starts the nodes, staggered over one lease renewal interval. They run until the context ends.
 func (c *Cluster) RunNodes(ctx context.Context) {
 	for _, k := range c.kubelets {
 		k.run(ctx)
@@ -97,7 +97,8 @@ func (c *Cluster) RunNodes(ctx context.Context) {
 	}
 }
 
-// Churn replaces the oldest pods at this rate a second, until the context ends. A scheduler must place the new ones.
+// Churn replaces the oldest pods at the given rate per second until the context ends. A scheduler must place the new
+// ones.
 func (c *Cluster) Churn(ctx context.Context, rate int) {
 	oldest := 0
 	every(ctx, time.Second/time.Duration(rate), func() {

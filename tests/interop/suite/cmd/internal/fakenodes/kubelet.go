@@ -145,7 +145,8 @@ func (k *kubelet) reportRunning(ctx context.Context, pod *corev1.Pod) error {
 
 func now() string { return time.Now().UTC().Format(time.RFC3339) }
 
-// every repeats work, beginning at a random moment of the first interval. Like a kubelet, it does not make up for missed turns.
+// every repeats work, beginning at a random moment of the first interval. Like a kubelet, it does not make up for
+// missed intervals.
 func every(ctx context.Context, interval time.Duration, work func()) {
 	time.Sleep(rand.N(interval))
 	for ticks := time.Tick(interval); ctx.Err() == nil; <-ticks {
