@@ -1,7 +1,7 @@
 //! `cargo xtask dist`: creates all files of a release from one static binary for each architecture.
 //!
-//! The same sources always produce the same files. Therefore all files get the time of the last commit and
-//! the owner root, and names are sorted.
+//! The same sources always produce the same files. To achieve that, all files get the time of the last commit and are
+//! owned by root, and names are sorted.
 
 mod arch;
 mod archive;

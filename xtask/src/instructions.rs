@@ -13,15 +13,15 @@ use anyhow::{Context, Result, ensure};
 
 /// Path of the stored figures, relative to the repository's root.
 const STORED: &str = "tests/micro/instructions.tsv";
-/// Allowed difference from the stored figure, in percent. A larger change must be intended, and is then
-/// stored.
+/// Allowed difference from the stored figure, in percent. A larger change must be intentional, and the new figure must
+/// then be stored.
 const SLACK_PERCENT: f64 = 5.0;
 
 /// A workload in the program's list.
 struct Work {
     name: String,
     count: u64,
-    /// The pattern of the only function whose instructions count; empty if all count.
+    /// The name pattern of the only function whose instructions are counted; empty if all instructions are counted.
     counted: String,
     each: String,
 }

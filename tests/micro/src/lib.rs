@@ -20,7 +20,7 @@ pub struct Work {
     pub each: &'static str,
     /// Number of repetitions for counting instructions. It is large enough that rare work is averaged.
     pub count: u64,
-    /// The pattern of the only function whose instructions count; `None` if all count.
+    /// The name pattern of the only function whose instructions are counted; `None` if all instructions are counted.
     pub counted: Option<&'static str>,
     /// Prepares the benchmark.
     pub start: fn() -> Run,

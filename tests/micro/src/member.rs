@@ -34,7 +34,7 @@ pub(crate) const COUNTED: &str = "*core_turn*";
 #[inline(never)]
 fn core_turn(member: &mut Stepped) -> bool {
     member.turn();
-    // Also keeps this function from becoming a tail call, which the counter would not see.
+    // This call also keeps `turn` from being a tail call, which the instruction counter would not see.
     member.has_inputs()
 }
 

@@ -19,7 +19,8 @@ pub(crate) fn value() -> Bytes {
     Bytes::from_static(&[b'v'; 256])
 }
 
-/// An update as kube-apiserver sends it: it writes the key if it has not changed, and otherwise reads it.
+/// An update as kube-apiserver sends it: a transaction that writes the key if the key has not changed, and otherwise
+/// reads it.
 pub(crate) fn update(number: u64, revision: i64) -> TxnRequest {
     let key = key(number);
     let compare = Compare {

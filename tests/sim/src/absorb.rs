@@ -1,4 +1,4 @@
-//! Adds the entries that members have applied to the model, and compares them.
+//! Feeds the entries that members have applied into the model, and compares the members with it.
 
 use proto::etcdserverpb::InternalRaftRequest;
 use types::raft::{Entry, EntryKind};
@@ -32,7 +32,7 @@ impl World {
         for (index, writes) in life.map(|life| life.stepped.take_written()).unwrap_or_default() {
             self.raft.wrote(id, index, &writes)?;
         }
-        // The progress of compactions is unknown for a member that has just started, because it resumes them.
+        // A member that has just started resumes its compactions, so their progress is unknown.
         if let Some((revision, compacted)) = self.history.model.stands_at(figures.applied)
             && (figures.revision != revision || figures.compacted > compacted.max(figures.compacted.min(0)))
         {

@@ -39,7 +39,7 @@ pub(crate) struct Backups {
     bucket: Arc<Bucket>,
     chance: Random,
     keeper: Option<Keeper>,
-    /// Whether the cluster was asked for its current revision, which the next keeper needs to start.
+    /// Whether the cluster was asked for its current revision, which the next keeper needs before it can start.
     starting: bool,
     /// Whether the last lineage cannot be continued.
     ended: bool,
@@ -130,8 +130,9 @@ impl World {
 
     /// A randomly chosen running member, whatever its state.
     ///
-    /// The end of a run has deadlines, so new calls then avoid removed members, just as the real client avoids members
-    /// without a leader. Otherwise each attempt at a full backup could get a stale database, which is refused.
+    /// In the final phase of a run, which has deadlines, new calls avoid removed members, just as the real client
+    /// avoids members without a leader. Otherwise each attempt at a full backup could get a stale database, which is
+    /// refused.
     fn any_place(&mut self) -> Option<usize> {
         let mut running = if self.settling { self.staying() } else { (0..self.machines.len()).collect() };
         running.retain(|place| self.machines[*place].life.is_some());

@@ -14,8 +14,7 @@ use proto::etcdserverpb::{
 pub(crate) enum Who {
     /// The operator, who has all permissions.
     Internal,
-    /// A user who logged in when users and permissions had this revision. Revision 0 stands for a caller
-    /// without credentials.
+    /// A user who logged in at this auth revision. Revision 0 stands for a caller without credentials.
     User { name: String, revision: u64 },
 }
 

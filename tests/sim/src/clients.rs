@@ -32,7 +32,8 @@ impl World {
         self.plan_watchers();
     }
 
-    /// A running member. Most clients find one that answers; some wait for a paused one.
+    /// Picks a running member. Usually it picks one that answers, but sometimes it allows a paused one, so that the
+    /// client has to wait.
     pub(crate) fn serving(&mut self) -> Option<usize> {
         let patient = self.load.random.one_in(3);
         let ready = |place: &usize| {

@@ -186,7 +186,8 @@ impl World {
         self.take_care(place);
     }
 
-    /// The operator handles a hurt member that has stopped trying: it is repaired or will be replaced.
+    /// The operator handles a hurt member that has given up: either the damage is undone, or the member is marked for
+    /// replacement.
     pub(crate) fn take_care(&mut self, place: usize) {
         let mend = self.settling || self.options.members < 3 || self.chance.one_in(2);
         let machine = &mut self.machines[place];
@@ -229,7 +230,8 @@ impl World {
         }
     }
 
-    /// Whether a machine with an empty disk may start now; otherwise it tries again.
+    /// Whether a machine may start now. If its disk is empty and no other member is available, another start is
+    /// scheduled.
     pub(crate) fn may_start(&mut self, place: usize) -> bool {
         if self.machines[place].broken {
             return false;

@@ -1,4 +1,5 @@
-//! Provides lost data to a member from the disks of reachable members, between two events.
+//! Supplies a member's lost data from the disks of reachable members. The transfer happens between two simulation
+//! events.
 
 use std::{fmt, path::Path, sync::Arc};
 
@@ -80,7 +81,7 @@ impl Givers {
 }
 
 impl World {
-    /// Lets a machine that is about to start request data from reachable members. Returns their number.
+    /// Before a machine starts, lets it request data from the reachable members. Returns how many are reachable.
     pub(crate) fn bring_givers(&mut self, place: usize) -> usize {
         let in_reach = |other: &usize| {
             let machine = &self.machines[*other];

@@ -82,8 +82,9 @@ impl World {
                 self.expect(trouble, &others, [write(), read()], bar, true)
             }
             SlowDisk => {
-                // An append that overtakes another is rejected. The leader then probes the follower, and sends no
-                // more appends before the slow sync or the next heartbeat. A working connection cannot cause that.
+                // An append that overtakes another is rejected. The leader then probes the follower, and sends no more
+                // appends before the slow sync or the next heartbeat. A working connection never reorders appends, so
+                // keep them in order.
                 self.network.keep_order();
                 self.machines[anyone].slow_disk = (SLOW_SYNC, u64::MAX);
                 self.expect(trouble, &[anyone], [write(), read(), write(), write()], 5 * hop + MILLIS, true)
@@ -104,7 +105,7 @@ impl World {
                 )?;
                 self.isolate(leader, 10 * timeout);
                 others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
-                // Keep renewing at the old leader. The lease checker verifies every TTL that it confirms.
+                // Keep renewing at the old leader. The lease checker verifies every TTL that this leader confirms.
                 for _ in 0..2 * timeout / tick {
                     self.probe(leader, Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE }));
                     self.run_until(self.now + tick)?;

@@ -37,8 +37,8 @@ pub enum Encryption {
     On,
     /// Some, and stopped members are converted in both directions.
     Mixed,
-    /// All, and every process draws the same "random" numbers. Never set by a seed; a test checks that the
-    /// repeated nonces are detected.
+    /// All members are encrypted, and every process draws the same "random" numbers. Never set by a seed; a test checks
+    /// that the repeated nonces are detected.
     WithoutRandomness,
 }
 
@@ -151,8 +151,8 @@ impl World {
         self.rotate_at(place);
     }
 
-    /// A rotation that failed while it wrote the ring may have stored its key, and then continues only after
-    /// a restart. So the operator retries it, as the manual says.
+    /// If a rotation failed while writing the key ring, it may already have stored its key. It would then continue only
+    /// after a restart, so the operator retries it, as the manual says.
     pub(crate) fn repeat_failed_rotations(&mut self) {
         for place in 0..self.machines.len() {
             if self.machines[place].life.as_ref().is_some_and(|life| life.rotation_failed) {

@@ -72,8 +72,8 @@ impl World {
         self.count_fired(place);
         let plan = self.crash_plan();
         let machine = &mut self.machines[place];
-        // The side file of the log is synced twice a second. If a disk loses a write and then loses power
-        // before the next such sync, nothing remains that could reveal it (RELIABILITY.md, P3).
+        // The side file of the log is synced twice a second. If a disk loses a write and then loses power before the
+        // next such sync, nothing remains that could reveal the lost write (RELIABILITY.md, P3).
         let plan = if machine.hurt == Some(Hurt::Write) { CrashPlan::KeepUnsynced } else { plan };
         let image = machine.disk.crash(plan);
         // Anything that the member writes while it is being dropped is lost.

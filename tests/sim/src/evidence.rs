@@ -34,7 +34,7 @@ impl World {
         }
     }
 
-    /// Proposals reach the leader only after all others have given up on it.
+    /// Delays proposals so that they reach the leader only after all other members have given up on that leader.
     pub(crate) fn delay_proposals(&mut self) {
         let lasts = self.chance.around(2 * SECOND);
         self.network.hold_proposals(self.now + lasts);

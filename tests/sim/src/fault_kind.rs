@@ -27,7 +27,7 @@ pub enum FaultKind {
     Flapping,
     /// Some connections lose many messages.
     Loss,
-    /// Appends to one member are delayed for a while, but no other messages.
+    /// Appends to one member are delayed for a while; other messages are not.
     StuckAppends,
     /// A disk finishes no operation for a while.
     DiskStall,
@@ -138,8 +138,9 @@ impl FaultKind {
         )
     }
 
-    /// Whether it takes effect as soon as it is chosen. Other faults are counted when they actually occur: the
-    /// disk may not be used any more, no database may be sent, or too few members may be healthy.
+    /// Whether this fault takes effect as soon as it is chosen. Other faults are counted only when they actually occur,
+    /// which may be never: the disk might not be used again, no database might be sent, or too few members might be
+    /// healthy.
     pub(crate) fn happens_at_once(self) -> bool {
         !matches!(
             self,

@@ -3,8 +3,8 @@
 
 use std::{cmp::Ordering, collections::BinaryHeap};
 
-/// Events by time. The heap only contains their positions, because it moves its elements, and messages are
-/// large.
+/// Events ordered by time. The binary heap holds only their positions in `events`, because a heap moves its elements
+/// around and messages are large.
 #[derive(Debug)]
 pub(crate) struct Heap<E> {
     heap: BinaryHeap<Planned>,

@@ -16,7 +16,7 @@ pub(crate) struct Hunt {
     until: u64,
     /// The last term whose leader was seen.
     term: u64,
-    /// Number of leaders that were disconnected on purpose; `None` when they are lost at any time.
+    /// Number of leaders that were disconnected on purpose; `None` when leaders are lost at random times instead.
     rivals: Option<u32>,
     /// The leader is disconnected when its commit index is higher than this.
     spared_up_to: Option<u64>,

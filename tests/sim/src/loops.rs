@@ -47,7 +47,7 @@ impl World {
             let soon = self.chance.between(20 * MILLIS, 2 * self.options.election_timeout());
             self.heap.plan(self.now + soon, Event::Looped { place, life });
             if self.chance.one_in(2) {
-                // Its connections come back one after the other: it knows the leader, but not yet the entries
+                // The member's connections come back one after the other: it knows the leader, but not yet the entries
                 // that it missed.
                 self.network.hold_appends(place, self.now + soon);
             }

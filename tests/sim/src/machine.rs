@@ -287,7 +287,7 @@ impl Machine {
 }
 
 impl Life {
-    /// Passes requests to the core and returns its answers. Returns the finished calls.
+    /// Passes requests to the core and collects its answers. Returns the finished calls.
     pub(crate) fn poll(&mut self) -> Vec<(OpenCall, Outcome)> {
         let mut ended = Vec::new();
         let waker = Waker::from(Arc::clone(&self.woken));

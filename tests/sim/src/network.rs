@@ -186,7 +186,7 @@ impl Network {
         self.ordered = true;
     }
 
-    /// The arrival of each copy of a message that is sent now; none when it is lost. Proposals are never
+    /// The arrival time of each copy of a message that is sent now; none if the message is lost. Proposals are never
     /// duplicated: a TCP transport drops messages whose delivery is uncertain, and raft relies on that, as it does in
     /// etcd.
     pub(crate) fn arrivals(

@@ -69,8 +69,8 @@ pub struct Options {
     pub fault_gap: u64,
     /// The kinds of faults that occur.
     pub faults: Vec<FaultKind>,
-    /// Whether a deletion is directly followed by a compaction, and a compaction by faults and by watches of compacted
-    /// revisions.
+    /// Whether related events come in quick succession: a compaction right after a deletion, and faults and watches of
+    /// compacted revisions right after a compaction.
     pub close: bool,
     /// Size of the members' reserve for a full disk, in bytes; 0 when disks never become full.
     pub reserve_bytes: u64,

@@ -192,8 +192,8 @@ impl World {
     fn wait_for_leases(&mut self) -> Checked {
         let ttl = self.leases.ttl_max();
         let drift = ttl / 1_000_000 * self.options.drift;
-        // A new leader restarts their TTL. It checks twice a second, and committing the revocation takes
-        // time.
+        // A new leader restarts the TTLs of the leases. It checks for expiry twice a second, and committing the
+        // revocation takes time.
         let grace = drift + 2 * self.options.election_timeout() + 5 * SECOND + 20 * self.options.disk_delay;
         let begun = self.now;
         let until = self.now + ttl + grace;

@@ -27,7 +27,7 @@ pub(crate) struct Watcher {
     pub(crate) at: Option<usize>,
     /// Whether it reads only occasionally.
     slow: bool,
-    /// The user of its stream, and the index that the member had applied when it was opened.
+    /// The user of its stream, and the index that the member had applied when the stream was opened.
     who: Who,
     applied: u64,
     /// The cache that it feeds.

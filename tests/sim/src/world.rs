@@ -207,8 +207,8 @@ impl World {
         Ok(())
     }
 
-    /// The core with the next turn, and its time. Half of all events are turns, and most are rescheduled
-    /// once. Checking the few members is faster than a heap with outdated entries.
+    /// The time of the next turn, and the position of the core that runs it. Half of all events are turns, and most are
+    /// rescheduled once. Checking the few members is faster than a heap with outdated entries.
     fn next_turn(&self) -> Option<(u64, usize)> {
         let turns = self.machines.iter().enumerate();
         turns.filter_map(|(place, machine)| Some((machine.life.as_ref()?.turn_at?, place))).min()

@@ -24,7 +24,8 @@ fn a_seed_determines_the_whole_run() {
     assert_eq!(traces.len() as u64, SEEDS_TWICE, "different seeds are different runs");
 }
 
-/// New seeds are tested by `cargo xtask sim`, because their failures are rarely caused by the current change.
+/// The seeds are fixed. New seeds are left to `cargo xtask sim`, because their failures are rarely caused by the
+/// current change.
 #[test]
 fn these_seeds_find_no_fault() {
     let reports: Vec<Report> = (1..=8).map(|seed| passed(seed, Duration::from_secs(60))).collect();
@@ -73,8 +74,8 @@ fn a_cache_that_reads_from_one_member_is_detected() {
     assert!(found.contains("and the latest state is that of"), "{found}");
 }
 
-/// A backup must continue while its watch breaks, its target fails and its process is killed. Restored states
-/// are compared with the model, and with the answer to whether they can be restored.
+/// A backup must continue while its watch breaks, its target fails and its process is killed. Restored states are
+/// compared with the model, and with the backup's own report of what can be restored.
 #[test]
 fn backups_restore_what_there_was() {
     let mut restored = 0;

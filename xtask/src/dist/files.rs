@@ -9,7 +9,8 @@ use super::{Release, arch::Arch, completion, printed};
 /// The names under which the binary works like etcd and its tools.
 pub(crate) const LINKS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
-/// The file name of the manual page for one of [`LINKS`], which is the page of the corresponding command.
+/// The file name of the manual page for one of [`LINKS`]. A link shares the page of the corresponding `mainstay`
+/// command.
 pub(crate) fn page_of(link: &str) -> String {
     if link == "etcd" { "mainstay-server.1".into() } else { format!("mainstay-{link}.1") }
 }

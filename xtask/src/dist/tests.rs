@@ -118,10 +118,11 @@ fn a_purge_leaves_the_data_of_another_etcd() {
     assert!(!data.exists());
 }
 
-/// The two services conflict, so systemd would stop the service that has the data, and start an empty member.
+/// The two services conflict. If the script started `etcd.service`, systemd would stop the service that has the data
+/// and start an empty member.
 #[test]
 fn the_names_of_etcd_do_not_stop_a_running_member() {
-    // Functions replace all programs that would change the machine. `systemctl` prints its arguments.
+    // Shell functions replace all programs that would change the machine. `systemctl` prints its arguments.
     const PROGRAMS: &str = r#"
         getent() { :; }; mkdir() { :; }; chown() { :; }; chmod() { :; }; install() { :; }
         timeout() { shift; "$@"; }

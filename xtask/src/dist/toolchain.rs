@@ -58,8 +58,8 @@ impl Toolchain {
             // With full RELRO, rustc calls other crates through the global offset table. Direct calls are cheaper when
             // the caches are cold. The linker still makes the table read-only, because it gets `-z now`.
             Arch::Amd64 => "-Crelro-level=partial".to_owned(),
-            // Static arm64 binaries have a fixed address anyway. This flag shrinks the global offset table, whose
-            // size arm64.ld limits.
+            // Static arm64 binaries have a fixed address anyway. This flag shrinks the global offset table, whose size
+            // is limited by arm64.ld.
             Arch::Arm64 => "-Crelocation-model=static".to_owned(),
         });
         match guidance {

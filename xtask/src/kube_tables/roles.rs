@@ -34,7 +34,7 @@ pub(super) fn lines(kubernetes: &Path) -> Result<String> {
 
 fn line(object: &Value) -> String {
     let metadata = &object["metadata"];
-    // Only cluster roles have labels that vary and must be stored: aggregation selects by them.
+    // Only cluster roles have labels that vary and must be stored: aggregation selects roles by label.
     let labels = if object["kind"] == "ClusterRole" { &metadata["labels"] } else { &Value::Null };
     // A cluster role binding can only refer to a cluster role.
     let is_cluster_binding = object["kind"] == "ClusterRoleBinding";

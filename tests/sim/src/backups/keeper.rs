@@ -31,7 +31,7 @@ const CLUSTER: ClusterId = ClusterId(7);
 const FULL_EVERY: u64 = 20_000;
 const CHECK_EVERY: u64 = 20_000;
 const KEPT: Retention = Retention { last: 2, daily: 0, weekly: 0, points: Some(EXACT) };
-/// All changes within this many milliseconds are kept. For older changes, one state is kept per interval.
+/// Changes younger than this many milliseconds are all kept. For older changes, one state is kept per interval.
 const EXACT: u64 = 10_000;
 const STATE_EVERY: u64 = 5_000;
 /// Interval at which members send changes.

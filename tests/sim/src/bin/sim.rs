@@ -102,7 +102,7 @@ fn fresh() -> u64 {
 /// CPU time of this process with all its threads; `None` where the system does not report it.
 fn processor_time() -> Option<Duration> {
     let text = fs::read_to_string("/proc/self/stat").ok()?;
-    // After the name, which may contain any characters: user and system time in hundredths of a second.
+    // Skip the process name, which may contain any characters. User and system time are in hundredths of a second.
     let fields: Vec<&str> = text.rsplit(')').next()?.split_whitespace().collect();
     let ticks: u64 = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
     Some(Duration::from_millis(ticks * 10))

@@ -12,8 +12,8 @@ type Alarms = BTreeSet<(i32, u64)>;
 /// The active alarms at each log index.
 #[derive(Debug)]
 pub(crate) struct AlarmLog {
-    /// The active alarms by kind and member, with the index from which they apply; in ascending order, never
-    /// empty.
+    /// Each state is the set of active alarms, by kind and member, and the log index from which it applies. The list is
+    /// in ascending order and never empty.
     states: Vec<(u64, Alarms)>,
     /// The requests that were applied.
     done: Vec<(u64, AlarmRequest)>,

@@ -1,4 +1,4 @@
-//! Checks that a put which was refused with "no leader" is never applied, neither before nor after the refusal, because
+//! Checks that a put which was refused with "no leader" is never applied, either before or after the refusal, because
 //! clients retry it. Puts are identified by their keys and values, which the load never repeats.
 
 use std::collections::BTreeMap;

@@ -28,7 +28,7 @@ pub(crate) struct Called {
     index: u64,
     /// The index that the member had applied when it was called.
     applied: u64,
-    /// Whether the lease in the request existed, so that the member that answers must know it.
+    /// Whether the lease in the request existed, in which case the member that answers must know it.
     pub(crate) had_lease: bool,
 }
 
@@ -103,8 +103,8 @@ impl History {
         violation(format!("{ask:?} of {who:?} is answered, and was never allowed"))
     }
 
-    /// A watcher must have been accepted or refused according to some position of the log at which the member
-    /// may have been.
+    /// The decision to accept or refuse a watcher must be correct at some log position at which the member may have
+    /// been.
     pub(crate) fn check_watch(
         &self,
         who: &Who,
@@ -150,7 +150,7 @@ impl History {
             // that.
             _ => matches!(ask, Ask::Auth(_)) || users.any(|users| !users.grant(who, &needs, |_| None)),
         };
-        // While authentication is disabled, the operator's calls carry no user either, and its credentials
+        // While authentication is disabled, the operator's calls carry no user either, and the operator's credentials
         // may become outdated.
         let changed = self.model.users.since(called.applied).count() > 1;
         let fair = match (who, rejection) {

@@ -47,7 +47,7 @@ impl LeaseChecks {
             return Ok(());
         }
         self.expired += 1;
-        // The leader that renewed it and the one that let it expire have different clocks.
+        // The leader that renewed the lease and the leader that expired it have different clocks.
         let tolerance = held.ttl / 1_000_000 * 2 * self.drift + MILLIS;
         if now + tolerance < held.renewed_at + held.ttl {
             return violation(format!(
@@ -59,7 +59,7 @@ impl LeaseChecks {
         Ok(())
     }
 
-    /// Leases that should have expired by now, if there were no disturbances for `grace`.
+    /// Leases whose TTL ran out more than `grace` ago. Without disturbances in that time, they should have expired.
     pub(crate) fn overdue<'a>(&'a self, now: u64, grace: u64) -> impl Iterator<Item = i64> + 'a {
         let due = move |held: &Held| held.renewed_at + held.ttl + grace;
         self.held.iter().filter(move |(_, held)| due(held) < now).map(|(id, _)| *id)

@@ -138,7 +138,8 @@ impl RaftChecks {
             if leader != now.leader {
                 return violation(format!("{leader:x} and {:x} lead in term {}", now.leader, now.term));
             }
-            // A delayed vote can elect this leader after a later term has a leader. It may then lack later commits.
+            // A delayed vote can elect this leader after a later term already has one. This leader may then lack later
+            // commits.
             let newest = self.newest_term_led() == now.term;
             if new && newest && now.leader == id && now.last_index < self.committed() {
                 return violation(format!(

@@ -33,14 +33,14 @@ pub(crate) struct Watched {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stream {
     Open,
-    /// It was cancelled, because the history was compacted up to this revision, past its start.
+    /// The watch was cancelled because the history was compacted up to this revision, past the watch's start.
     Compacted(i64),
     /// The permission was missing.
     Refused,
 }
 
 impl Watched {
-    /// A watch from `next` on; from the current revision if that is 0.
+    /// A watch that starts at revision `next`, or at the current revision if `next` is 0.
     pub(crate) fn new(key: Bytes, range_end: Bytes, prev_kv: bool, next: i64) -> Watched {
         Watched { key, range_end, prev_kv, next, fragment: false, part: 0, events: 0 }
     }

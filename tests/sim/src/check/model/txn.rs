@@ -13,7 +13,7 @@ use proto::{
 
 use super::{Change, Model, Version};
 
-/// Which branch of a transaction is executed, and the same for its nested transactions.
+/// Which branch is executed in a transaction and in each of its nested transactions.
 pub(super) struct Path {
     pub(super) succeeded: bool,
     pub(super) inner: Vec<Path>,
