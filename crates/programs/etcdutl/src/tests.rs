@@ -28,7 +28,7 @@ use crate::{
     status::status,
 };
 
-/// A directory with snapshots that this crate has written, and the restored files.
+/// A directory for the snapshots that this crate writes and for the files restored from them.
 pub(crate) struct Bench {
     dir: tempfile::TempDir,
 }

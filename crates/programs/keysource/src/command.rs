@@ -75,7 +75,7 @@ fn collect(pipe: Option<impl Read + Send + 'static>, drains: bool) -> Receiver<O
             let _ = sender.send(bytes);
         }
     };
-    // Without the thread the receiver is disconnected, and the command counts as failed.
+    // If the thread cannot be started, the receiver is disconnected and the command counts as failed.
     let _ = thread::Builder::new().name("key-command".into()).spawn(read);
     receiver
 }

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use self::call::CallError;
 use crate::foreign;
 
-/// Maximum sizes in the protocol: of a key id or a ciphertext, and of all annotations.
+/// The protocol's size limits: the first for a key id or a ciphertext, the second for all annotations together.
 const FIELD_BYTES_MAX: usize = 1 << 10;
 const ANNOTATIONS_BYTES_MAX: usize = 32 << 10;
 
@@ -29,7 +29,7 @@ pub struct Kms {
 }
 
 impl Kms {
-    /// `address` is a path, `unix://` and a path, or `unix:///@` and the name of an abstract socket.
+    /// `address` is `PATH`, `unix://PATH`, or `unix:///@NAME` for an abstract socket.
     ///
     /// # Errors
     /// For any other kind of address.
@@ -111,8 +111,8 @@ impl Kms {
                 .map_err(|_| {
                     WrapError::WrongKey(self.says("has decrypted something that is not a data key"))
                 }),
-            // The protocol has no error for an unknown key. A plugin that cannot reach its KMS reports that in its
-            // status.
+            // The protocol has no error for an unknown key. So a refusal counts as a wrong key, unless the plugin's
+            // status shows that it cannot reach its KMS.
             Err(CallError::Refused(what)) => {
                 let (current, wanted) = (self.current_id()?, &wrapped.key_id);
                 let ids =

@@ -81,7 +81,8 @@ fn decode(line: &str) -> Option<Secret> {
     let bare = line.strip_prefix("0x").unwrap_or(line);
     let digits = bare.chars().filter(|letter| !letter.is_whitespace() && *letter != ':');
     let bytes = match digits.map(|digit| digit.to_digit(16)).collect::<Option<Vec<_>>>().map(Zeroizing::new) {
-        // Hex digits are never parsed as base64: 43 of them are more likely the beginning of a partly written key.
+        // Hex digits are never parsed as base64: 43 of them would decode to a key, but are more likely a partly written
+        // hex key.
         Some(digits) if digits.len() != 2 * KEY_BYTES => return None,
         Some(digits) => digits.chunks(2).map(|pair| (pair[0] << 4 | pair[1]) as u8).collect(),
         None => [alphabet::STANDARD, alphabet::URL_SAFE].iter().find_map(|letters| {

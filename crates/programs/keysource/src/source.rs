@@ -139,7 +139,8 @@ impl Source {
     }
 }
 
-/// Whether the value of a flag is a key. A path such as `/etc/kubernetes/...` can also be valid base64.
+/// Whether the value of a flag is a key. A path such as `/etc/kubernetes/...` does not count, even if it is valid
+/// base64.
 fn is_key(value: &[u8]) -> bool {
     (value.len() != 43 || !value.contains(&b'/')) && value.is_ascii() && parse::keys(value).is_ok()
 }

@@ -64,8 +64,8 @@ pub(crate) fn split_host_port(text: &str) -> Option<(&str, &str)> {
 /// The members in the SRV records of `--discovery-srv`. Empty without that flag.
 ///
 /// Unless `--insecure-discovery` is set, endpoints without TLS and endpoints that do not answer are left out.
-/// `authorities` is a file with certificate authorities, or empty. One of them must have signed the
-/// certificates of the remaining endpoints.
+/// `authorities` is the path of a CA file, or empty. One of the CAs must have signed the certificates of the remaining
+/// endpoints.
 ///
 /// # Errors
 /// When DNS has no records.

@@ -5,8 +5,8 @@ use state::State;
 use types::raft::{Entry, HardState};
 use wal::{Record, Recovered, Report, SnapshotRecord};
 
-/// A log that starts at the database's applied index, with the later entries that are readable and known to be
-/// committed. `None` if the member that wrote the log is unknown to the database.
+/// Builds a log that starts at the database's applied index and holds those later entries that are readable and known
+/// to be committed. `None` if the member that wrote the log is unknown to the database.
 pub(super) fn log_after(disk: &dyn vfs::Disk, config: &node::Config, state: &State) -> Option<Recovered> {
     let applied = state.applied();
     let (mut metadata, mut hard_state) = (None, HardState::default());

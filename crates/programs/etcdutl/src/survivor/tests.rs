@@ -35,7 +35,8 @@ fn logs_are_compared_by_their_terms() {
     assert_eq!(trimmed.common(&survivor(&[(1, 5)], 5)), 5);
 }
 
-/// Creates the directory of a member in a cluster of three that has not written anything yet.
+/// Creates the directory of one member of a three-member cluster. Nothing has been written to the cluster
+/// yet.
 fn member(dir: &Path, name: &str) -> PathBuf {
     let database = dir.join("made.db");
     let mut db = Db::open(disk(), &database, Options::default()).unwrap();

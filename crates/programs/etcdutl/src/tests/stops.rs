@@ -1,5 +1,5 @@
-//! Tests interrupted restores. Each restore is stopped just before one of its disk writes, or by a change of the
-//! snapshot file.
+//! Tests interrupted restores. Each restore is either stopped just before one of its disk writes, or fails because the
+//! snapshot file changes.
 
 use std::sync::{
     Arc,
@@ -79,8 +79,8 @@ fn restore_until(restore: &Restore, stop: usize) -> bool {
     build::build(restore, &members, Some(checked), &disk, Log::Silent).is_ok()
 }
 
-/// Stops before each change in turn. With `is_there`, the data directory already exists and is empty, like a
-/// mount point.
+/// Stops a restore before each of its disk changes in turn. With `is_there`, the data directory already exists and is
+/// empty, like a mount point.
 fn stop_everywhere(is_there: bool, wal_dir: &str) {
     let bench = Bench::new();
     let (mut undone, mut refused) = (0, 0);

@@ -44,7 +44,7 @@ pub(crate) struct RangeCache {
     writes: Writes,
     /// The revision of the newest write through this proxy.
     written: i64,
-    /// Keys and ranges of writes without a reply, and the time until which each write may still take effect.
+    /// For each write that got no reply: the time until which it may still take effect, its key and its range end.
     doubts: VecDeque<(Instant, Bytes, Bytes)>,
     /// Revisions below this one are compacted.
     compacted: i64,
@@ -60,8 +60,8 @@ struct Entry {
     reply: Bytes,
     since: Instant,
     used: u64,
-    /// The range that writes can change. `None` if the request specifies a revision, since the reply then
-    /// never changes.
+    /// The key range in which a write invalidates this entry. `None` if the request specifies a revision, since the
+    /// reply then never changes.
     range: Option<(Bytes, Bytes)>,
 }
 

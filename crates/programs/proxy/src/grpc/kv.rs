@@ -22,7 +22,7 @@ const COMPACT: &str = "/etcdserverpb.KV/Compact";
 const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-/// A write in progress. Dropping it records the end, even if the client disconnects.
+/// A write in progress. Dropping it records that the write has ended, even if the client disconnects.
 struct Writing<'a> {
     proxy: &'a Proxy,
     written: &'a [(Bytes, Bytes)],

@@ -1,4 +1,4 @@
-//! `--namespace`: clients only see the keys below a prefix, and without the prefix.
+//! `--namespace`: clients see only the keys below a prefix, with the prefix removed.
 
 use bytes::{Bytes, BytesMut};
 use proto::{

@@ -101,7 +101,7 @@ impl Upstream {
     /// Sends a call with one request and one reply.
     ///
     /// # Errors
-    /// The error of the member, or that no member can be reached.
+    /// The member's error, or an error saying that no member can be reached.
     pub(crate) async fn unary(
         &self,
         caller: &Caller,
@@ -198,7 +198,7 @@ impl Replies {
     }
 }
 
-/// Converts an error of a member to the type that the proxy serves.
+/// Converts a member's error to the status type that the proxy returns to clients.
 pub(crate) fn status_of(status: client::Status) -> Status {
     let code = Code::ALL.get(status.code() as usize).copied().unwrap_or(Code::Unknown);
     Status::new(code, status.message().to_owned())

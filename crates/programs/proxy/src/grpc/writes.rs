@@ -29,7 +29,7 @@ impl Writes {
         Ticket(self.count)
     }
 
-    /// Records a write of a key or a range, both when it begins and when it has ended.
+    /// Records a write of a key or a range. Called both when the write begins and when it has ended.
     pub(crate) fn record(&mut self, key: &Bytes, end: &Bytes) {
         self.count += 1;
         // Copied, so that the bytes do not keep whole messages in memory.
@@ -39,7 +39,8 @@ impl Writes {
         }
     }
 
-    /// Whether a write since `since` overlaps the range. Also true if there were too many writes to know.
+    /// Whether any write after the ticket `since` overlaps the range. Also true if there were too many writes
+    /// to know.
     pub(crate) fn touched(&self, since: Ticket, key: &Bytes, end: &Bytes) -> bool {
         let count = usize::try_from(self.count - since.0).unwrap_or(usize::MAX);
         count > self.last.len()

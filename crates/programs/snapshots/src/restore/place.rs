@@ -2,8 +2,8 @@
 //!
 //! The log must be complete before the database exists. If a log does not begin at the first entry, a server refuses to
 //! start without a database (contract/semantics.md 14.13). Without a log, the server would create a new, empty cluster.
-//! The data directory and the log therefore appear atomically. A restore that is interrupted before that point leaves
-//! nothing that a server would use, and can be repeated.
+//! The data directory and the log are therefore built under temporary names and renamed into place. A restore that is
+//! interrupted before that point leaves nothing that a server would use, and can be repeated.
 
 use std::{
     io,

@@ -6,10 +6,11 @@ use golang::{io_text, quote_bytes};
 
 use crate::logs::Log;
 
-/// Compares two lists. If their texts differ, host names are resolved once, whereas etcdutl retries for 30 seconds.
+/// Compares two lists of URLs. If they differ as text, compares them again with host names resolved. Each lookup is
+/// tried once, whereas etcdutl retries for 30 seconds.
 ///
 /// # Errors
-/// The difference, with the message of etcd.
+/// Describes the difference, in etcd's wording.
 pub(super) fn same(one: &[String], other: &[String], log: Log) -> Result<(), String> {
     if one.len() != other.len() {
         return Err(format!("len({}) != len({})", quoted(one), quoted(other)));

@@ -23,7 +23,7 @@ pub(super) struct State {
     /// The lease of the owned keys, and the time until which the lease is guaranteed to exist.
     pub(super) lease: Option<(i64, Instant)>,
     pub(super) owned: HashMap<Bytes, Owned>,
-    /// Keys that were released or must not be taken, with the time when that happened.
+    /// Keys that were released or must not be taken, each with the time at which the proxy gave it up.
     pub(super) given_up: HashMap<Bytes, Instant>,
     pub(super) writes: Writes,
     /// Keys and ranges of writes in progress, by write number.

@@ -29,7 +29,7 @@ use crate::grpc::{
 /// Maximum number of operations in a transaction that etcd accepts by default (`--max-txn-ops`).
 const OPERATIONS_MAX: usize = 128;
 
-/// A write in progress. Dropping it records the end, even if the client disconnects.
+/// A write in progress. Dropping it records that the write has ended, even if the client disconnects.
 struct Writing<'a> {
     leasing: &'a Leasing,
     number: u64,

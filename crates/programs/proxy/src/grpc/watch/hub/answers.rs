@@ -69,8 +69,8 @@ impl Hub {
             let Some(watcher) = client.watchers.get_mut(&watcher_id) else { continue };
             watcher.source = None;
             if watcher.acknowledged {
-                // The watch was accepted earlier, so the client's token has expired. The client has to start again
-                // with a new token.
+                // etcd accepted this watch earlier, so the refusal means that the client's token has expired. The
+                // client has to start again with a new token.
                 client.end(Code::Unavailable, &head.cancel_reason);
                 continue;
             }
