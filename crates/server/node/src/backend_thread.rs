@@ -47,8 +47,8 @@ const OPS_AHEAD: usize = 8;
 pub(crate) enum BackendJob {
     /// Apply `ops` and commit them as one transaction.
     Commit { ops: Vec<Write>, batch: u64 },
-    /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests one step
-    /// after the other, so that commits can run in between and the core's own snapshot does not pin old pages.
+    /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests these
+    /// steps one at a time, so that commits can run in between and the core's own snapshot does not pin old pages.
     Defragment,
     /// Rewrite some pages with the current data key. The core requests these steps one at a time, as for
     /// defragmentation.
@@ -124,7 +124,7 @@ impl From<String> for Failure {
 }
 
 impl Drop for BackendThread {
-    /// If the thread panics, the core must be informed; otherwise it would wait for ever.
+    /// If the thread panics, the core must be informed; otherwise it would wait forever.
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.report(BackendDone::Failed {

@@ -292,7 +292,7 @@ pub fn start_among(
     start_with(config, disk, HasPeers::Yes, connect)
 }
 
-/// Whether the directory of `config` has no log yet, so that a start would create one.
+/// Whether the directory of `config` has no log yet, in which case starting the member would create one.
 ///
 /// # Errors
 /// When the directory cannot be read, or a recovery or conversion of it was interrupted.
@@ -551,7 +551,8 @@ fn resume(
     let applied = state.applied();
     judge::check_pair(config, &**disk, DbFacts::of(&state), &recovered)?;
     outgrown::check(config, &state, &recovered)?;
-    // The log needs no other received database, and the raft messages that came with them were lost with the last run.
+    // Remove any other received databases: the log does not need them, and the raft messages that came with them were
+    // lost when the last run ended.
     received::remove_below(&config.snap_dir(), &**disk, u64::MAX)?;
     membership::warn_of_v2_keys(config, &**disk, state.storage_version(), &recovered);
     let Recovered { metadata, start, hard_state, mut entries, .. } = recovered;
@@ -625,7 +626,8 @@ fn assemble(
                 checksums::store(&config, &*disk, &mut db, &mut state).map_err(|e| e.to_string())?;
                 return Ok((db, state));
             }
-            // Raft continues after `index`, but a restart would continue from the stored state.
+            // The database is ahead of `index`, where the running raft node would continue. A restart resolves this,
+            // because it continues from the stored state.
             let held = state.applied();
             Err(format!(
                 "the database that the leader sent for index {index} holds the log up to index {held}; restart the member"

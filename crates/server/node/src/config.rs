@@ -23,9 +23,10 @@ pub struct Config {
     pub initial_cluster: String,
     /// Mixed into the ids of a new cluster.
     pub initial_cluster_token: String,
-    /// Join a running cluster instead of creating one. Only used without a log.
+    /// Join a running cluster instead of creating one. Only used if the member has no log yet.
     pub join_existing: bool,
-    /// The cluster that runs at the addresses in `initial_cluster`, if there is one. Only used without a log.
+    /// The cluster that runs at the addresses in `initial_cluster`, if there is one. Only used if the member has no log
+    /// yet.
     pub running_cluster: Option<RunningCluster>,
     /// Whether this member may create a cluster although the other initial members have not answered.
     /// Otherwise the start fails with [`crate::BootError::Unconfirmed`].
@@ -118,8 +119,8 @@ pub struct Config {
     pub features: Vec<(String, String, bool)>,
     /// The source from which lost data is fetched at startup. Without one, a damaged member does not start.
     pub donors: Option<Arc<dyn Donors>>,
-    /// If set, startup waits while another process has the database open, until this becomes `true`. With `None`,
-    /// startup fails at once.
+    /// If set, startup waits while another process has the database open, and gives up when this flag becomes `true`.
+    /// With `None`, startup fails at once instead of waiting.
     pub start_ends: Option<Arc<AtomicBool>>,
     /// Seed for all random values: election timeouts, lease ids, jitter.
     pub seed: u64,

@@ -158,7 +158,7 @@ impl Core {
         }
     }
 
-    /// Whether to run more turns. Afterwards, call [`Core::refuse_waiting`], run the last turns, and call
+    /// Whether to run more turns. Once this is `false`, call [`Core::refuse_waiting`], run the last turns, and call
     /// [`Core::finish`].
     pub(crate) fn goes_on(&self) -> bool {
         self.stopping.is_none()
@@ -198,7 +198,8 @@ impl Core {
         leases::turn_ended(&mut self.state, &self.local);
     }
 
-    /// Whether no work is due since the previous turn. Ranges create no work, unless they wait for the barrier.
+    /// Whether no work has become due since the previous turn. Range requests create no work, unless they wait for the
+    /// barrier.
     fn has_nothing_due(&self) -> bool {
         self.stopping.is_none() && !self.barrier.wants_round() && self.local.now < self.next_wake()
     }

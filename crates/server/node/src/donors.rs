@@ -1,7 +1,8 @@
-//! Restores lost data of a member from other members before it starts, and provides such data to them.
+//! Fetches a member's lost data from its peers before the member starts, and supplies data to peers that have
+//! lost theirs.
 //!
-//! No decision is made here: the log determines byte by byte which entries it lost (`wal::mend`), and
-//! `boot::repair` judges whether a database could come from a leader.
+//! No decision is made here: `wal::mend` checks that the fetched entries reproduce the lost bytes exactly,
+//! and `boot::repair` checks that a fetched database is complete and that the log can continue from it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

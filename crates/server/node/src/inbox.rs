@@ -109,7 +109,8 @@ impl<T> Inbox<T> {
         if queue.closed {
             return false;
         }
-        // A network thread also calls this after it was woken for answers. That must not wake the core.
+        // A network thread also calls this with no items, when it was only woken to receive answers. Such a call must
+        // not wake the core.
         if !items.is_empty() {
             move_all(items, &mut queue.items);
             self.sent(queue, if_asleep);
@@ -134,7 +135,7 @@ impl<T> Inbox<T> {
         }
     }
 
-    /// Moves all queued items into `into`. Waits up to `patience` for the first one; `None` waits for ever.
+    /// Moves all queued items into `into`. Waits up to `patience` for the first one; `None` waits forever.
     pub(crate) fn receive(&self, into: &mut Vec<T>, patience: Option<Duration>) {
         self.wait_and_take(into, patience, None);
     }

@@ -58,8 +58,8 @@ pub(crate) enum LogJob {
     FindReceived(Box<Message>),
     /// Remove the database received for `index`.
     RemoveReceived { index: u64 },
-    /// Remove the segments with a key before `data_key`, but none that contains entries from `below` on. If none
-    /// is left and no other file needs those keys (`may_retire`), remove the keys from the key ring.
+    /// Remove the segments encrypted with a key older than `data_key`, but none that contains entries from `below` on.
+    /// If none is left and no other file needs those keys (`may_retire`), remove the keys from the key ring.
     LeaveOldKeys { data_key: u32, below: u64, may_retire: bool },
     /// Make the side file durable.
     SyncSide,
@@ -99,7 +99,7 @@ impl JobHandler for LogThread {
 }
 
 impl Drop for LogThread {
-    /// If the thread panics, the core must be informed; otherwise it would wait for ever.
+    /// If the thread panics, the core must be informed; otherwise it would wait forever.
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.report(LogDone::Failed("the log thread has panicked".into()));

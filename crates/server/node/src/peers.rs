@@ -1,5 +1,5 @@
-//! The interface to the other members. `peer` implements it with network connections, the simulator in
-//! memory.
+//! The interface to the other members. `peer` implements it with network connections, and the simulator implements it
+//! in memory.
 
 use std::{fmt, sync::Arc, time::Instant};
 

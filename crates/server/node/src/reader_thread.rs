@@ -65,8 +65,8 @@ pub(crate) enum JobOwner {
     Read(u64),
 }
 
-/// Runs hashes, which read all rows, and state machine jobs. They proceed in steps while no watcher waits for a
-/// read; read jobs run round-robin.
+/// Runs state machine jobs, and hashes, which read all rows. Both proceed in steps, as long as no watcher is waiting
+/// for a read. Read jobs run round-robin.
 pub(crate) struct Reader {
     hashes: VecDeque<Hashing>,
     reads: VecDeque<(JobOwner, Job)>,
@@ -141,7 +141,7 @@ impl JobHandler for Reader {
 }
 
 impl Drop for Reader {
-    /// If the thread panics, the core must be informed; otherwise it would wait for ever.
+    /// If the thread panics, the core must be informed; otherwise it would wait forever.
     fn drop(&mut self) {
         if std::thread::panicking() {
             let error = "the reader thread has panicked".into();

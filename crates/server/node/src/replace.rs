@@ -71,7 +71,8 @@ pub fn next_step(
         }
         (None, None) => Step::Add,
     };
-    // A member that is removed and then cannot be added would be worse off than before.
+    // Wait until this member can be added again: if it were removed and the addition then failed, it would be worse off
+    // than before.
     let learners: Vec<&&Member> = others.iter().filter(|member| member.is_learner).collect();
     let room = learners.len() < config.learners_max;
     let coming = others.iter().find(|member| member.name.is_empty());

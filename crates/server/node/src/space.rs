@@ -88,7 +88,8 @@ struct State {
     reserve: Option<Arc<dyn File>>,
     /// Current size of the reserve, in bytes.
     held: u64,
-    /// Its size when space became short. Writes are accepted again only when it has regained that size.
+    /// The reserve's size when space became short. Writes are accepted again only when the reserve has regained that
+    /// size.
     owed: u64,
     /// Never `Stalled`, which is derived from waiting writes.
     level: Level,

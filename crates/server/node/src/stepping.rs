@@ -1,9 +1,9 @@
 //! Runs a member without threads, for a simulator. The caller decides which worker runs next.
 //!
-//! The workers are the same as with threads, turn for turn; only the caller and the clock differ. With a
-//! reserve, a write that finds the disk full waits: its turn is suspended and continues with the next step.
-//! Such turns have a dedicated thread, but never run at the same time as anything else. Without a reserve
-//! the write fails, as during a start.
+//! The workers are the same as with threads, turn for turn; only the caller and the clock differ. If the member has a
+//! disk space reserve, a write that finds the disk full waits: its turn is suspended and continues with the next step.
+//! Such turns have a dedicated thread, but never run at the same time as anything else. Without a reserve the write
+//! fails, as during a start.
 
 mod manual_worker;
 

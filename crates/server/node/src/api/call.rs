@@ -114,7 +114,8 @@ macro_rules! calls {
                     caller: Caller,
                     request: $request,
                 ) -> impl Future<Output = Result<$reply, Error>> + use<> {
-                    // Sent immediately. Otherwise the request would be stored in the future, and copied with it.
+                    // Send the request now. Otherwise it would be stored inside the returned `Future`, and copied
+                    // whenever that moves.
                     self.call(caller, Request::$variant(request)).map(|reply| match reply {
                         Reply::$variant(reply) => reply,
                         other => unreachable!("the core answered {} with {other:?}", stringify!($method)),

@@ -38,7 +38,7 @@ pub enum Error {
     /// The leader changed while a read was being confirmed.
     #[error("leader changed")]
     LeaderChanged,
-    /// There was no leader until the timeout, so the proposal was never made.
+    /// The request timed out while waiting for a leader, so the proposal was never made.
     #[error("context deadline exceeded")]
     Unproposed,
     /// No quorum answered in time.
@@ -81,8 +81,8 @@ pub enum Error {
     /// MoveLeader named a member that is not a voter.
     #[error("bad leader transferee")]
     BadLeaderTransferee,
-    /// The request is about a lease, and this member does not lead. Only the leader knows the remaining time
-    /// of leases.
+    /// The request is about a lease, and this member is not the leader. Only the leader knows the remaining
+    /// time of leases.
     #[error("not a primary lessor")]
     NotPrimary,
     /// The downgrade is not possible.

@@ -63,7 +63,7 @@ const LETTERS_AHEAD: usize = 4;
 
 type Answer = Result<Reply, Error>;
 
-/// Stored in place because slots are reused; a box would be allocated for every call.
+/// The answer is stored inline because slots are reused; a box would be allocated for every call.
 #[allow(clippy::large_enum_variant)]
 #[derive(Debug)]
 enum SlotState {
@@ -137,7 +137,7 @@ impl Slots {
 }
 
 impl SlotState {
-    /// The answer, if there is one. Moves nothing otherwise, because answers are large.
+    /// The answer, if there is one. Otherwise the state is not moved at all, because it is as large as an answer.
     #[inline]
     fn take_answer(&mut self) -> Option<Answer> {
         let SlotState::Done(_) = self else { return None };
@@ -199,8 +199,8 @@ impl Shared {
         self.stopped.get()
     }
 
-    /// Handles an answer whose caller is gone. The core must be told immediately, because the remaining rows
-    /// that it keeps for a large range block compaction.
+    /// Handles an answer whose caller is gone. The core must be told immediately: it keeps the remaining rows of a
+    /// large range, and they hold up compaction.
     fn abandon(&self, answer: Answer) {
         let rest = match answer {
             Ok(Reply::Range(RangeParts { rest, .. })) => rest.map(|(id, _)| id),
@@ -259,8 +259,8 @@ impl Port {
         }
     }
 
-    /// Exchanges requests and answers with the core. Each network thread runs exactly one; it returns when
-    /// the core has stopped.
+    /// Exchanges requests and answers with the core until the core stops. Each network thread must run exactly one
+    /// instance of this future.
     pub async fn drive(&self) {
         self.exchange(IfAsleep::Wake).await;
     }

@@ -207,7 +207,8 @@ impl RangeReply {
         more + count
     }
 
-    /// The next piece of the message, of at most `max_bytes`; a larger row is one piece. `None` at the end.
+    /// The next piece of the message, of at most `max_bytes`; a row larger than that is returned as a piece
+    /// of its own. `None` at the end.
     ///
     /// # Errors
     /// As [`RangeReply::fill`].

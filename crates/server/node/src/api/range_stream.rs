@@ -1,5 +1,5 @@
-//! RangeStream: reads a range at one revision in chunks, whose number of keys depends on the size of the rows
-//! (contract/semantics.md 2.13).
+//! RangeStream: reads a range in chunks, all at one revision. The number of keys per chunk depends on the size of the
+//! rows (contract/semantics.md 2.13).
 
 use bytes::{BufMut, Bytes, BytesMut};
 use proto::etcdserverpb::{RangeRequest, range_request::SortTarget};

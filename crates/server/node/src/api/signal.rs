@@ -1,4 +1,4 @@
-//! A value that the core sets, and whose changes tasks of other threads can wait for.
+//! A value that the core sets. Tasks on other threads can wait for it to change.
 
 use std::{
     future::poll_fn,

@@ -102,8 +102,8 @@ pub struct WatchOutput {
 
 /// Taken frames are reported to the core once their total size reaches this many bytes.
 const REPORT_BYTES: usize = 64 << 10;
-/// A report below both of these limits need not wake the core. The limits are less than half of the smallest queue
-/// size at which the core holds events back (`watch::Limits::stream_bytes_floor`).
+/// A report whose frame count and size are below these two limits need not wake the core. The limits are less than half
+/// of the smallest queue size at which the core holds events back (`watch::Limits::stream_bytes_floor`).
 const SHORT_FRAMES: usize = 32;
 const SHORT_BYTES: usize = 6 << 10;
 

@@ -103,7 +103,8 @@ fn write_alone(len: usize, room: usize, encode: impl FnOnce(&mut BytesMut)) -> B
 
 /// Appends an operation of `len` bytes.
 fn encode(operation: &Operation, len: usize, entry: &mut BytesMut) {
-    // Encode into a slice: each byte of a varint then costs prost a store, instead of a call as with a buffer.
+    // Encode into a slice: prost then writes each byte of a varint with a plain store. With a `BytesMut`, each byte
+    // would cost a function call.
     let begin = entry.len();
     entry.resize(begin + len, 0);
     operation.encode(&mut &mut entry[begin..]);

@@ -50,7 +50,8 @@ impl Reencryptor {
         let result = db.reencrypt_step(PAGES_PER_STEP)?;
         db.commit()?;
         let is_done = matches!(result, Reencryption::Done { .. });
-        // One directory listing can miss a file that is being renamed, but two cannot: each file is renamed once.
+        // List the directory twice. One listing can miss a file that is being renamed, but two cannot, because each
+        // file is renamed only once.
         Ok(if is_done && (self.has_received() || self.has_received()) { Reencryption::Waits } else { result })
     }
 

@@ -46,8 +46,8 @@ pub enum Conversion {
 /// needs, and copies of damaged files are removed.
 ///
 /// # Errors
-/// [`BootError::is_locked`] when it is in use; `Keys`; otherwise why a start would fail. After a failure or a
-/// crash no data is lost, and another call finishes the work.
+/// [`BootError::is_locked`] when it is in use; `Keys`; or any error that would also keep the member from starting.
+/// After a failure or a crash no data is lost, and another call finishes the work.
 pub fn enable_encryption(
     config: &Config,
     disk: Arc<dyn Disk>,

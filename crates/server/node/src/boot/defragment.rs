@@ -8,7 +8,7 @@ use telemetry::log;
 
 use crate::{backend_thread::DEFRAG_PAGES_PER_STEP, config::Config, file_size::FileSize};
 
-/// Defragments unless it would free less space than the operator's limit. `state` reads from the file.
+/// Defragments, unless that would free less space than the configured threshold. `state` reads from the file.
 ///
 /// # Errors
 /// When the file cannot be read or written.

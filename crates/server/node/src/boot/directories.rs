@@ -20,7 +20,7 @@ pub(super) fn prepare<T>(
     let member = config.member_dir();
     let new =
         [config.data_dir.as_path(), &member].into_iter().find(|path| matches!(disk.exists(path), Ok(false)));
-    // A symlink to a missing volume makes this fail, and must not be removed.
+    // No cleanup if this fails: the cause may be a symlink to a missing volume, which must not be removed.
     create(config, disk)?;
     let prepared = fill().and_then(|filled| sync(config, disk).map(|()| filled));
     // Another process may have started at the same time. The files then belong to that process.

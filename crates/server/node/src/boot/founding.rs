@@ -96,7 +96,8 @@ impl Founding {
             })
             .collect();
         let assigned = cluster::assign_ids(&theirs, members, same_urls).map_err(|error| {
-            // The flags of a lost member are outdated if the members have changed since its first start.
+            // This member may have lost its log: its flags would be outdated if the membership has changed since its
+            // first start.
             match running.member_at(&config.advertise_peer_urls).filter(|id| running.started.contains(id)) {
                 Some(id) => BootError::LogLost(format!("{error}; {}", bootstrapped(id))),
                 None => BootError::InitialCluster(error.to_string()),
@@ -139,11 +140,11 @@ impl Founding {
     }
 }
 
-/// Checks whether a member without a log may create the cluster in its flags, although `running` answers at
-/// one of its addresses. Invalid flags are reported later, when the member starts.
+/// Checks whether a member without a log may create the cluster that its flags describe, although `running` answers at
+/// one of that cluster's addresses. Invalid flags are reported later, when the member starts.
 ///
 /// # Errors
-/// `LogLost`, `OtherCluster`; `InitialCluster` if its own cluster does not list it.
+/// `LogLost`, `OtherCluster`; `InitialCluster` if `running` is this member's own cluster but does not list the member.
 pub fn check_founding(config: &Config, running: &RunningCluster) -> Result<(), BootError> {
     let cluster = InitialCluster::parse(&config.initial_cluster).ok();
     let cluster = cluster.filter(|cluster| cluster.urls_of(&config.name).is_some());

@@ -17,7 +17,7 @@ use crate::{config::Config, database_facts::DbFacts, received};
 /// etcd's text for a database that is older than the log, when no leader has sent a newer database.
 const NO_RECEIVED: &str = "failed to recover v3 backend from snapshot: failed to find database snapshot file (snap: snapshot file doesn't exist)";
 
-/// For tools that check the files of a stopped member: they get the same result as a starting server.
+/// Methods for tools that check the files of a stopped member. They give the same result as a starting server.
 impl Config {
     /// The directory inside the data directory in which `mainstay recover apply` builds `new/member`.
     pub const RENEWAL_DIR: &str = "recover.tmp";
@@ -26,7 +26,7 @@ impl Config {
     /// If the server would switch to a database received from a leader, also returns the path of that file.
     ///
     /// # Errors
-    /// Why a start would fail.
+    /// The error with which the server would fail to start.
     pub fn judge_pair(
         &self,
         disk: &Arc<dyn Disk>,

@@ -105,7 +105,8 @@ pub(super) enum Stored {
     Encrypted,
 }
 
-/// Decides from the database, or from the log if there is no database. `disk` must have no keys.
+/// Finds out whether the stored data is encrypted, by looking at the database, or at the log if there is no database.
+/// `disk` must have no keys.
 pub(super) fn stored(config: &Config, disk: &dyn Disk) -> Result<Stored, BootError> {
     Ok(match stored_database(config, disk)? {
         Stored::Nothing => match wal::scan(disk, &config.wal_dir(), None, |_| {}) {

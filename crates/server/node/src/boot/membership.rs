@@ -19,7 +19,8 @@ use crate::{
     database_facts::{DATABASE_DECIDES_SINCE, DbFacts, REMEDY, members_of},
 };
 
-/// Extends an error with the members that this binary cannot serve, and a remedy.
+/// Adds the number of learners, the limit and a possible remedy to a `TooManyLearners` error. Other errors pass
+/// through.
 pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State) -> BootError {
     if error != ClusterError::Rejected(Rejection::TooManyLearners) {
         return error.into();
@@ -33,7 +34,7 @@ pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State
     BootError::Mismatch(format!("{error}: there are {learners}, and --max-learners is {most}.{remedy}"))
 }
 
-/// Warns about keys of the v2 API in the files, which are not served since 3.6.
+/// Warns if the files contain keys of the v2 API. Such keys are no longer served as of 3.6.
 pub(super) fn warn_of_v2_keys(config: &Config, disk: &dyn Disk, storage: Option<Version>, log: &Recovered) {
     if storage.is_some_and(|version| version >= DATABASE_DECIDES_SINCE) {
         return;
@@ -76,7 +77,8 @@ pub(super) fn check(
     let tree = v2_tree(config, disk, log).and_then(|tree| tree.cluster());
     // Snapshot records of etcd 3.4 have no conf state.
     if start.index == 0 || !start.conf_state.voters.is_empty() {
-        // Adding a member fails if its address is in use, and the database may have newer addresses.
+        // Prefer the addresses in the v2 store. The database may have newer ones, and replaying the addition of a
+        // member fails if its address is already in use.
         let known = tree.as_ref().unwrap_or(db.cluster);
         let told = lead(config, members_of(&start.conf_state, known), log, db);
         db.check_members(&told, "the log").map_err(refuse)?;
@@ -91,15 +93,15 @@ pub(super) fn check(
 }
 
 /// The members after applying the log to `first`. Learners beyond the limit were refused, but the limit may have
-/// changed since, so the log is also replayed without it.
+/// changed since, so if the result does not match the database, the log is replayed again without a limit.
 fn lead(config: &Config, first: Cluster, log: &Recovered, db: DbFacts<'_>) -> Cluster {
     let limited = replay(first.clone().with_learners_max(config.learners_max), log, db.applied);
     if db.lists(&limited) { limited } else { replay(first, log, db.applied) }
 }
 
-/// Whether these members result from the log at index `applied`. Also true for a joining member that has not
-/// reached the entry that adds it yet: it may have made a raft snapshot before that entry, and such a snapshot lists
-/// the members.
+/// Whether replaying the log up to index `applied` gives the members of `cluster`. Also true for a joining member that
+/// has not yet reached the entry that adds it: it may have made a raft snapshot before that entry, and such a snapshot
+/// lists the members.
 pub(super) fn follows_from(cluster: &Cluster, log: &Recovered, applied: u64) -> bool {
     let ids = |cluster: &Cluster| cluster.members().map(|member| member.id).collect::<Vec<_>>();
     ids(&replay(members_of(&log.start.conf_state, cluster), log, applied)) == ids(cluster)

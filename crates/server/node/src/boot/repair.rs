@@ -1,5 +1,5 @@
-//! Starts with damaged files: lost data is fetched from other members where raft allows it (RELIABILITY.md,
-//! P3).
+//! Starts a member whose files are damaged: lost data is fetched from other members where raft allows it
+//! (RELIABILITY.md, P3).
 //!
 //! - **The log**: the side file lists each lost record. The entries of these records, written to their old
 //!   positions, must produce the original bytes. The log is then unchanged, and raft is not involved.
@@ -121,7 +121,8 @@ impl Repair<'_> {
         match loss {
             Loss::Log(lost) => self.mend_log(lost),
             Loss::Database => match self.replace_database() {
-                // If both are damaged, the log is repaired first, because it determines which database is compatible.
+                // If both the log and the database are damaged, the log is repaired first, because it determines which
+                // database is compatible.
                 Err(Unrepaired::Also(BootError::Wal(WalError::Damaged { lost, .. }))) => self.mend_log(&lost),
                 replaced => replaced,
             },

@@ -144,7 +144,8 @@ impl Core {
                             log_slow(&applied, entry, (since, ended), &self.local);
                         }
                     }
-                    // Time spent on a log line, many changes or an effect must not be charged to the next entry.
+                    // Logging a slow entry, recording many changes or carrying out an effect takes time, which must not
+                    // be charged to the next entry.
                     let takes_long = took > expected || applied.changes.len() > 1 || applied.effect.is_some();
                     self.finish_applied(applied);
                     begun = if takes_long { self.local.clock.now() } else { ended };

@@ -101,9 +101,9 @@ impl ApplyQueue {
         self.calls.push(WaitingCall { reply_to, committed, since: now, then });
     }
 
-    /// Takes the calls that waited for entries up to `applied`. If a part of the next entry is applied too, leases have
-    /// already lost some of the keys that it deletes, so calls that list these keys must wait until that entry is fully
-    /// applied.
+    /// Takes the calls that waited for entries up to `applied`. If the next entry is partly applied, some of the keys
+    /// that it deletes are already detached from their leases, so calls that list a lease's keys must wait until that
+    /// entry is fully applied.
     pub(super) fn take_calls(&mut self, applied: u64, is_mid_entry: bool) -> Vec<(ReplyTo, AfterApply)> {
         let is_due =
             |call: &mut WaitingCall| call.committed <= applied && !(is_mid_entry && call.then.lists_keys());
@@ -112,8 +112,8 @@ impl ApplyQueue {
     }
 
     /// Takes the calls that have timed out. An entry that is applied in parts may take longer than [`PATIENCE`], so
-    /// calls then get the same timeout as writes. Renewals do not, because they hold up later answers on their
-    /// stream.
+    /// while one is in progress, calls get the same timeout as writes. Renewals keep the short timeout, because they
+    /// hold up later answers on their stream.
     pub(super) fn take_late(&mut self, local: &Local) -> Vec<ReplyTo> {
         let is_mid_entry = self.begun.is_some();
         let is_late = |call: &mut WaitingCall| {

@@ -54,8 +54,8 @@ pub(super) struct ReadBarrier {
 
 #[derive(Debug)]
 struct Round {
-    /// The ids of its attempts, newest last. An answer to any of them is valid: from distant members, an
-    /// answer always takes longer than [`RETRY_AFTER`].
+    /// The ids of its attempts, newest last. An answer to any of them is valid, because with distant members every
+    /// answer takes longer than [`RETRY_AFTER`].
     names: Vec<u64>,
     /// The times of the first and the last attempt.
     begun_at: Moment,
@@ -129,7 +129,7 @@ impl ReadBarrier {
         }
     }
 
-    /// When the last confirmed round began. If this member leads, no successor had been elected by then.
+    /// When the last confirmed round began. If this member is the leader, no successor had been elected by then.
     pub(super) fn confirmed_at(&self) -> Option<Moment> {
         self.confirmed_at
     }
@@ -147,8 +147,8 @@ impl ReadBarrier {
         self.confirmed.pop_front_if(|(index, _)| *index <= applied).map(|(_, reads)| reads)
     }
 
-    /// Takes the confirmed renewals of leases. They only need to know that this member still leads, so they need
-    /// not wait for their index.
+    /// Takes the confirmed renewals of leases. They only need to know that this member is still the leader, so they
+    /// need not wait for their index.
     pub(super) fn take_renewals(&mut self) -> Vec<PendingRead> {
         self.confirmed.iter_mut().flat_map(|(_, reads)| reads.extract_if(.., is_renewal)).collect()
     }

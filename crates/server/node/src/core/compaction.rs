@@ -174,7 +174,7 @@ impl Compaction {
             Ok(CompactStep::Pinned { .. }) => _ = self.running.held_since.get_or_insert(local.now),
             _ => self.running.held_since = None,
         }
-        // The operator wants the space now, so the compaction may take half of the core's time.
+        // If the operator is waiting for the space, the compaction may take half of the core's time.
         let share = match self.running.is_urgent() {
             true => local.clock.now().since(begun).max(URGENT_PAUSE),
             false => local.config.compaction_sleep.mul_f64(rows as f64 / batch as f64),

@@ -197,7 +197,7 @@ impl Recorder {
             }
             Observation::Connected(id, true) => {
                 let is_back = self.connected.insert(id, true) == Some(false);
-                // The refused connection did not mean that the leader was lost, because raft still follows it.
+                // Raft still has its leader, so the earlier refused connection did not mean that the leader was lost.
                 if is_back && !self.is_vacant {
                     self.cause.take_if(|(cause, _)| *cause == Cause::ProcessEnded);
                 }

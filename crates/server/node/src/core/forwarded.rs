@@ -1,5 +1,5 @@
-//! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, or no
-//! longer leads and does not know the new leader yet.
+//! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, or
+//! has stepped down and does not know the new leader yet.
 //!
 //! Raft would drop such a proposal, and the follower's client would get a timeout. So this member keeps it
 //! until there is a leader, and then forwards it to that leader. No proposal is forwarded twice. Raft then

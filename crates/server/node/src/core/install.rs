@@ -1,4 +1,4 @@
-//! Replaces log, database and state by a leader's snapshot.
+//! Replaces the log, the database and the state with a leader's snapshot.
 //!
 //! The received database and the log's record of the snapshot are durable before the installation begins. They are as
 //! good as durable entries, so the leader gets its answer immediately and continues with the entries that follow. Then
@@ -119,8 +119,8 @@ impl Core {
         }
     }
 
-    /// Passes a leader's snapshot to raft. If raft ignores it, because another member leads by now or this member
-    /// has caught up, the received database is removed: otherwise the disk may have no room for the next database.
+    /// Passes a leader's snapshot to raft. If raft ignores it, because the leader has changed or this member has caught
+    /// up, the received database is removed: otherwise the disk may have no room for the next database.
     fn try_snapshot(&mut self, message: Message) {
         let index = index_of(&message);
         self.step(message);

@@ -9,10 +9,11 @@ use state::{State, Subject};
 use super::identity::judge;
 use crate::api::Error;
 
-/// Maximum total size of these pairs, as a multiple of the request size limit: 96 MiB by default.
+/// Maximum total size of the key-value pairs that are rewritten, as a multiple of the request size limit: 96 MiB by
+/// default.
 const KEPT_REQUESTS_MAX: usize = 64;
 
-/// Checks the current size of the pairs of `keys`.
+/// Checks the current total size of `keys` and their values.
 ///
 /// # Errors
 /// `KeptValuesTooLarge`, or a missing permission.

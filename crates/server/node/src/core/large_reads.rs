@@ -309,8 +309,8 @@ impl LargeReads {
         None
     }
 
-    /// The state was replaced: reads continue with `old`, which is dropped with the last of them. Returns the plans,
-    /// which the caller must start again.
+    /// The state was replaced: reads continue with `old`, which is dropped when the last of them finishes. Returns the
+    /// plans, which the caller must start again.
     pub(super) fn keep_state(&mut self, old: State) -> VecDeque<(ReplyTo, Box<HashPlan>)> {
         let old = OldState::new(old.into());
         self.ranges.keep_state(&old);

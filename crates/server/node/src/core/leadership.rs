@@ -27,7 +27,7 @@ pub(super) struct Leadership {
     pub(super) transfers: Transfers,
     /// Why this member cannot serve.
     pub(super) outage: Option<Outage>,
-    /// Whether its stalled disk has kept calls waiting while the other members made progress.
+    /// Whether this member's stalled disk has kept calls waiting while the other members made progress.
     pub(super) is_left_behind: bool,
 }
 

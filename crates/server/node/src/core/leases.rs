@@ -117,8 +117,8 @@ pub(super) fn needs_entries(request: &LeaseKeepAliveRequest, state: &State, loca
     !local.config.fast_lease_keep_alive || !state.leases().contains(LeaseId(request.id))
 }
 
-/// Must be called at the end of each turn. On a starved CPU, a turn can take seconds. Renewals that arrive
-/// meanwhile have to wait, as do the answers of the turn itself, so this time does not count against lease
+/// Must be called at the end of each turn. On a starved CPU, a turn can take seconds. Renewals that arrive meanwhile
+/// have to wait, as do the answers of the turn itself, so time beyond `TURN_COUNTED_MAX` does not count against lease
 /// deadlines.
 pub(super) fn turn_ended(state: &mut State, local: &Local) {
     if state.leases().is_primary() {
@@ -199,7 +199,7 @@ impl LeaseDriver {
         }
     }
 
-    /// This member no longer leads. The entries that renewals wait for may be lost, so their callers must ask
+    /// This member is no longer the leader. The entries that renewals wait for may be lost, so their callers must ask
     /// the next leader, which has restarted all leases.
     pub(super) fn demoted(&mut self, outbox: &mut Outbox) {
         for renewal in self.renewals.drain(..) {

@@ -105,8 +105,8 @@ pub(super) fn update(request: pb::MemberUpdateRequest) -> Result<Change, Error> 
 /// The change that promotes a learner to a voter.
 ///
 /// # Errors
-/// `NotLeader`, because only the leader knows whether the learner is ready. Otherwise, why the learner or the
-/// cluster is not ready.
+/// `NotLeader` on any member but the leader, because only the leader knows whether the learner is ready.
+/// Other errors say why the learner or the cluster is not ready.
 pub(super) fn promote(id: MemberId, raft: &Raft, contact: Contact<'_>) -> Result<Change, Error> {
     match may_promote(id, raft, contact) {
         Ok(()) => Ok(Change::Promote(id)),

@@ -37,8 +37,8 @@ impl Operation {
 /// The first bucket of the histograms for applied entries and for ranges.
 const FIRST_BUCKET: u64 = 100_000;
 
-/// Keys that are looked up one after the other are measured together, up to this number. Reading the clock for each key
-/// would take a tenth of the lookup time.
+/// Up to this many consecutive key lookups are timed together. Reading the clock for each key would take a tenth of the
+/// lookup time.
 const LOOKUPS_MAX: u32 = 16;
 
 /// The time from one moment to a later one.

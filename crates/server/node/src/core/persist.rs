@@ -59,7 +59,7 @@ pub(super) struct Persist {
     /// A sealed batch. It waits until its commit index is durable in the WAL, and the previous batch is
     /// committed.
     waiting: Option<Batch>,
-    /// The batch that the backend thread is writing, and the total bytes put up to its end.
+    /// The batch that the backend thread is writing, and the running total of bytes put at the end of that batch.
     running: Option<(SnapshotBase, u64)>,
     /// When the next batch is sealed; `None` while nothing has changed.
     schedule: Option<Schedule>,
@@ -90,9 +90,10 @@ pub(super) struct Persist {
 #[derive(Debug)]
 struct Batch {
     sealed: Sealed,
-    /// Total bytes put up to its end.
+    /// The running total of bytes put at the end of this batch.
     put_bytes: u64,
-    /// Until when it may wait for an append, which makes its commit index durable without an extra sync.
+    /// The batch may wait until this time for an append to the log, which would make its commit index durable without
+    /// an extra sync.
     waits_until: Option<Moment>,
 }
 
@@ -160,7 +161,7 @@ impl Persist {
         self.size
     }
 
-    /// Bytes put that are not in the backend yet. `put` is the total so far.
+    /// Bytes of puts that have not reached the backend yet. `put` is the total of bytes put so far.
     pub(super) fn unflushed_bytes(&self, put: u64) -> u64 {
         put - self.put_bytes
     }
@@ -203,8 +204,8 @@ impl Persist {
         if self.installation.is_running()
             && let AfterFlush::PeerSnapshot(message) = &after
         {
-            // The old database ends before this member's log begins, so a member that received it would need a second
-            // database.
+            // Wait for the new file. The old database ends before this member's log begins, so a member that received
+            // the old one would then need a second database.
             let is_older =
                 |held: &AfterFlush| matches!(held, AfterFlush::PeerSnapshot(old) if old.to == message.to);
             self.after.retain(|(_, held)| !is_older(held));

@@ -156,7 +156,8 @@ impl Proposals {
         if data.len() > local.config.request_bytes_max {
             return Err(Refusal::Other(Error::RequestTooLarge));
         }
-        // A client that disconnects releases its share of the memory budget, but its proposal remains here.
+        // The queue needs a limit of its own: a client that disconnects releases its share of the memory
+        // budget, but its proposal remains here.
         if room.unlogged_bytes.is_none_or(|most| self.gathered_bytes > most) {
             return Err(Refusal::Other(Error::TooManyRequests));
         }

@@ -129,7 +129,7 @@ impl Core {
             LogDone::SnapshotSaved { index } => {
                 self.persist.snapshot_saved(index);
                 super::versions::migrate_storage(&mut self.state, &mut self.persist, &self.local);
-                // Under full load, the log would grow by gigabytes until the timer's next purge.
+                // Purge early: under full load, the log would grow by gigabytes before the next periodic purge.
                 let has_grown = self.journal.bytes_since_purge() >= self.local.config.segment_bytes;
                 if has_grown || self.persist.gauge().level() > crate::space::Level::Ample {
                     self.persist.purge(&mut self.journal, &self.local);
@@ -236,9 +236,9 @@ impl Core {
         }
     }
 
-    /// Whether a message from another leader proves that this member has lost entries: it is the only voter, and
-    /// only an entry in its own log could have added another voter. Its log may have the same terms and indexes as
-    /// the leader's, so raft would not notice that the entries differ.
+    /// Whether a message from another leader proves that this member has lost entries. That is the case if this member
+    /// is the only voter, because another voter could only have been added by an entry in its own log. That log may
+    /// have the same terms and indexes as the leader's, so raft would not notice that the entries differ.
     fn is_outgrown(&self, message: &Message) -> bool {
         let (cluster, applied) = (self.state.cluster(), self.state.applied());
         let unapplied = || self.raft.store().iter().rev().take_while(move |entry| entry.index > applied);

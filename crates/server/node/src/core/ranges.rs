@@ -84,9 +84,9 @@ impl Ranges {
         id
     }
 
-    /// The next rows of a range. A dropped range answers as if its revision was compacted. Permissions are
-    /// checked again if they have changed, and the read ends if the required one was revoked. (Upstream
-    /// aborts a range if any permission changes while its rows are listed. Afterwards, it sends all rows.)
+    /// The next rows of a range. If the range was dropped, the error is the same as for a compacted revision.
+    /// Permissions are checked again if they have changed, and the read ends if the required one was revoked. (Upstream
+    /// aborts a range if any permission changes while its rows are listed. Once they are listed, it sends them all.)
     ///
     /// # Errors
     /// `Compacted`; a missing permission; `Storage`.
@@ -110,7 +110,7 @@ impl Ranges {
         self.open.remove(&id);
     }
 
-    /// The state was replaced: open ranges continue with `old`, which is dropped with the last of them.
+    /// The state was replaced: open ranges continue with `old`, which is dropped when the last of them finishes.
     pub(super) fn keep_state(&mut self, old: &OldState) {
         for range in self.open.values_mut() {
             range.state.get_or_insert_with(|| old.clone());

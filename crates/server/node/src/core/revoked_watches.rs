@@ -1,6 +1,6 @@
 //! Ends open watches whose permission is revoked, if the operator has enabled that. By default, a watcher
-//! keeps the permissions that it had when it was created, as in upstream. If enabled, the entry that revokes
-//! the permission ends the watcher: it gets all events before that entry, and none after it.
+//! keeps the permissions that it had when it was created, as in upstream. With the option enabled, the entry
+//! that revokes the permission ends the watcher, which gets all events before that entry, and none after it.
 
 use auth::Rejection as AuthRejection;
 use mvcc::MvccError;

@@ -1,6 +1,6 @@
 //! Databases that were sent to other members. A receiver then needs the entries that follow its database, so
 //! raft's log keeps them (contract/semantics.md 15.7). Otherwise the receiver would need another database,
-//! and under load this could repeat for ever.
+//! and under load this could repeat forever.
 
 use std::time::Duration;
 

@@ -57,7 +57,8 @@ pub(super) struct Succession {
 #[derive(Debug)]
 struct Vacancy {
     lost: MemberId,
-    /// The turns are for the election after this term. Once that election has begun, a campaign would disturb it.
+    /// The turns only apply to the election that follows this term. Once that election has begun, another campaign
+    /// would disturb it.
     term: u64,
     /// This member's next turn.
     turn_at: Option<Moment>,

@@ -10,7 +10,8 @@ use crate::config::Config;
 const HOUSEKEEPING: Duration = Duration::from_millis(500);
 /// Time between two removals of old files.
 const PURGE: Duration = Duration::from_secs(30);
-/// Time before the first removal. A member that restarts repeatedly must not fill its disk.
+/// Time before old files are first purged. It is short, because a member that restarts repeatedly must not fill its
+/// disk.
 const FIRST_PURGE: Duration = Duration::from_secs(2);
 /// Maximum number of missed ticks that are replayed after the core was delayed. More would only start an
 /// unnecessary election.

@@ -25,7 +25,8 @@ pub(super) struct Transfers {
     waiting: Vec<PendingTransfer>,
     /// This member stops once another member leads, or at this deadline.
     stop_at: Option<Moment>,
-    /// Another member leads, and this member stops at this time. By then, the others know the new leader.
+    /// Set once another member is the leader: the time at which this member stops. By then, the others know
+    /// the new leader.
     handed_over: Option<Moment>,
 }
 
@@ -69,7 +70,7 @@ impl Transfers {
         self.handed_over.or(self.stop_at)
     }
 
-    /// Transfers leadership to a voter. The client gets its answer when that member leads.
+    /// Transfers leadership to a voter. The client gets its answer when that member has become the leader.
     pub(super) fn move_leader(
         &mut self,
         reply_to: ReplyTo,

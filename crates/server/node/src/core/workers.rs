@@ -24,7 +24,7 @@ impl Core {
                 self.watches.history_read(job, chunk, &self.state);
             }
             ReadDone::Rows { job, result: Ok(values) } => self.watches.rows_read(job, values, &self.state),
-            // Later compactions do not affect these views, so the cause must be the disk.
+            // Later compactions do not affect these views, so the error must come from the disk.
             ReadDone::History { result: Err(error), .. } | ReadDone::Rows { result: Err(error), .. } => {
                 self.mark_damaged();
                 self.fault(format!("history cannot be read: {error}"));

@@ -31,7 +31,7 @@ pub(crate) enum Level {
     Ample,
     /// Requests that need space are refused; deletes are accepted.
     Tight,
-    /// The reserve is almost used up. Only requests that may free space are accepted, and alarms.
+    /// The reserve is almost used up. Only alarms and requests that may free space are accepted.
     Starved,
     /// A write waits for space, so proposals would not be answered.
     Stalled,

@@ -34,7 +34,8 @@ impl Marks {
         self.reserve
     }
 
-    /// The part for the log, which is needed for any start or compaction.
+    /// The part of the reserve that is kept for the log, because every start and every compaction has to
+    /// write to the log.
     fn kept_for_log(self) -> u64 {
         self.reserve / 8
     }

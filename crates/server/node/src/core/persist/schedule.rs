@@ -35,8 +35,8 @@ impl Schedule {
         (self.last + self.interval).min(self.limit)
     }
 
-    /// When the core must wake up if it has no other turn. Under load the deadline keeps moving, and the slack puts
-    /// it after raft's next tick, so that it does not cause wake-ups of its own.
+    /// The time at which the core must wake up if nothing else wakes it first. Under load the deadline keeps moving, so
+    /// slack is added to push it past raft's next tick. It then causes no extra wake-ups.
     pub(super) fn wake(&self) -> Moment {
         let slack = if self.last > self.first { self.interval / 2 } else { Duration::ZERO };
         (self.due() + slack).min(self.limit)
