@@ -58,7 +58,7 @@ struct Identity {
 
 /// Authenticates one kind of bearer token.
 trait TokenAuthenticator: Send + Sync {
-    /// `None` for a token that it does not know, or that is valid for none of the audiences.
+    /// `None` for a token that this authenticator does not know, or that is valid for none of the audiences.
     fn identify<'a>(
         &'a self,
         cluster: &'a dyn Cluster,

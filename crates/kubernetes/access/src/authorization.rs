@@ -78,7 +78,7 @@ impl Authorizer for AllowAll {
         }
     }
 
-    /// As in Kubernetes, the rules of a group come only from its bindings.
+    /// As in Kubernetes, the privileged group gets no rule here: its listed rules come only from its bindings.
     fn add_rules(&self, _: &User, _: &str, held: &mut Held) {
         if self.0.is_none() {
             held.roles.push(Rule::everything().into());

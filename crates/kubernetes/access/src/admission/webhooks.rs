@@ -72,7 +72,8 @@ impl Webhooks {
         !self.validating.get(cluster).is_empty()
     }
 
-    /// Calls the mutating webhooks, one after another. `object` is null for a deletion. Returns whether it has changed.
+    /// Calls the mutating webhooks, one after another. `object` is null for a deletion. Returns whether `object` has
+    /// changed.
     pub(super) async fn mutate(
         &self,
         attributes: &Attributes<'_>,

@@ -169,7 +169,7 @@ impl Record {
         shown(Cow::Borrowed(part), config)
     }
 
-    /// Records a response body that the policy selects, and whose parts come from [`Record::text_of`].
+    /// Records a response body that the policy selects. `text` is assembled from the results of [`Record::text_of`].
     pub fn answered_in_parts(&self, text: String) {
         self.state().answered = Some(text);
     }

@@ -84,7 +84,7 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// `None` if the token is not valid at this time, or for none of the audiences.
+    /// `None` if the token is not valid at this time, or is not valid for any of the audiences.
     pub(super) fn read(claims: &Value, audiences: &[String], now: i64) -> Option<Claims> {
         let is_for = |audience: &&String| match &claims["aud"] {
             Value::Array(list) => list.iter().any(|meant| *meant == ***audience),
@@ -105,7 +105,8 @@ impl Claims {
         })
     }
 
-    /// Reads a token from a secret. Such a token names no audiences and is valid for `audiences`.
+    /// Reads the claims of a token that is stored in a secret. Such a token names no audiences, so it is treated as
+    /// valid for `audiences`.
     pub(super) fn legacy(claims: &Value, audiences: Vec<String>) -> Option<Claims> {
         let claim = |name: &str| claims[format!("{LEGACY_CLAIMS}{name}")].as_str().map(str::to_owned);
         let (namespace, secret) = (claim("namespace")?, claim("secret.name")?);

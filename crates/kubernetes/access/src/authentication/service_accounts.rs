@@ -205,8 +205,8 @@ impl ServiceAccounts {
         Ok(BuiltIn::SECRETS.find(cluster, (&claims.namespace, name), WHOLE, &is_valid).await?.is_some())
     }
 
-    /// Waits for the use of a token whose secret lacks today's [`LAST_USED`]. Returns the namespaces and names of such
-    /// secrets.
+    /// Waits until a request uses a token whose secret does not have today's date in [`LAST_USED`]. Returns the
+    /// namespaces and names of such secrets.
     pub async fn used_secrets(&self) -> BTreeSet<(String, String)> {
         // `self` holds the sender, so the wait cannot fail.
         drop(self.used.subscribe().wait_for(|used| !used.is_empty()).await);
@@ -302,7 +302,7 @@ fn is_over(object: &Value, now: i64) -> bool {
     due.is_some_and(|due| due.seconds + LEEWAY < now)
 }
 
-/// The objects that a new token is bound to: the requested one, and the node of a pod.
+/// The objects that a new token is bound to: the requested object and, if that is a pod, its node.
 async fn bind(
     cluster: &dyn Cluster,
     account: ServiceAccount<'_>,

@@ -40,8 +40,8 @@ impl Conditions {
         Ok(())
     }
 
-    /// Whether all conditions hold for the spec of a review. A false condition decides even if another fails to
-    /// evaluate.
+    /// Whether all conditions hold for the spec of a review. One false condition makes the result false, even if
+    /// another fails to evaluate.
     pub(super) fn hold(&self, spec: &Value, effort: &Effort) -> Result<bool, String> {
         let mut result = Ok(true);
         for (at, program) in self.0.iter().enumerate() {

@@ -27,8 +27,8 @@ const RIGHTS_MAX: usize = 100_000;
 const SHOWN_MAX: usize = 1000;
 
 impl Authorizers {
-    /// Checks whether a user may store an object, if it is a role or a binding. The verbs `escalate` and `bind` allow
-    /// any rights in it.
+    /// If the object is a role or a binding, checks whether the user may store it. A user with the verb `escalate` (for
+    /// roles) or `bind` (for bindings) may grant any rights.
     ///
     /// # Errors
     /// `Forbidden`, with the rights that the user lacks. `NotFound` for a binding to a role that does not exist, since

@@ -1,7 +1,7 @@
 //! Impersonation: requests on behalf of another user.
 //!
-//! The verb `impersonate` allows all requests of that user. A constrained impersonation needs two rights instead:
-//! `impersonate:MODE` for the identity, and `impersonate-on:MODE:VERB` for the request.
+//! The verb `impersonate` allows any request that the impersonated user may make. A constrained impersonation needs two
+//! rights instead: `impersonate:MODE` for the identity, and `impersonate-on:MODE:VERB` for the request.
 
 use std::collections::BTreeMap;
 

@@ -128,7 +128,7 @@ impl Rbac {
         self.scopes.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The rules of the role that a binding in a namespace refers to, if it exists.
+    /// The rules of `role`, as referenced by a binding in `namespace`; `None` if the role does not exist.
     pub(super) fn role(&self, namespace: &str, role: &RoleName) -> Option<Arc<[Rule]>> {
         role.find(&self.read(), namespace).cloned()
     }

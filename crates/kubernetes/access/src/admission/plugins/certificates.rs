@@ -88,14 +88,15 @@ pub(super) fn restrict(attributes: &Attributes<'_>, request: &Value, _: Option<&
     }
 }
 
-/// Whether the subject of a request has the administrators' group as an organization. `None` if it cannot be parsed.
+/// Whether the subject of a request has the administrators' group as an organization. `None` if the request cannot be
+/// parsed.
 fn names_masters(pem: &[u8]) -> Option<bool> {
     // The string may use two bytes per character and may be NUL-terminated.
     let is_masters = |text: &Vec<u8>| text.iter().copied().filter(|byte| *byte != 0).eq(MASTERS.bytes());
     Some(subject_texts(pem, ORGANIZATION)?.iter().any(is_masters))
 }
 
-/// The values of an attribute in the subject of a request. `None` if it cannot be read.
+/// The values of an attribute in the subject of a request. `None` if the request cannot be parsed.
 pub(super) fn subject_texts(pem: &[u8], wanted: &[u8]) -> Option<Vec<Vec<u8>>> {
     // With several PEM blocks, a signer could read a different block from the one checked here.
     if String::from_utf8_lossy(pem).matches("-----BEGIN").count() != 1 {

@@ -1,5 +1,5 @@
-//! `DefaultStorageClass` and `DefaultIngressClass`: set the default class in new objects without a class. An empty name
-//! counts as set: it requests no class.
+//! `DefaultStorageClass` and `DefaultIngressClass`: set the default class on new objects that name no class. An empty
+//! name counts as set: it requests no class.
 
 use std::cmp::Reverse;
 

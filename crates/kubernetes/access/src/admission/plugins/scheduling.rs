@@ -21,7 +21,7 @@ pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Opti
     }
     let mut pod = PodMut::of(pod);
     let mut spec = pod.spec();
-    // A client that replaces a pod with its own manifest omits these fields, because admission set them.
+    // A client that replaces a pod with its own manifest omits the fields that admission set, so keep their old values.
     if let Some(old) = old.map(|old| Pod::of(old).spec()) {
         old.priority().opt().into_iter().for_each(|value| spec.priority().set_default(value));
         old.preemption_policy()

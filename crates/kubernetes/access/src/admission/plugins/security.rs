@@ -75,7 +75,8 @@ impl Labels {
             });
             Standard { level, version }
         });
-        // `warn` defaults to `enforce`, so that the author of a deployment learns that its pods will be refused.
+        // `warn` defaults to the `enforce` level, so that the author of a deployment learns that its pods will be
+        // refused.
         if label("warn").is_none() && label("enforce").and_then(Level::parse).is_some() {
             warn.level = enforce.level;
             if label("warn-version").is_none() {

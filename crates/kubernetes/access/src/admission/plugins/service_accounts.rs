@@ -113,7 +113,7 @@ fn variable_secrets(container: Container<'_>) -> impl Iterator<Item = (String, &
     )
 }
 
-/// With an annotation, a service account restricts its pods to the secrets that it lists.
+/// A service account can use an annotation to restrict its pods to the secrets that the account lists.
 fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::result::Result<(), String> {
     let annotation = account.metadata().annotations().get("kubernetes.io/enforce-mountable-secrets");
     if !annotation.is_any(&["1", "t", "T", "true", "TRUE", "True"]) {
@@ -158,7 +158,7 @@ fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::resul
     }
 }
 
-/// Mounts the token in containers that have no other mount at its path.
+/// Mounts the token in containers that have no other mount at the token's path.
 fn mount(mut spec: PodSpecMut<'_>) -> Result<()> {
     let known = spec
         .read()

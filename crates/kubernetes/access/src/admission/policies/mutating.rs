@@ -90,7 +90,7 @@ impl Policies<Mutating> {
             }
         }
         if is_changed {
-            // Unlike a webhook, a policy is also called again because of its own change.
+            // Unlike a webhook, a policy is called again even if the only change was its own.
             rounds.changed();
         }
         rounds.end(object);

@@ -95,7 +95,7 @@ impl Mapping {
 }
 
 fn each<T>(config: &Value, path: &str, read: impl Fn(&Value) -> Result<T, String>) -> Result<Vec<T>, String> {
-    // Rules that are not a list must not be treated as no rules.
+    // A value that is not a list is an error. It must not be mistaken for an empty list of rules.
     if kube_model::object::at(config, path).is_some_and(|own| !own.is_array() && !own.is_null()) {
         return Err(format!("{path} must be a list"));
     }

@@ -16,7 +16,8 @@ pub struct Aggregation {
     /// Each cluster role as an object that has only its labels.
     labels: BTreeMap<String, Value>,
     aggregated: BTreeMap<String, Aggregated>,
-    /// Aggregated roles that have changed, or whose members have, with the number of the last such change.
+    /// Aggregated roles that have changed or whose selected roles have changed, each with the number of the last
+    /// change.
     outdated: BTreeMap<String, u64>,
     changes: u64,
 }
