@@ -262,7 +262,7 @@ fn writes_are_refused_before_the_disk_is_full_and_everything_else_goes_on() {
     }
     rig.compact().unwrap();
     rig.check();
-    // Deleted and compacted data is returned to the disk, and writes are possible again.
+    // The space of deleted and compacted data is returned to the file system, and writes are possible again.
     let before = len(&rig.disk, Path::new("/data/member/snap/db"));
     run(&rig.port, rig.port.defragment(Caller::default(), DefragmentRequest {})).unwrap();
     assert!(len(&rig.disk, Path::new("/data/member/snap/db")) < before);
@@ -427,7 +427,8 @@ fn segments_that_are_not_needed_are_removed_first() {
     }
     rig.flush();
     until("the reserve is whole", || rig.reserve() == RESERVE);
-    // The segment created in advance is removed before all others. Removing it must not free enough space in this test.
+    // The segment created in advance is the first to be removed. Shrink the disk so far that removing this segment
+    // alone does not free enough space.
     until("a segment is ready", || wal(&rig, "tmp") == [SEGMENT_BYTES]);
     let before = rig.disk.used();
     rig.disk.set_capacity(Some(before - SEGMENT_BYTES + RESERVE / 4));
@@ -503,8 +504,8 @@ fn a_log_on_another_disk_does_not_use_the_reserve() {
     log.set_capacity(Some(100));
     let handle = member.handle();
     let waiting = thread::spawn(move || delete(&handle.port(), "absent"));
-    // Only the write that finds no room reaches this disk repeatedly. If that write could use the reserve, it
-    // would do so before waiting.
+    // Repeated I/O on this disk can only come from the write that finds no room. If that write could use the reserve,
+    // it would have done so before it began to wait.
     until("a write was tried again and again", || log.io_count() >= calls + 5);
     assert_eq!(reserve(), RESERVE);
     assert_eq!(put(&port, "other", "1").err(), Some(NO_SPACE));
@@ -564,8 +565,8 @@ fn many_cycles_of_full_and_free() {
     rig.stop();
 }
 
-/// Deletes pairs until that is refused or the power fails, then compacts and stops. Returns the key whose
-/// delete was requested but not answered: it may exist afterwards or not.
+/// Deletes pairs until that is refused or the power fails, then compacts and stops. Returns the key whose delete was
+/// requested but not answered: it may or may not exist afterwards.
 fn live_on_a_full_disk(rig: &mut Rig) -> Option<String> {
     let mut in_doubt = None;
     for _ in 0..150 {

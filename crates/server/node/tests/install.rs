@@ -139,8 +139,8 @@ fn watchers_on_a_lagging_follower_miss_nothing() {
     members.iter_mut().for_each(|member| member.stop(&network));
 }
 
-/// A durable snapshot is acknowledged before it is installed. The leader then continues with later entries,
-/// and need not send another snapshot because its log has moved on meanwhile.
+/// A durable snapshot is acknowledged before it is installed. The leader then continues with later entries. If it had
+/// to wait, it might drop those entries meanwhile and have to send another snapshot.
 #[test]
 fn writes_continue_while_a_member_installs() {
     let network = Network::default();
@@ -255,8 +255,8 @@ fn power_loss_at_any_point_of_the_installation() {
     members[third].stop(&network);
 }
 
-/// Elects a leader that has not heard from the third member yet. A leader that knows what that member has
-/// acknowledged would wait for ever, because the test starts that member several times from the same disk.
+/// Elects a leader that has not heard from the third member yet. A leader that knows what that member has acknowledged
+/// would wait forever, because the test starts that member several times from the same disk.
 fn meet_new_leader(network: &Network, members: &[TestMember], pair: [usize; 2]) {
     network.cut(members[3 - pair[0] - pair[1]].id);
     let old = wait_for("a leader of two", || {

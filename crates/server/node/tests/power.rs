@@ -22,8 +22,8 @@ fn steps() -> usize {
     if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 640 } else { 60 }
 }
 
-/// Starts after the crash. All acknowledged steps must be present. The next requested step may be too, but
-/// only in full.
+/// Starts the member after the crash. All acknowledged steps must be present. The next requested step may be
+/// too, but only in full.
 fn check(image: SimDisk, life: &Life, what: &str) {
     let Some(member) = try_start(Path::new("/data"), Arc::new(image)) else {
         panic!("{what}: does not start, after {} acknowledged steps", life.acknowledged);

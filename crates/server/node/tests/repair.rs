@@ -60,9 +60,9 @@ impl Hurt {
         found.max().expect("the file is there")
     }
 
-    /// Damages the victim's disk and starts it. If it starts, it must get every pair, and is stopped again.
-    /// If not, the damage is undone and the error is returned. After a successful start, the disk is not
-    /// reset, because its log would then lack the newest entries.
+    /// Damages the victim's disk and tries to start the victim. If it starts, it must get every pair, and is stopped
+    /// again. If it does not start, the damage is undone and the error is returned. After a successful start, the disk
+    /// is not reset, because the victim's log would then lack the newest entries.
     fn start_damaged(&mut self, damage: impl Fn(&SimDisk)) -> Result<(), String> {
         let sound = self.victim.disk.crash(CrashPlan::KeepUnsynced);
         damage(&self.victim.disk);

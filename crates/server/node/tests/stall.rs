@@ -102,7 +102,7 @@ fn a_stalled_leader_that_cannot_transfer_leadership_steps_down() {
     });
     wait_for("a write without the stalled member", || put(&members[other].port, "after", "1").ok());
     disks[old].stall(false);
-    // The old leader no longer leads, so the outcome of the write is uncertain.
+    // The old leader has lost its leadership, so the outcome of the write is uncertain.
     assert!(matches!(run(&port, call), Ok(_) | Err(Error::Timeout | Error::LeaderChanged)));
     assert_eq!(get(&members[old].port, "stalled").as_deref(), Some("v"));
     members.iter_mut().for_each(|member| member.stop(&network));

@@ -197,7 +197,7 @@ impl World {
         poll(port, &mut call).unwrap().unwrap().ttl
     }
 
-    /// Has the others confirm the leadership, so that the next renewals need not ask them.
+    /// Gets the other members to confirm this member's leadership, so that the next renewals need no confirmation.
     fn confirm(&mut self, port: &Port) {
         let mut call = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
         assert_eq!(poll(port, &mut call), None);

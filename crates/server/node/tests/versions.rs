@@ -55,7 +55,7 @@ fn the_cluster_version_follows_upgrades_and_downgrades() {
     let enable = DowngradeRequest { action: DowngradeAction::Enable.into(), version: "3.6.0".into() };
     run(port, port.downgrade(Caller::default(), enable)).unwrap();
     all_are(&members, "3.6.0", ("3.7.4", "3.6.0", "3.6.0"));
-    // The last downgraded member ends the downgrade, and nothing raises the version again.
+    // The downgrade ends when the last member is downgraded, and nothing raises the version again.
     restart_all(&network, &mut members, Release::V3_6);
     all_are(&members, "3.6.0", ("3.6.17", "3.6.0", ""));
     assert_eq!(get(&members[2].port, "k").as_deref(), Some("1"));

@@ -70,7 +70,8 @@ impl Dialer {
     pub(crate) async fn open(&self, url: &Url) -> io::Result<Link> {
         let stream = self.connect(url).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
-        // A connection error reaches the request in progress, so the result here is not needed.
+        // A connection error is also reported to the request in progress, so this task's result is not
+        // needed.
         let mut driver = JoinSet::new();
         driver.spawn(connection);
         Ok(Link { sender, _driver: driver, url: url.clone() })

@@ -19,7 +19,7 @@ pub fn appends(bytes: &[u8], step: usize) {
     }
 }
 
-/// Decodes the stream of all other messages, fed in pieces of `step` bytes.
+/// Decodes the stream of all messages other than appends, fed in pieces of `step` bytes.
 pub fn messages(bytes: &[u8], step: usize) {
     let mut decoder = Framed::new(MESSAGE_BYTES_MAX);
     for piece in bytes.chunks(step.max(1)) {

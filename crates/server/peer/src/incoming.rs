@@ -1,4 +1,4 @@
-//! Receives a snapshot file from another member. It gets its final name only when it is complete.
+//! Receives a snapshot file from another member. The file gets its final name only when it is complete.
 
 use std::{
     io,

@@ -168,7 +168,8 @@ fn a_pause_of_the_member_itself_is_no_silence_of_the_leader() {
 
 #[test]
 fn a_leader_that_has_paused_before_gets_more_time() {
-    // The follower gives up on the leader during the third pause. The fourth is too long to extend the timeout.
+    // In the third case, the follower gives up on the leader during the pause. In the fourth, the pause is so long that
+    // it is ignored and the timeout is not extended.
     for (pause, millis) in [(300, 1150), (500, 1900), (1400, 1900), (2100, 1150)] {
         let mut follower = Follower::first(true);
         follower.pass(pause, false);

@@ -113,8 +113,8 @@ fn a_former_leader_keeps_no_renewals_waiting() {
     assert_eq!(poll(&port, &mut renewal), Some(Err(Error::NotPrimary)));
 }
 
-/// Regression test: raft accepts no proposals during a leadership transfer. Revocations of expired leases had
-/// waited during that time and went to the next leader, which had renewed the leases by then.
+/// Regression test: raft accepts no proposals during a leadership transfer. Revocations of expired leases used to wait
+/// until the transfer was over and then go to the next leader, which had renewed the leases by then.
 #[test]
 fn lease_revocations_are_not_forwarded_to_the_next_leader() {
     let mut world = World::new();

@@ -198,7 +198,7 @@ fn a_side_file_that_cannot_be_written_is_reported_once() {
         world.lead();
         world.settle();
         assert_eq!(warnings.load(Ordering::Relaxed), 0);
-        // The side file is written third, after the write and the sync of the log.
+        // The third I/O is the write of the side file, after the write and the sync of the log.
         disk.fail_at(disk.io_count() + 2, Fault::Eio);
         for _ in 0..20 {
             put_at_once(&mut world, 1, 1);

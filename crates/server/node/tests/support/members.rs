@@ -73,7 +73,7 @@ impl Network {
 
 impl Wires {
     /// The connection from one member to another, if the sender knows that peer. A member without peers may answer any
-    /// member.
+    /// member that knows it.
     fn way(&self, from: MemberId, to: MemberId) -> Option<&NodeHandle> {
         let peers = |id| self.peers.get(&id).map_or(&[][..], Vec::as_slice);
         let knows = |id, other| peers(id).iter().any(|peer| peer.id == other);
