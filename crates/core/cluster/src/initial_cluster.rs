@@ -176,8 +176,8 @@ impl fmt::Display for InitialCluster {
     }
 }
 
-/// Gives each member in a joining member's list the id of the running member with the same peer URLs. `same`
-/// compares two lists of URLs by their resolved addresses, and returns the reason if they differ.
+/// Gives each member in `local`, the initial cluster of a joining member, the id of the running member with the same
+/// peer URLs. `same` compares two lists of URLs by their resolved addresses, and returns the reason if they differ.
 ///
 /// # Errors
 /// Returns `CountUnequal` or `NoMatch`.

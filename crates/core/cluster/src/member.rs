@@ -20,9 +20,9 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates an initial or added member. Its id is computed as in etcd (contract/semantics.md 8.1): SHA-1
-    /// of the sorted peer URLs, `token`, and `unix_secs` as a decimal number. Initial members use the cluster
-    /// token and no time, and added members use no token but the time.
+    /// Creates an initial or added member. Its id is computed as in etcd (contract/semantics.md 8.1): SHA-1 of the
+    /// sorted peer URLs, `token`, and `unix_secs` as a decimal number. Initial members use the cluster token and no
+    /// time; added members use the time and no token.
     pub fn new(name: &str, peer_urls: &[String], token: &str, unix_secs: Option<i64>) -> Member {
         let mut sorted = peer_urls.to_vec();
         sorted.sort_unstable();

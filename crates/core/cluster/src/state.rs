@@ -160,7 +160,7 @@ impl Cluster {
     /// Records the published name and client URLs of a member. Has no effect for a removed member.
     ///
     /// # Errors
-    /// Returns `UnknownMember` if the id never belonged to a member, and `Malformed` without attributes.
+    /// Returns `UnknownMember` if the id never belonged to a member, and `Malformed` if the request has no attributes.
     pub fn set_attributes(
         &mut self,
         request: &membershippb::ClusterMemberAttrSetRequest,
@@ -178,7 +178,7 @@ impl Cluster {
         }))
     }
 
-    /// Sets the cluster version on a member with the binary version `server`.
+    /// Sets the cluster version. `server` is the version of this binary.
     ///
     /// # Errors
     /// Returns `Malformed` if the text is not a version, and `ServerTooOld` if this binary is older. Nothing

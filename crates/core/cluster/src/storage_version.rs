@@ -75,8 +75,8 @@ fn plan(from: Version, to: Version) -> Result<(), ClusterError> {
     if from.major != to.major {
         return refuse("changing major storage version is not supported".to_owned());
     }
-    // Each step needs to know the format of its higher version. The error names the first unknown version:
-    // upgrades start with the lowest step, and downgrades with the highest.
+    // For each step, the format of the higher of its two versions must be known. The error names the first unknown
+    // version: upgrades start with the lowest step, and downgrades with the highest.
     let unknown = if from < to {
         (from.minor + 1..=to.minor).find(|&minor| !is_known(from.major, minor))
     } else {

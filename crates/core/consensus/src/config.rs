@@ -25,8 +25,8 @@ pub struct Config {
     pub heartbeat_ticks: u32,
     /// The last index that the state machine has applied; 0 if it starts from the store's snapshot.
     pub applied: u64,
-    /// Whether log writes and applying run concurrently with the node, and are reported with `persisted` and
-    /// `applied`. Otherwise they run between `ready` and `advance`.
+    /// Whether entries are written and applied concurrently with the node, with completion reported through `persisted`
+    /// and `applied`. Otherwise this work is done between `ready` and `advance`.
     pub async_storage_writes: bool,
     /// Maximum size of the encoded entries in one append message. A single larger entry is still sent. 0
     /// means one entry per message.

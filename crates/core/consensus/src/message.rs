@@ -80,7 +80,7 @@ impl MessageKind {
         MessageKind::ALL.into_iter().find(|kind| kind.number() == number)
     }
 
-    /// Whether it responds to a request. Responses from senders outside the configuration are ignored.
+    /// Whether it is a response to a request. Responses from senders outside the configuration are ignored.
     pub fn is_response(self) -> bool {
         use MessageKind::{AppendResp, HeartbeatResp, PreVoteResp, ReadIndexResp, VoteResp};
         matches!(self, AppendResp | VoteResp | HeartbeatResp | ReadIndexResp | PreVoteResp)

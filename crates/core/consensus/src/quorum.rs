@@ -1,4 +1,4 @@
-//! Quorums: whether a majority, or two majorities, have an index or have voted.
+//! Computes commit indexes and vote results for a majority of voters, or for both halves of a joint configuration.
 
 use std::{collections::BTreeSet, fmt, fmt::Write};
 
@@ -50,7 +50,7 @@ impl Majority {
             *slot = acked(voter).unwrap_or(0);
         }
         indexes.sort_unstable();
-        // A majority of count/2 + 1 voters is at this position or after it.
+        // The count/2 + 1 voters from this position on form a majority, and all have at least this index.
         indexes[(count - 1) / 2]
     }
 

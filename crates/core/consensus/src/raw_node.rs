@@ -1,5 +1,5 @@
-//! The node as its driver uses it. This module contains inputs and status, and `work` contains the work and
-//! its reports.
+//! The node as its driver uses it. This module contains inputs and status; `work` hands out work to the driver and
+//! takes its completion reports.
 
 mod work;
 
@@ -207,7 +207,7 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
-    /// Transfers leadership to this member, or asks the leader to do so. A transfer that takes longer than an
+    /// Transfers leadership to the member `to`, or asks the leader to do so. A transfer that takes longer than an
     /// election timeout has no effect.
     pub fn transfer_leader(&mut self, to: u64) {
         let message = Message { kind: MessageKind::TransferLeader, from: to, ..Message::default() };
@@ -240,14 +240,14 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
-    /// Reports that a message to this member was probably lost.
+    /// Reports that a message to the member `id` was probably lost.
     pub fn report_unreachable(&mut self, id: u64) {
         if let Role::Leader(leader) = &mut self.raft.role {
             leader.on_unreachable(&mut self.raft.core, id);
         }
     }
 
-    /// Reports whether the snapshot for this member was delivered. Must be called for each snapshot, because
+    /// Reports whether the snapshot for the member `id` was delivered. Must be called for each snapshot, because
     /// nothing else is sent to that member until then.
     pub fn report_snapshot(&mut self, id: u64, delivered: bool) {
         if let Role::Leader(leader) = &mut self.raft.role {

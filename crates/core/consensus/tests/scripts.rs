@@ -70,7 +70,7 @@ fn our_scripts_pass() {
     assert_passed(&results);
 }
 
-/// Prints for each script the number of its commands, or its first difference.
+/// For each script, prints its number of commands, or the first difference from its recorded output.
 fn assert_passed(results: &[(String, Result<usize, String>)]) {
     let mut failed = Vec::new();
     for (name, result) in results {

@@ -88,8 +88,8 @@ impl Leases {
         Leases { config, ..Leases::default() }
     }
 
-    /// Restores the leases from the rows of [`bucket::LEASE`], on a follower. The caller attaches the keys
-    /// while it reads the bucket `key`. TTLs below the minimum are increased.
+    /// Restores the leases from the rows of [`bucket::LEASE`]. The member starts as a follower. The caller attaches the
+    /// keys while it reads the bucket `key`. TTLs below the minimum are increased.
     ///
     /// # Errors
     /// Returns `Corrupt` if a row is invalid, or if its key differs from its lease id.
@@ -207,8 +207,8 @@ impl Leases {
         self.by_id.get(&id).map_or(0, |lease| lease.keys.len())
     }
 
-    /// The current keys of the lease `id`, shared with another thread without copying; `None` if the lease has never
-    /// had more than one key.
+    /// The current keys of the lease `id`, in a form that another thread can read without a copy; `None` if the lease
+    /// has never had more than one key.
     pub fn shared_keys(&self, id: LeaseId) -> Option<Arc<BTreeSet<Key>>> {
         match &self.by_id.get(&id)?.keys {
             Keys::Many(set) => Some(Arc::clone(set)),

@@ -114,7 +114,7 @@ impl Leases {
         Ok(TimeToLive { remaining_secs: signed_secs(deadline, now), granted_secs })
     }
 
-    /// All leases, on the leader sorted by remaining time, otherwise by id. O(n log n).
+    /// All leases, sorted by remaining time on the leader and by id on other members. O(n log n).
     pub fn list(&self) -> Vec<LeaseId> {
         let mut ids: Vec<LeaseId> = self.by_id.keys().copied().collect();
         if let Some(primary) = &self.primary {

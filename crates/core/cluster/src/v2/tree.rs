@@ -38,7 +38,7 @@ impl V2Tree {
         Some(cluster)
     }
 
-    /// Number of keys that clients of the v2 API have written, which are below `/1`.
+    /// Number of keys below `/1`, where clients of the v2 API write.
     pub fn client_keys(&self) -> u64 {
         let mut stack = vec![&self.0["Children"]["1"]];
         let mut keys = 0;

@@ -263,8 +263,8 @@ mod tests {
 
     #[test]
     fn the_encoding_equals_that_of_etcd() {
-        // etcd 3.7 encodes the first entry of a new cluster like this: without an id, but with the type
-        // although it is zero.
+        // etcd 3.7 encodes the first entry of a new cluster like this: it omits the id, but writes the type even though
+        // it is zero.
         let add = ConfChange {
             id: 0,
             change: Change { kind: ChangeKind::AddVoter, id: 0x8e9e_05c5_2164_694d },

@@ -92,7 +92,7 @@ impl Follower {
         core.send(Message { to: self.leader, ..message });
     }
 
-    /// Forgets the leader without a new term, so that this node may vote for another member.
+    /// Forgets the leader without changing the term, so that this node may vote for another member.
     pub(crate) fn forget_leader<S: LogStore>(&mut self, core: &mut Core<S>) {
         if core.config.read_mode == ReadMode::LeaseBased {
             // A leader with lease-based reads relies on its followers not to elect another leader.

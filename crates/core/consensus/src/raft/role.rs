@@ -34,7 +34,7 @@ pub(crate) enum Campaign {
     PreVote,
     /// With an election.
     Election,
-    /// With an election at the leader's request. Members then grant their votes although they have a leader.
+    /// With an election at the leader's request. Members then grant their votes even if they have a leader.
     Transfer,
 }
 

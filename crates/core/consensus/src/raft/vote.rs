@@ -43,7 +43,8 @@ impl<S: LogStore> Raft<S> {
         }
         let term = core.term;
         self.note_verdict(message, "cast", &format_args!("at term {term}"));
-        // A pre-vote is granted in the requested term, because the candidate would ignore a lower one.
+        // A granted pre-vote carries the requested term, because the candidate would ignore a response with a lower
+        // term.
         let core = &mut self.core;
         let response = Message::new(response_to(message.kind), message.from);
         core.send(Message { term: message.term, ..response });

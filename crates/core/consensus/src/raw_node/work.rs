@@ -86,8 +86,9 @@ impl<S: LogStore> RawNode<S> {
         changed.then_some(state)
     }
 
-    /// Without asynchronous storage writes, the driver sends messages after writing, and `advance` reports
-    /// all work. Returns the messages for other members.
+    /// With synchronous storage writes, `advance` reports all work, so this saves the acknowledgements and
+    /// self-addressed messages for that call. Returns the messages for other members, which the driver sends after
+    /// writing.
     fn hold_until_advance(&mut self, append: &mut AppendWork, apply: Option<&mut ApplyWork>) -> Vec<Message> {
         let id = self.id();
         let responses = std::mem::take(&mut append.responses);

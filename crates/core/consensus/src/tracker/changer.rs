@@ -105,7 +105,7 @@ impl Tracker {
 
     fn apply(&mut self, last_index: u64, changes: &[Change]) -> Result<(), ConfChangeError> {
         for change in changes {
-            // If etcd refuses a change when it is applied, it sets the id to zero, which means no change.
+            // etcd sets the id to zero, meaning "no change", when it refuses a conf change at apply time.
             if change.id == 0 {
                 continue;
             }

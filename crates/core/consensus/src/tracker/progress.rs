@@ -11,8 +11,8 @@ pub enum Flow {
     Probe,
     /// The logs match, so appends are sent without waiting, up to the limits of the window.
     Replicate,
-    /// The follower needs compacted entries, and was sent a raft snapshot with the index `pending`. No
-    /// appends are sent until its log connects to the leader's.
+    /// The follower needs compacted entries, and was sent a raft snapshot with the index `pending`. No appends are sent
+    /// until there is no gap between its log and the leader's.
     Snapshot {
         /// The index of the sent snapshot.
         pending: u64,
@@ -81,7 +81,7 @@ impl Progress {
         self.inflights.clear();
     }
 
-    /// Starts probing again, after the snapshot if one was sent, otherwise after the acknowledged entries.
+    /// Starts probing again, from the end of the snapshot if one was sent, otherwise from the last acknowledged entry.
     pub(crate) fn become_probe(&mut self) {
         let known = match self.flow {
             Flow::Snapshot { pending } => self.matched.max(pending),
@@ -161,7 +161,7 @@ impl Progress {
             self.sent_commit = self.sent_commit.min(self.next - 1);
             return true;
         }
-        // Probes are sent one at a time, so a current rejection refers to the last one.
+        // Probes are sent one at a time, so a rejection is outdated unless it refers to the last probe.
         if self.next - 1 != rejected {
             return false;
         }

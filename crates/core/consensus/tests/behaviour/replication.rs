@@ -4,7 +4,7 @@ use types::raft::{Entry, HardState, Snapshot, SnapshotMeta};
 
 use crate::behaviour::group::{Group, config, founded};
 
-/// Raft paper, figure 8: an entry of an earlier term may still be replaced although a quorum has it.
+/// Raft paper, figure 8: an entry of an earlier term may still be replaced even if a quorum has it.
 #[test]
 fn entries_of_earlier_terms_are_committed_only_with_one_of_the_own_term() {
     let mut log = founded(&[1, 2, 3]);

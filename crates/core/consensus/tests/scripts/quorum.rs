@@ -1,6 +1,5 @@
-//! The commands `committed` and `vote`. `cfg` is the incoming majority and `cfgj` the outgoing one. `idx` or
-//! `votes` contain one value per voter, in the order in which the voters first appear, or `_` if it is
-//! missing.
+//! The commands `committed` and `vote`. `cfg` is the incoming majority and `cfgj` the outgoing one. `idx` or `votes`
+//! lists one value per voter, in the order in which the voters first appear; `_` is a missing value.
 
 use std::{collections::BTreeMap, fmt::Write};
 

@@ -237,8 +237,8 @@ impl Cluster {
         }
     }
 
-    /// All members run, and the network delivers everything in order. Then all members of the configuration
-    /// must make progress.
+    /// Restarts all members that are down and makes the network deliver everything in order. All members of the
+    /// configuration must then make progress.
     pub(crate) fn heal(&mut self) {
         self.side.fill(0);
         (0..self.members.len()).for_each(|at| self.restart(at));

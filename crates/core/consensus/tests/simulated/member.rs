@@ -26,7 +26,7 @@ pub(crate) struct Member {
     pub(crate) node: Option<RawNode<MemLog>>,
     appends: VecDeque<AppendWork>,
     applies: VecDeque<ApplyWork>,
-    /// The last applied entry. A crash loses the state, and it is replayed at the next start.
+    /// The last applied entry. A crash loses the applied state, so the entries are replayed at the next start.
     pub(crate) applied: u64,
     digest: u64,
     pub(crate) conf_state: ConfState,

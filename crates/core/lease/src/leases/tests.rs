@@ -99,7 +99,7 @@ fn expiry_is_at_the_deadline_and_retried() {
     leases.arm(at(100));
     assert_eq!(leases.expired(Moment(105 * SEC - 1), 10), []);
     assert_eq!(leases.expired(at(105), 10), [LeaseId(1)]);
-    // It is returned again after the retry time. Meanwhile its TTL is negative, and it cannot be renewed.
+    // The lease is returned again after the retry time. Meanwhile its TTL is negative, and it cannot be renewed.
     assert_eq!(leases.expired(at(111), 10), []);
     assert_eq!(leases.time_to_live(LeaseId(1), at(107)).unwrap().remaining_secs, -2);
     assert_eq!(leases.renew(LeaseId(1), at(107)), Err(LeaseError::Expired(LeaseId(1))));

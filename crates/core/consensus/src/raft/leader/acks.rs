@@ -97,7 +97,8 @@ impl Leader {
         match progress.flow {
             Flow::Probe => progress.become_replicate(),
             Flow::Replicate => progress.free_through(index),
-            // Appends can resume once the follower's log connects to ours, whichever snapshot it received.
+            // Appends can resume once there is no gap between the follower's log and ours, whichever snapshot it
+            // received.
             Flow::Snapshot { .. } if progress.matched + 1 >= first_index => {
                 note!(
                     core.journal,
