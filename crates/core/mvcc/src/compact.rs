@@ -117,9 +117,9 @@ impl Store {
         let Some(mut target) = self.compaction.queued else { return CompactStep::Idle };
         match self.pins.get_mut().oldest().filter(|oldest| *oldest < target.revision) {
             None => self.compaction.queued = None,
-            // The pin's owner may be waiting for a compaction to the pinned revision, which a later request has
-            // replaced in the queue. So compact as far as the pin allows; this partial compaction needs no hash. If the
-            // target needs a hash, nothing may be deleted before that hash is computed.
+            // The pin's owner may be waiting for a compaction to the pinned revision, but a later request has replaced
+            // that compaction in the queue. So compact as far as the pin allows; this partial compaction needs no hash.
+            // If the target needs a hash, nothing may be deleted before that hash is computed.
             Some(oldest) if !target.hash && self.compaction.finished < oldest => {
                 target = Target { revision: oldest, previous: self.compaction.finished, hash: false };
             }

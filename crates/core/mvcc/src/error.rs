@@ -5,7 +5,7 @@ use types::Revision;
 /// Why the store refused or failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MvccError {
-    /// The revision is compacted, or was deleted during the read. The client is informed of the oldest
+    /// The revision is compacted, or its rows were deleted during the read. The client is informed of the oldest
     /// available revision.
     #[error("required revision has been compacted; the oldest is {compacted}")]
     Compacted {

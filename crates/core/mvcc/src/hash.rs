@@ -161,8 +161,8 @@ impl Store {
 }
 
 impl HashPlan {
-    /// Records the rows of one key that do not count. After a finished compaction, few changes up to
-    /// `compacted` remain, and no tombstones below it.
+    /// Records which rows of one key are left out of the hash. A finished compaction leaves few changes up to
+    /// `compacted`, and no tombstones below it.
     fn exclude(&mut self, changes: &Changes<'_>) {
         let kept = kept(changes, self.revision);
         for record in (0..changes.count_up_to(self.compacted)).map(|position| changes.record(position)) {

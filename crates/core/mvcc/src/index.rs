@@ -232,8 +232,8 @@ impl KeyIndex {
         (whole + single, next)
     }
 
-    /// One slice of a compaction to `target`: removes superseded changes. Starts at the key `from`, and visits up to
-    /// `max` changes, only of keys that have superseded changes.
+    /// One slice of a compaction to `target`: removes superseded changes. Starts at the key `from`, skips keys without
+    /// superseded changes, and visits up to `max` changes.
     ///
     /// Of the changes with main revision `<= target`, the newest remains, and so do tombstones exactly at `target`. If
     /// the newest is a tombstone below `target`, it is removed too, and so is the key if it has no other changes
@@ -308,7 +308,8 @@ impl KeyIndex {
         if range.is_empty() {
             return ControlFlow::Continue(());
         }
-        // The successor of a key in byte order. `end` is `None` when the range has no upper limit.
+        // A single-key range ends at the key's successor in byte order. `high` is `None` when the range has no upper
+        // limit.
         let after_key = range.is_single().then(|| [&range.key[..], &[0]].concat());
         let high = match &after_key {
             Some(after_key) => Some(&after_key[..]),

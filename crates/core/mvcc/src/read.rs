@@ -160,7 +160,7 @@ impl Store {
         Ok(Some(Listing { rows, count, revision }))
     }
 
-    /// The pair of `key` at a revision (`at <= 0`: the newest), without its key.
+    /// The key-value pair for `key` at a revision (`at <= 0`: the newest). The result omits the key.
     ///
     /// # Errors
     /// As [`check_read`](Store::check_read).
@@ -168,14 +168,13 @@ impl Store {
         Ok(self.row_at(key, self.check_read(at)?, Keys::Skip))
     }
 
-    /// The pair of `key` now.
+    /// The current key-value pair for `key`.
     pub fn current(&self, key: &[u8]) -> Option<RowRef> {
         self.row_at(key, self.revision, Keys::Include)
     }
 
-    /// The pair of `key` just before revision `before_main`, which is the `prev_kv` of an event at that
-    /// revision (contract/semantics.md 5.10). `None` when there was none, or the previous revision is
-    /// compacted.
+    /// The key-value pair for `key` just before revision `before_main`, which is the `prev_kv` of an event at that
+    /// revision (contract/semantics.md 5.10). `None` when there was none, or the previous revision is compacted.
     pub fn prev(&self, key: &[u8], before_main: i64) -> Option<RowRef> {
         let at = before_main - 1;
         if at < self.compacted { None } else { self.row_at(key, at, Keys::Include) }
@@ -232,8 +231,8 @@ impl Store {
         Ok(rows)
     }
 
-    /// Lets `list` read from the remaining part of a walk, at the walk's revision, unless it is done. `list`
-    /// returns the key to continue with.
+    /// Unless the walk is done, lets `list` read from its remaining part, at the walk's revision. `list` returns the
+    /// key to continue with.
     ///
     /// # Errors
     /// As [`walk_on`](Store::walk_on).

@@ -86,8 +86,8 @@ impl<'a> KeyValue<'a> {
     }
 }
 
-/// Memory for the next rows. The rows of consecutive changes share a buffer, because a buffer and its reference
-/// count would otherwise be allocated for each change. All of them are released at about the same time.
+/// Memory for the next rows. The rows of consecutive changes share a buffer, because a buffer and its reference count
+/// would otherwise be allocated for each change. These rows are all released at about the same time.
 #[derive(Default)]
 pub(crate) struct RowBuffer {
     /// The unused part of the current buffer, all zeros.

@@ -205,7 +205,7 @@ impl Rows {
         Ok(())
     }
 
-    /// Appends the row at `rev` if it is on the same page as the one read before. Returns whether it is.
+    /// Appends the row at `rev` if it is on the same page as the last row read. Returns whether it was appended.
     fn append_near(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         let Some((cursor, last)) = self.cursor.as_deref_mut() else { return Ok(false) };
         // There is usually one row per revision.
@@ -217,7 +217,7 @@ impl Rows {
         Ok(true)
     }
 
-    /// Appends the row at `rev` if it comes soon after the cursor. Returns whether it does.
+    /// Appends the row at `rev` if it comes soon after the cursor. Returns whether it was appended.
     fn append_ahead(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         // Without compactions, there is a row for each revision in between, so skipping to a distant one is
         // not worth it. Keys written by many concurrent requests are in no particular order.
@@ -240,8 +240,8 @@ impl Rows {
         Ok(false)
     }
 
-    /// Appends the row at `rev`, searched from the root. Leaves the cursor just after it. Returns whether it
-    /// exists.
+    /// Searches for the row at `rev` from the root, appends it, and leaves the cursor just after it. Returns whether
+    /// the row exists.
     fn append_sought(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         let mut position = match self.cursor.take() {
             Some(position) => position,
@@ -266,8 +266,8 @@ impl Store {
         Arc::clone(self.lent.get_or_init(|| Arc::new(self.snapshot.clone())))
     }
 
-    /// Gives rows detached from now on a new snapshot handle, so that threads do not contend on one reference count.
-    /// Call this before each group of reads.
+    /// Switches to a new snapshot handle for rows that are detached from now on, so that threads do not contend on one
+    /// reference count. Call this before each group of reads.
     pub fn begin_reads(&mut self) {
         self.lent.take();
     }

@@ -19,7 +19,7 @@ use crate::{
     pins::Pins,
 };
 
-/// All revisions of all keys that are not compacted. The crate's documentation explains how it works.
+/// All uncompacted revisions of all keys. The crate's documentation explains how it works.
 pub struct Store {
     /// The state of the backend at the last call of [`Store::committed`].
     pub(crate) snapshot: Snapshot,

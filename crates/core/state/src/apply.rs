@@ -1,5 +1,4 @@
-//! Applies an entry: decodes it, skips it if the file already contains it, checks permissions, and executes
-//! it.
+//! Applies an entry: decodes it, checks alarms and permissions, and executes it.
 
 mod v2;
 

@@ -11,7 +11,7 @@ use types::KeyRange;
 
 use crate::{Limits, job::STEP_BYTES, read::fields, rejection::Failure};
 
-/// Evaluates a comparison with the current state. `None` if it has many keys, or needs rows that are not in memory.
+/// Evaluates a comparison against the current state. `None` if it has many keys, or needs rows that are not in memory.
 pub(crate) fn holds_at_once(
     store: &Store,
     limits: &Limits,
@@ -99,7 +99,7 @@ impl ValueCheck {
     }
 }
 
-/// A comparison with an undefined target counts as equal, and one with an undefined result is true.
+/// If `compare.target` is unknown, the operands count as equal. If `compare.result` is unknown, the comparison holds.
 fn holds_for(compare: &Compare, kv: &KeyValue<'_>) -> bool {
     let operand = compare.target_union.as_ref();
     let ordering = match CompareTarget::try_from(compare.target) {

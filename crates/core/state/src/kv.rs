@@ -32,8 +32,8 @@ pub(crate) struct KvTxn<'a> {
     leases: &'a mut Leases,
     limits: &'a Limits,
     pub(crate) counts: Counts,
-    /// Rows that are missing in the reply. `None` if no caller waits; they are then never read, because otherwise one
-    /// request with many ranges would use time and memory on all members, and again after each restart.
+    /// Rows that still have to be read into the reply. `None` if no caller waits; they are then never read, because
+    /// otherwise one request with many ranges would use time and memory on all members, and again after each restart.
     unread: Option<&'a mut Unread>,
 }
 

@@ -11,9 +11,8 @@
 //! in slices, and the rows of a reply are read after its entry is applied (`unread`). Disk reads and sorting are
 //! [`Job`]s for another thread.
 //!
-//! Proposals, waiting for other members and tokens are outside of this crate. Quotas are too: they are
-//! checked before an entry is proposed, because the disk of one member must not affect the result of an
-//! entry.
+//! Proposals, waiting for other members and tokens are outside of this crate. So are quotas: they are checked before an
+//! entry is proposed, because the disk of one member must not affect the result of an entry.
 
 mod alarms;
 mod applied;
@@ -180,7 +179,8 @@ impl State {
         &self.leases
     }
 
-    /// The leases, for deadlines, which exist only on the leader and are never logged.
+    /// Mutable access to the leases, for managing their deadlines. Deadlines exist only on the leader and are never
+    /// logged.
     pub fn leases_mut(&mut self) -> &mut Leases {
         &mut self.leases
     }

@@ -14,7 +14,7 @@ pub struct Limits {
     pub slice_rows: usize,
     /// Number of operations or deleted keys in a part of an entry, each taking about a microsecond; at least 1.
     pub part_keys: usize,
-    /// Number of rows in memory that one operation of a transaction reads without interruption.
+    /// Number of in-memory rows that one operation of a transaction reads without interruption.
     pub inline_rows: usize,
     /// Memory of all sorted lists together, in bytes.
     pub sorted_bytes: usize,
@@ -41,8 +41,8 @@ impl Limits {
 /// The cost of finding both ends of a range, in the unit of [`Limits::part_keys`].
 pub(crate) const RANGE_COST: usize = 16;
 
-/// Lists up to this size may exceed the budget by a twelfth, so that the small sorted lists used by locks still work
-/// when large lists have exhausted the budget.
+/// For lists up to this size, the total budget is raised by a twelfth, so that the small sorted lists used by locks
+/// still work when large lists have exhausted the budget.
 const SMALL_LIST_BYTES: usize = 256 << 10;
 
 /// The memory that sorted lists use.

@@ -230,7 +230,7 @@ impl State {
         Ok(if listing.walk.is_done() { Step::Done(listing.answer(self)?) } else { Step::More })
     }
 
-    /// The next rows of a large range. There may be none although [`RangeRest::framed_bytes`] is not 0 yet.
+    /// The next rows of a large range. There may be none even if [`RangeRest::framed_bytes`] is not 0 yet.
     ///
     /// # Errors
     /// Like [`State::range`].

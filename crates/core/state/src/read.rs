@@ -40,8 +40,8 @@ impl State {
     }
 }
 
-/// The rows of a range reply: encoded `KeyValue`s, most of which are not read yet. `Send`. Reading may access
-/// the disk.
+/// The rows of a range reply: encoded `KeyValue`s, most of which are not read yet. This type is `Send`, and reading
+/// from it may access the disk.
 pub struct RangeRows(Source);
 
 impl std::fmt::Debug for RangeRows {

@@ -163,7 +163,7 @@ impl RowOptions {
         RangeRows::encoded(lens.into_iter().map(|len| all.split_to(len)).collect())
     }
 
-    /// The reply for a short list in key order, which is not sorted by value.
+    /// The reply for a short list. `rows` are in key order, and the request must not sort by value.
     pub(crate) fn answer(
         self,
         store: &Store,

@@ -34,8 +34,8 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
     both_branches(txn).all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }
 
-/// Whether a read-only transaction may be answered from local state, because all its ranges allow it. True
-/// without operations.
+/// Whether a read-only transaction may be answered from local state, because all its ranges allow it. True if it has no
+/// operations.
 pub fn is_serializable(txn: &TxnRequest) -> bool {
     both_branches(txn)
         .all(|op| matches!(&op.request, Some(Request::RequestRange(range)) if range.serializable))
@@ -63,7 +63,7 @@ impl Allowance {
 }
 
 impl Path {
-    /// Evaluates all comparisons, including nested ones, with the state before the transaction. `None` if that would
+    /// Evaluates all comparisons, including nested ones, against the state before the transaction. `None` if that would
     /// take too long.
     fn of(state: &State, txn: &TxnRequest, allowance: &mut Allowance) -> Result<Option<Path>, Failure> {
         let mut succeeded = true;

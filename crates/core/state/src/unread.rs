@@ -29,7 +29,7 @@ const BYTES_PER_ROW: u64 = 256;
 const FEW_ROWS: usize = 256;
 const FEW_BYTES: u64 = 256 << 10;
 
-/// The missing rows of a reply. `Send`.
+/// The missing rows of a reply. This type is `Send`.
 #[derive(Default)]
 pub struct Unread {
     /// Number of operations so far: puts, deletes and ranges, including nested ones.

@@ -66,8 +66,8 @@ fn levels(reply: &pb::TxnResponse) -> usize {
 #[test]
 fn transactions_of_a_log_are_applied_at_any_depth_that_etcd_knows() {
     let apply = || {
-        // Each transaction adds two levels of protobuf nesting, and so does the put. The outermost transaction is not
-        // in an operation, but in the entry, which is a message too.
+        // Each transaction adds two levels of protobuf nesting, and so does the put. For the outermost transaction, the
+        // entry's own message takes the place of the enclosing operation.
         let deepest = (proto::DEPTH_MAX - 2) / 2;
         for depth in [100, 129, deepest] {
             let (mut machine, entry) = (Machine::new(), nested(depth));
@@ -240,7 +240,7 @@ fn an_entry_that_holds_no_known_request_stops_the_member() {
     assert!(machine.try_apply(nothing).is_err());
 }
 
-/// A request of the v2 API, as members of etcd 3.5 write them.
+/// A request of the v2 API, in the form that etcd 3.5 members write.
 fn v2_put(path: &str, value: &str) -> Vec<u8> {
     let field = |number: u8, text: &str| [&[number << 3 | 2, text.len() as u8], text.as_bytes()].concat();
     [vec![0x08, 7], field(2, "PUT"), field(3, path), field(4, value)].concat()

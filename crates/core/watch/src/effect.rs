@@ -27,8 +27,8 @@ pub enum Effect {
     },
     /// Like [`Effect::Send`], for each frame of the `FanOut`.
     FanOut(FanOut),
-    /// Call [`HistoryQuery::view`] immediately, pass the result to [`HistoryQuery::read`] on another
-    /// thread, and call [`crate::Hub::history_read`]. At most one read of either kind is running.
+    /// Call [`HistoryQuery::view`] immediately, pass the result to [`HistoryQuery::read`] on another thread, and call
+    /// [`crate::Hub::history_read`]. At most one `ReadHistory` or `ReadRows` runs at a time.
     ReadHistory(HistoryQuery),
     /// Pass these rows to [`mvcc::Store::detach`] immediately, fetch them on another thread, and call
     /// [`crate::Hub::rows_read`].

@@ -39,7 +39,7 @@ use crate::{
 pub struct Stats {
     /// Open streams.
     pub streams: usize,
-    /// Number of watchers. Watchers that a compaction has cancelled count until the client cancels them.
+    /// Number of watchers. A watcher that was cancelled by a compaction is still counted until its client cancels it.
     pub watchers: usize,
     /// Watchers that are behind, except those that only gather events.
     pub lagging: usize,
@@ -47,7 +47,7 @@ pub struct Stats {
     pub events_total: u64,
     /// Events that are queued but not sent.
     pub events_queued: usize,
-    /// Bytes that are queued but not sent. Bytes that streams share count for each stream.
+    /// Bytes that are queued but not sent. Shared bytes are counted for every stream that shares them.
     pub bytes_queued: usize,
 }
 
@@ -62,7 +62,7 @@ pub struct Behind {
     pub revisions: i64,
 }
 
-/// All streams and watchers of a member, without a clock and I/O.
+/// All streams and watchers of a member, with no clock or I/O.
 ///
 /// After each call, the caller must execute [`Hub::take_effects`]. After each round of calls, it must call
 /// [`Hub::catch_up`] once.
@@ -128,7 +128,7 @@ impl Hub {
         self.outbox.set_facts(facts);
     }
 
-    /// Opens a stream. Its progress ticks follow every `progress_interval` after `now`. The caller adds the
+    /// Opens a stream. Its progress ticks occur every `progress_interval`, counted from `now`. The caller adds the
     /// random jitter of up to 10 % (contract/semantics.md 5.12).
     ///
     /// # Panics

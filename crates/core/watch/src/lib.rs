@@ -13,10 +13,10 @@
 //!   serves it with the revisions in memory, or requests a slice of history, which serves all watchers whose
 //!   `next_rev` is in it. A watcher that reaches the head becomes synced in the same call.
 //!
-//! If too much is queued for a stream, it is *parked*: its watchers fall behind at their next event, and
-//! resume once half of the queue has been sent. A slow client therefore only costs its queue, which [`Limits`]
-//! restrict, and never delays applying. If the history that a watcher needs is compacted, the watcher is
-//! cancelled. Events are never skipped.
+//! If too much is queued for a stream, it is *parked*: its watchers fall behind at their next event, and resume once
+//! half of the queue has been sent. A slow client therefore costs only the memory for its queue, which is bounded by
+//! [`Limits`], and never delays the applying of entries. If the history that a watcher needs is compacted, the watcher
+//! is cancelled. Events are never skipped.
 //!
 //! A revision with very many changes is never handled in one step: its replies are built incrementally.
 //!

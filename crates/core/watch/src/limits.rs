@@ -15,8 +15,8 @@ pub struct Limits {
     /// Queue size that a stream is allowed even when `queued_bytes_max` is reached. An idle stream always accepts one
     /// reply, so that fast readers never wait for slow readers.
     pub stream_bytes_floor: usize,
-    /// Maximum for all streams together. Each stream can exceed it by `stream_bytes_floor` plus one reply. Bytes that
-    /// streams share count for each stream.
+    /// Maximum for all streams together. Each stream can exceed it by `stream_bytes_floor` plus one reply. Shared bytes
+    /// are counted for every stream that shares them.
     pub queued_bytes_max: usize,
     /// Size of the newest revisions that stay in memory for watchers that are slightly behind.
     pub recent_bytes_max: usize,
@@ -36,7 +36,7 @@ pub struct Limits {
     pub reply_bytes_max: usize,
     /// Number of revisions in one reply to a watcher that is behind (contract/semantics.md 5.7).
     pub reply_revisions_max: usize,
-    /// A revision with more changes is *large*. Its replies are made in parts of this many changes.
+    /// A revision with more changes than this is *large*. Its replies are made in parts of this many changes.
     pub large_rows: usize,
     /// A revision is also large if its rows, or the previous rows that watchers need, exceed this size.
     pub large_bytes: usize,

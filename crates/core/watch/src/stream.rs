@@ -22,7 +22,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Stream {
     pub(crate) id: StreamId,
-    /// The watchers by id. Watchers that a compaction has ended stay until the client cancels them.
+    /// The watchers by id. A watcher that was ended by a compaction stays until its client cancels it.
     pub(crate) watchers: BTreeMap<i64, Slot>,
     /// Where the search for a free id continues.
     pub(crate) next_auto_id: i64,
@@ -42,7 +42,7 @@ pub(crate) struct Stream {
     pub(crate) next_release: Moment,
 }
 
-/// Limits for one reply to a watcher that is behind. Its first revision may exceed them.
+/// Limits for one reply to a watcher that is behind. The reply's first revision may exceed them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReplyLimits {
     /// Size of the encoded events.

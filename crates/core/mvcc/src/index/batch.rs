@@ -39,9 +39,9 @@ impl Batch {
         self.places.len() >= BATCH_CHANGES_MAX || self.bytes.len() >= BATCH_BYTES
     }
 
-    /// Adds a change. Its revision must be greater than all others, and the batch not full.
+    /// Adds a change. Its revision must be greater than all others, and the batch must not be full.
     pub(crate) fn push(&mut self, key: &[u8], record: Record) {
-        // The batch was not full, and a row has less than 2^31 bytes.
+        // Both numbers fit in `u32`: the batch was not full, and a row is shorter than 2^31 bytes.
         self.places.push(Location { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(&Head { record, older: None }.encode());

@@ -381,7 +381,7 @@ impl Packed {
     }
 }
 
-/// The length of the prefix for a list with these keys. The last common byte is not part of it, so that
+/// The length of the shared prefix to store for the keys `a` and `b`. The last common byte is left out, so that
 /// neighbours can often be added without rewriting all entries.
 fn prefix_len(a: &[u8], b: &[u8]) -> usize {
     common_len(a, b).saturating_sub(1)

@@ -86,8 +86,8 @@ const LONG_ROW: u64 = 1 << 3;
 const MAIN: u32 = 4;
 /// Bit offset of the field with the width of the age: the main revision minus the create revision.
 const AGE: u32 = 8;
-/// Bit offset of the version field. It holds a version up to [`VERSION_MAX`] directly, and otherwise that limit plus
-/// the version's width.
+/// Bit offset of the version field. A version up to [`VERSION_MAX`] is stored in the field itself; for a larger
+/// version, the field holds that limit plus the version's width.
 const VERSION: u32 = 12;
 const VERSION_MAX: u64 = 7;
 const FIELD_MASK: u64 = 15;

@@ -137,7 +137,7 @@ impl Tree {
         self.changed(&change, key);
     }
 
-    /// Adds a change below the root to the totals. Splits the root if inserting `key` has made it too large.
+    /// Updates the totals after a change below the root. Splits the root if inserting `key` has made it too large.
     #[inline]
     fn changed(&mut self, change: &Stats, key: &[u8]) {
         self.total.add(change);

@@ -11,7 +11,7 @@ use crate::{CompactStep, Keys, Store};
 
 const KEYS: u64 = 1_000_000;
 
-/// A key of 40 bytes. The keys are in random order for the index.
+/// A key of 40 bytes. Consecutive values of `i` give keys in random order.
 fn key(i: u64) -> [u8; 40] {
     let mut key = *b"/registry/pods/namespace-00/pod-00000000";
     let scattered = i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20 & 0xffff_ffff;

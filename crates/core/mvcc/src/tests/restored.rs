@@ -44,7 +44,7 @@ proptest! {
 #[test]
 fn batches_of_many_keys_make_the_same_index() {
     let mut harness = Harness::new();
-    // Keys of different length, of which many have more than eight bytes in common.
+    // The keys vary in length, and many share a prefix of more than eight bytes.
     let key =
         |i: u64| format!("/registry/pods/namespace-{}/{}pod-{i}", i % 3, "very-long-".repeat(i as usize % 4));
     for i in 0..3000 {

@@ -48,7 +48,7 @@ fn etcd_hashes_our_databases_the_same() {
     println!("{compared} hashes of {cases} databases equal");
 }
 
-/// The hash that a compaction stores cannot be obtained from a file. These were recorded from a server.
+/// The hash that a compaction stores cannot be obtained from a file. The expected hashes were recorded from a server.
 #[test]
 fn compactions_store_the_hashes_that_etcd_stores() {
     let mut harness = Harness::new();

@@ -8,7 +8,7 @@ use super::{Applied, Done, Reply, done};
 use crate::{State, Unread};
 
 impl State {
-    /// Applies an entry that is not a request of the current API; `error` says why it could not be decoded as one. Like
+    /// Applies an entry that is not a request of the current API; `error` says why it could not be decoded as one. As
     /// in etcd 3.6, member names and the cluster version take effect, so that the database stays identical to a 3.5
     /// member's database.
     pub(super) fn apply_v2(&mut self, data: &Bytes, error: &impl ToString) -> Result<Applied, String> {

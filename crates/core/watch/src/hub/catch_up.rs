@@ -78,10 +78,11 @@ impl Hub {
         }
     }
 
-    /// Handles the result of [`Effect::ReadRows`], in the same order. Outdated results are ignored.
+    /// Handles the result of [`Effect::ReadRows`]. `values` must be in the order of the requested rows. Outdated
+    /// results are ignored.
     ///
     /// # Panics
-    /// Panics if the number of rows differs.
+    /// Panics unless there is one value per requested row.
     pub fn rows_read(&mut self, job: JobId, values: Vec<Bytes>, rows: &impl PrevRows) {
         let (mut slice, missing) = match self.take_job(job) {
             Some(Job::PrevRows(slice, missing)) => (slice, missing),
@@ -94,7 +95,7 @@ impl Hub {
         }
         self.registry.lagging.wake_needy(&mut self.registry.watchers);
         self.find_and_serve(&mut slice, rows);
-        // Watchers that were added in the meantime and need other rows request them again.
+        // Watchers that were added in the meantime may need other rows. Wake them so that they request those rows.
         self.registry.lagging.wake_needy(&mut self.registry.watchers);
     }
 

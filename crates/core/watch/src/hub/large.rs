@@ -337,7 +337,7 @@ impl Hub {
         self.outbox.send(watcher.stream, Frame::with_reason(head, TOO_LARGE));
     }
 
-    /// The watchers that need `main` next, and do not wait for their streams.
+    /// The watchers that need `main` next, and are not waiting for their streams.
     pub(super) fn ready_at(&self, main: i64) -> impl Iterator<Item = Slot> {
         let slots = self.registry.lagging.between(main, main).map(|(_, slot)| slot);
         slots.filter(|slot| self.is_ready(*slot) || self.awaits_rows(*slot))

@@ -266,8 +266,8 @@ impl Fresh {
         body.into()
     }
 
-    /// Reads the previous rows of `wanted`, unless there are too many, which is only possible for a single
-    /// revision. Returns whether all are read.
+    /// Reads the previous rows of `wanted`, unless there are too many; that limit applies only when a single revision
+    /// is recorded. Returns whether all rows were read.
     fn read_prev_rows(
         &mut self,
         wanted: &[EventIndex],
@@ -292,8 +292,8 @@ impl Fresh {
         Ok(has_all)
     }
 
-    /// The pair before the revision. This is the pair that the change replaced, unless that pair belongs to the same
-    /// revision.
+    /// The key's pair as it was before the event's revision. This is the pair that the change replaced, unless that
+    /// pair belongs to the same revision.
     fn find_prev_row(
         &mut self,
         event_index: EventIndex,

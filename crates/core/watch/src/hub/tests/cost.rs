@@ -58,7 +58,7 @@ impl Bench {
         events
     }
 
-    /// Creates the changes of `count` revisions that put `value` to the key of each number.
+    /// Creates the changes of `count` revisions, each with one put. `key` maps the number of the put to its key.
     fn changes(&mut self, count: u64, key: impl Fn(u64) -> &'static str) -> Vec<Vec<Change>> {
         let value = "v".repeat(256);
         (0..count)

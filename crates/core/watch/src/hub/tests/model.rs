@@ -390,7 +390,7 @@ impl Run {
         self.world.collect();
     }
 
-    /// Besides the replies to its own requests, a stream may hold at most its limit and one reply.
+    /// Besides the replies to its own requests, a stream may hold at most its limit plus one reply.
     fn check_memory(&self) {
         for stream in &self.streams {
             let wire = &self.world.wires[stream];
