@@ -74,7 +74,7 @@ pub struct Step<'a> {
 pub enum StepKind<'a> {
     /// All mutating or all validating plugins.
     Phase,
-    /// The plugin with this name. All webhooks of a phase are one plugin, and so are its policies.
+    /// The plugin with this name. All webhooks of a phase count as one plugin, and all its policies as another.
     Plugin(&'static str),
     /// One call of the webhook with this name, with the code of its verdict.
     Webhook(&'a str, u16),

@@ -23,7 +23,7 @@ impl FileError {
     }
 }
 
-/// Reads a text in UTF-8, or in UTF-16 with a byte order mark, which is what Windows PowerShell writes.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark, which is what Windows PowerShell writes.
 ///
 /// # Errors
 /// When the file cannot be read, or has another encoding.
@@ -46,7 +46,7 @@ pub fn text(path: &Path) -> Result<String, FileError> {
 /// Checks the field names in a part of a file. A misspelled name would silently drop a restriction or a key.
 ///
 /// # Errors
-/// When it is not a map, or has a field other than `known`.
+/// When `holder` is not a map, or has a field that is not in `known`.
 pub fn check_fields(holder: &serde_json::Value, known: &[&str]) -> Result<(), String> {
     let mut names = holder.as_object().ok_or("a map with fields is expected here")?.keys();
     names

@@ -48,7 +48,8 @@ pub fn requested(
     object: &Value,
     old: Option<&Value>,
 ) -> Result<Usage, String> {
-    // As in Kubernetes, a quota that limits devices only as resources of pods does not apply to claims.
+    // As in Kubernetes, a quota does not apply to resource claims if it limits devices only through `requests.*`
+    // entries.
     let is_of_pods = || {
         BuiltIn::RESOURCE_CLAIMS.is(resource)
             && !hard(quota).any(|(name, _)| counts(name, resource) && !name.starts_with("requests."))

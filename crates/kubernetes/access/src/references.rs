@@ -7,10 +7,11 @@ use kube_model::{
 
 use crate::{cluster::BuiltIn, pods::containers};
 
-/// The annotation of a mirror pod, which only represents a static pod of a node.
+/// The annotation that marks a mirror pod: the API object that stands in for a node's static pod.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 
-/// The fields of a pod that say what it uses, and on which node. These fields are decoded for all pods at startup.
+/// The fields of a pod that say which objects it uses and which node it runs on. These fields are decoded for all pods
+/// at startup.
 pub(crate) const POD_PARTS: [&str; 16] = [
     "metadata.annotations",
     "metadata.name",

@@ -34,7 +34,7 @@ pub(crate) fn authenticated(mut user: User) -> User {
     user
 }
 
-/// The name of the node that a user represents. It can be empty.
+/// The name of the node that a user represents. The name can be empty.
 pub fn node_of(user: &User) -> Option<&str> {
     user.name.strip_prefix("system:node:").filter(|_| user.is_in("system:nodes"))
 }

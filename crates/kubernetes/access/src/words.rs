@@ -18,7 +18,7 @@ pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
     pattern == path || (pattern.ends_with('*') && path.starts_with(pattern.trim_end_matches('*')))
 }
 
-/// One error as it is, or several as `[a, b]`. Each appears once.
+/// Formats a single error unchanged, and several errors as `[a, b]`. Duplicates are dropped.
 pub(crate) fn listed(errors: &[String]) -> String {
     let mut seen = HashSet::new();
     let distinct: Vec<&str> = errors.iter().map(String::as_str).filter(|error| seen.insert(*error)).collect();

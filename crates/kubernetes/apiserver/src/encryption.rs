@@ -151,7 +151,8 @@ impl Encryption {
         resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher) as _);
     }
 
-    /// The names that are in a built-in group, and match none of its resources, such as `secret`.
+    /// The configured names that belong to a built-in group but match none of its resources, such as `secret`
+    /// instead of `secrets`.
     pub(crate) fn unmatched(&self, built_in: &Catalog) -> Vec<String> {
         let is_unmatched = |pattern: &&Pattern| {
             built_in.group(&pattern.group).is_some()

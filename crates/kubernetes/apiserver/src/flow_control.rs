@@ -140,7 +140,8 @@ impl FlowControl {
 }
 
 impl Class {
-    /// Adds headers that identify the schema and the level. The client may not be allowed to know their names.
+    /// Adds headers that identify the schema and the level by UID, since the client may not be allowed to know their
+    /// names.
     pub(crate) fn name_in(&self, headers: &mut HeaderMap) {
         headers.extend(HEADERS.into_iter().zip(self.schema.uids.clone()));
     }

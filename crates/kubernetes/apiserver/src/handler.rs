@@ -216,7 +216,8 @@ async fn serve(
         .await;
     }
     if is_watch {
-        // Neither wait holds a seat: the watches of nodes have the same priority level as their leases.
+        // No seat is held during either wait, because nodes' watches share a priority level with their lease
+        // renewals and would delay them.
         await_history(engine, &request.resource, &request.query).await;
         pacing::turn().await;
     }

@@ -109,7 +109,7 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     let excluded: Vec<&str> = query.all("exclude").collect();
     let (mut lines, mut failed) = (String::new(), false);
     for (name, check, _) in checks.iter().filter(|(_, _, place)| here(*place)) {
-        // This page is public. The reason of a failure is only shown when a single check is requested.
+        // This page is public. The reason for a failure is only shown when a single check is requested.
         let is_excluded = |name| excluded.contains(&name);
         let line = match is_excluded(name.as_str()) || (*check == Check::Started && is_excluded(START)) {
             true => format!("[+]{name} excluded: ok\n"),

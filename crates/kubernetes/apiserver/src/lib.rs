@@ -1,4 +1,5 @@
-//! The Kubernetes API on an etcd v3 store. `kubectl`, client-go and controllers can use it like Kubernetes.
+//! The Kubernetes API on an etcd v3 store. `kubectl`, client-go and controllers can use it as they would
+//! kube-apiserver.
 //!
 //! The built-in kinds are tables in `kube_model`, which one generic engine reads. Objects are stored in the format
 //! of kube-apiserver. [`start`] serves the API with the [`Settings`] of a command line.

@@ -85,7 +85,7 @@ impl Offer {
     }
 }
 
-/// Chooses the first form in `Accept` that the server can send. Clients list them by preference.
+/// Chooses the first form in `Accept` that the server can send. Clients list forms in order of preference.
 ///
 /// # Errors
 /// `NotAcceptable` when there is no such form.

@@ -4,8 +4,8 @@
 //! usage in the same transaction, so if two servers write at the same time, one of them fails and checks its write
 //! again.
 //!
-//! If another store keeps the object, the quota is written first. The quota's status is then also taken into account,
-//! as in Kubernetes: it includes writes that other servers have charged but not yet stored.
+//! If the object is in a different store than the quota, the quota is written first. The quota's status is then also
+//! taken into account, as in Kubernetes: it includes writes that other servers have charged but not yet stored.
 
 mod ledger;
 

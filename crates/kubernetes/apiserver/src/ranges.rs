@@ -1,7 +1,7 @@
 //! The ranges of cluster IPs and node ports.
 //!
 //! As in Kubernetes, the start of a range is meant for services that request a specific value. Values are allocated
-//! from it automatically only when the rest is full.
+//! from that part automatically only when the rest is full.
 
 use std::{
     fmt,

@@ -111,7 +111,7 @@ impl ApiServer {
         format!("https://{}", self.engine.address)
     }
 
-    /// Whether one of its threads has exited. The server then has to be restarted.
+    /// Whether one of the server's threads has exited. The server then has to be restarted.
     pub fn has_ended(&self) -> bool {
         self.background.as_ref().is_some_and(JoinHandle::is_finished)
             || self.network.as_ref().is_some_and(serve::Server::has_ended)

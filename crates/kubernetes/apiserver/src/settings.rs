@@ -33,7 +33,8 @@ use crate::{
 
 const FLAGS: &str = include_str!("../data/flags.tsv");
 
-/// Turns the controllers on or off. It is not a flag, because envtest chooses the flags.
+/// The environment variable that turns the controllers on or off. It is not a flag, because envtest sets the
+/// command line itself.
 pub const CONTROLLERS_VARIABLE: &str = "MAINSTAY_CONTROLLERS";
 
 /// The name by which the program was called.

@@ -20,7 +20,8 @@ use crate::status::{Result, Status};
 
 /// Number of jobs that compute concurrently, per CPU. With more than one, a short job rarely waits for long jobs.
 const TURNS_PER_PROCESSOR: usize = 2;
-/// The total size of the large objects that are being written, in bytes. Decoded, they can be hundreds of times as large.
+/// Maximum total size of the large objects that are being written at one time, in bytes. Decoded, they can be hundreds
+/// of times as large.
 const BYTES_MAX: u32 = 12 << 20;
 /// Smaller objects are not counted, and so never wait behind large objects.
 const COUNTED_BYTES_MIN: u32 = 64 << 10;
@@ -91,7 +92,8 @@ impl Workers {
         self.run_beside(job).await
     }
 
-    /// Like [`Workers::run`], outside of the budget. This is for work that requests must not delay.
+    /// Like [`Workers::run`], but takes no turn and is not counted against `BYTES_MAX`. Use it for work that must not
+    /// wait behind requests.
     pub(crate) async fn run_beside<T: Send + 'static>(
         &self,
         job: impl AsyncFnOnce() -> Result<T> + Send + 'static,

@@ -21,8 +21,8 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-/// Largest response of a webhook, in bytes. It can contain a whole object in base64, or a page of converted
-/// objects.
+/// Maximum size of a webhook's response, in bytes. A response can contain a whole object in base64, or a page
+/// of converted objects.
 const ANSWER_MAX: usize = 32 << 20;
 /// Longest error text of a webhook that is reported, in characters.
 const REFUSAL_MAX: usize = 1 << 10;

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{cluster::BuiltIn, pods::is_best_effort};
 
-/// A term of `scopeSelector`; `None` for an entry of `scopes`, which asks whether there is a class.
+/// A term of `scopeSelector`; `None` for an entry of `scopes`, which acts like the operator `Exists`.
 type Term<'a> = Option<ScopedResourceSelectorRequirement<'a>>;
 
 /// Whether a quota applies to an object.
@@ -67,7 +67,7 @@ fn has_class(claim: PersistentVolumeClaim<'_>, term: Term<'_>) -> bool {
     classes.iter().any(|class| (has_none || !class.is_empty()) && selects(term, class))
 }
 
-/// Whether a term matches the name of a class, which is empty if there is none.
+/// Whether a term matches a class name. `class` is empty if the object has no class.
 fn selects(term: Term<'_>, class: &str) -> bool {
     match term.map(|term| (term.operator().get(), term.values().contains(class))) {
         Some(("In", is_in)) => is_in,

@@ -26,7 +26,7 @@ const PLAIN: [&str; 7] = [
     "secrets",
     "services",
 ];
-/// Resources of containers whose limits count, and whose requests also count without the prefix `requests.`.
+/// Container resources for which a quota also counts limits, and accepts `NAME` as short for `requests.NAME`.
 const BASIC: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 /// The suffix or prefix that goes with the name of a class.
 const OF_STORAGE_CLASS: &str = ".storageclass.storage.k8s.io/";
@@ -136,7 +136,8 @@ fn of_volume_claim(claim: PersistentVolumeClaim<'_>, usage: &mut Usage) {
     }
 }
 
-/// The devices that a claim can get, by their class. Among alternatives, the largest counts.
+/// Counts the devices that a claim can get, per class. If a request lists alternatives, the largest one in each class
+/// counts.
 fn of_devices(claim: ResourceClaim<'_>, usage: &mut Usage) {
     for request in claim.spec().devices().requests() {
         let exactly = request

@@ -61,7 +61,8 @@ async fn announce(engine: &Engine) -> Result<()> {
     cleaning::change(engine, resource, &target, &patch).await
 }
 
-/// Adds this server's trust settings to the stored data, since servers trust different CAs during a CA rotation.
+/// Merges this server's trust settings into the stored data, since servers may trust different CAs during a CA
+/// rotation.
 fn trust(engine: &Engine, old: &Value) -> Result<Value> {
     let (proxy, mut data) = (&engine.settings.front_proxy, Map::new());
     let stored = |key: &str| old[key].as_str().unwrap_or_default();

@@ -37,7 +37,7 @@ fn find(engine: &Engine, resource: &Resource, wanted: &str) -> Option<Value> {
     codec::load(resource, raw(entry)).ok()
 }
 
-/// The metadata of a patch that applies only if the object is unchanged.
+/// The `metadata` to put in a patch so that the patch applies only if the object is unchanged.
 pub(super) fn exactly(object: &Value) -> Value {
     json!({"uid": meta(object).uid().get(), "resourceVersion": meta(object).resource_version().get()})
 }
@@ -128,8 +128,8 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
     })
 }
 
-/// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are included:
-/// they would outlive their namespace or CRD.
+/// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are included
+/// in the count: they would otherwise outlive their namespace or CRD.
 async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     if engine.store.is_elsewhere(&prefix) {

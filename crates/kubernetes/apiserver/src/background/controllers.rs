@@ -101,7 +101,7 @@ struct Controllers {
     waiting: BTreeSet<(String, String)>,
     /// Deleted owners that dependents still refer to: UID and namespace.
     gone: BTreeMap<String, String>,
-    /// Objects that cannot be read, so that their owners are unknown: key and namespace.
+    /// Objects that cannot be read, and whose owners are therefore unknown: key and namespace.
     unreadable: BTreeMap<String, String>,
 }
 

@@ -23,7 +23,8 @@ use crate::{
 const KEYS: &str = "masterleases/";
 /// How long the address of a crashed server stays in the endpoints.
 const LIFE: Duration = Duration::from_secs(15);
-/// The interval at which a server writes its key. The server stays in the endpoints even if one write fails.
+/// The interval at which a server writes its key. It is short enough that the server stays in the endpoints even if one
+/// write fails.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.

@@ -126,7 +126,7 @@ async fn state_of(
     let (group, version) = split_api_version(owner.api_version().get());
     let resources = catalog.version(group, version).map(|version| &version.resources[..]).unwrap_or_default();
     let resource = resources.iter().find(|resource| resource.kind == owner.kind().get());
-    // The object is kept if an owner's kind is unknown, or cannot own the object.
+    // The object is kept if the owner's kind is unknown, or if that kind is namespaced and the object is not.
     let Some(resource) = resource.filter(|owner| !owner.namespaced || place.resource.namespaced) else {
         return Ok(Owner::There);
     };

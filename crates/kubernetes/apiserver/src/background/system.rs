@@ -131,8 +131,8 @@ async fn range(engine: &Engine) -> Result<()> {
     cleaning::change(engine, resource, &target, &json!({"status": {"conditions": [condition]}})).await
 }
 
-/// Creates the objects in an empty store with few transactions. A transaction fails if another server has created one
-/// of the objects in it; the objects are then created one by one.
+/// Creates the objects in an empty store in a few large transactions. A transaction fails if another server has created
+/// one of the objects in it; the objects are then created one by one.
 async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
     let catalog = engine.registry.catalog();
     let (user, query) = (itself(), Query::default());

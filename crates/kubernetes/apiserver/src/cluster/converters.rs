@@ -22,7 +22,7 @@ use crate::{
 const TIME: Duration = Duration::from_secs(30);
 /// Maximum number of objects in one call. Longer lists need several calls.
 const OBJECTS_MAX: usize = 1000;
-/// Fields that a conversion must not change, each as its name in errors and its path.
+/// Fields that a conversion must not change, as pairs of the name used in error messages and the path.
 const IDENTITY: [(&str, &str); 4] = [
     ("kind", "kind"),
     ("name", "metadata.name"),

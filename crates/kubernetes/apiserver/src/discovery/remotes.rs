@@ -43,7 +43,8 @@ pub(crate) fn add_groups(aggregated: &Aggregated, document: &mut Value) {
     });
 }
 
-/// For `/apis` in the aggregated form. Clients report a stale version as an error, so that they do not assume that its resources are gone.
+/// Adds the remotes' resources to the aggregated form of `/apis`. A version with no discovery response is marked stale,
+/// so that clients report an error instead of assuming that its resources are gone.
 pub(crate) fn add_resources(aggregated: &Aggregated, document: &mut Value) {
     each(aggregated, |group, version, remote| {
         let entry = element(

@@ -24,7 +24,7 @@ use super::modes::{Mode, fill_randomly};
 
 /// How long a seed may be used for encryption after the plugin last confirmed its key, as in Kubernetes.
 const CONFIRMED_FOR: Duration = Duration::from_secs(180);
-/// Values of [`Sealed::source_type`]: the secret is the value's key, as before Kubernetes 1.29, or a seed.
+/// Values of [`Sealed::source_type`]: the secret is either the data key itself (as before Kubernetes 1.29) or a seed.
 const KEY: i32 = 0;
 const SEED: i32 = 1;
 /// The random bytes from which a value's key is derived.
@@ -186,7 +186,7 @@ impl Envelope {
         (!self.state().secrets.contains_key(&source)).then_some(source)
     }
 
-    /// Asks the plugin to decrypt a secret. A refusal by a healthy plugin is a result, not an error.
+    /// Asks the plugin to decrypt a secret. If a healthy plugin refuses, the refusal is recorded and is not an error.
     ///
     /// # Errors
     /// When the plugin is unavailable.

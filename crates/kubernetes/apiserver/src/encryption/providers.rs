@@ -23,7 +23,7 @@ pub(super) struct Cipher {
 pub(super) enum Provider {
     /// No encryption.
     Identity,
-    /// One key of the file. A value is the prefix followed by the ciphertext.
+    /// A key from the configuration file. A stored value is the prefix followed by the ciphertext.
     Key {
         prefix: Vec<u8>,
         mode: Mode,

@@ -109,7 +109,7 @@ pub(crate) async fn mutate(
 
 /// Validates an object in its final form. `old` is the object that it replaces. The result contains the quotas that the
 /// write is charged to. The caller writes the quotas in the same transaction as the object, and holds the result until
-/// that has finished.
+/// that transaction has finished.
 ///
 /// # Errors
 /// When a plugin, a policy, a webhook or a quota refuses it, or a required webhook fails.
@@ -141,7 +141,8 @@ pub(crate) async fn delete(call: &Call<'_>, old: &Value, dry_run: bool, options:
     if is_inner(call) {
         return Ok(());
     }
-    // As in Kubernetes, the deletion of a collection has no name, although each of its objects is checked.
+    // As in Kubernetes, the admission request carries no name when a collection is deleted, although each object is
+    // checked separately.
     let name = if call.target.verb == Verb::DeleteCollection { "" } else { object::name(old) };
     let options = || options.clone();
     let request = Request { dry_run, ..request(call, Operation::Delete, name, &options) };

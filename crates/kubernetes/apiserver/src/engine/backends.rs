@@ -30,8 +30,8 @@ pub(crate) fn is_long_running(target: &Target) -> bool {
     PASSED_ON.contains(&target.subresource.as_str())
 }
 
-/// Admits a request, and finds its server. `rest` is the path after `/proxy`, with the query. `None` for the log of a pod
-/// that has no node.
+/// Admits a request, and finds its server. `rest` is the path after `/proxy`, with the query. Returns `None` for a log
+/// request if the pod has no node.
 pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backend>> {
     let subresource = call.target.subresource.as_str();
     // A WebSocket begins with a GET, but read permission must not be enough to run commands.

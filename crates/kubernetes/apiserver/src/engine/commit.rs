@@ -1,4 +1,5 @@
-//! The last step of a write: stores an object, if it and the objects that it was validated against are unchanged.
+//! The last step of a write: stores an object, provided that neither its stored version nor the objects that it was
+//! validated against have changed.
 
 use kube_model::{
     catalog::{Schema, api_version},

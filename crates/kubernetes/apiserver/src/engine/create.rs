@@ -15,7 +15,8 @@ use super::{
     pipeline, revision_of, subresources,
 };
 
-/// Maximum number of attempts, whether a generated name is taken or the namespace, quotas or allocations keep changing.
+/// Maximum number of attempts. A create is retried if its generated name is taken, or if the namespace, quotas or
+/// allocations have changed.
 const TRIES: usize = 16;
 
 /// Creates an object from what a client has sent.

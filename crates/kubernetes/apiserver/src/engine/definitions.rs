@@ -28,7 +28,7 @@ pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) 
     .await
 }
 
-/// Establishes the CRDs that were waiting for this CRD to release its names. Called after it has changed or been
+/// Establishes the CRDs that were waiting for this CRD to release its names. Called after this CRD has changed or been
 /// deleted.
 pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let group = name.find('.').map_or(name, |at| &name[at..]);

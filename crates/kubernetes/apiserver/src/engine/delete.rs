@@ -133,8 +133,8 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
             seconds.map(|seconds| (now + seconds, seconds))
         }
     };
-    // If the strategy has marked the object, it contains other objects (as a namespace does), which its controller
-    // deletes first.
+    // If the strategy has marked the object, the object contains others (as a namespace does), and its controller
+    // deletes those first.
     let is_container = marked != *old;
     if deadline.is_some() || hooks::takes_policy(call) {
         // Except in the first deletion of a namespace, the legacy `orphanDependents: false` means background deletion.

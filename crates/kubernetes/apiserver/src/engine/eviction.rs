@@ -24,7 +24,7 @@ const TRIES: usize = 20;
 /// Maximum number of disrupted pods that a budget records.
 const PODS_MAX: usize = 2000;
 const CANNOT: &str = "Cannot evict pod as it would violate the pod's disruption budget.";
-/// The condition of a budget that says whether, or why not, it allows disruptions.
+/// The condition that says whether a budget allows disruptions, and if not, why.
 const ALLOWED: &str = "DisruptionAllowed";
 
 /// Deletes the pod of the request.

@@ -23,7 +23,7 @@ pub(super) struct Owners<'a> {
 }
 
 impl<'a> Owners<'a> {
-    /// For the kind that the request sends, which is `Scale` for that subresource.
+    /// Tracks owners for the kind in the request body. For the `scale` subresource, that kind is `Scale`.
     pub(super) fn of(call: &'a Call<'a>) -> Result<Owners<'a>> {
         let sent = BodyKind::of(call.resource, &call.target.subresource);
         Ok(Owners {
@@ -47,7 +47,8 @@ impl<'a> Owners<'a> {
         }
     }
 
-    /// The resource in another version. As in Kubernetes, events in their other API group do not count as a version.
+    /// The resource in another version. As in Kubernetes, events in the other API group do not count as another
+    /// version.
     fn resource(&self, api_version: &str) -> Option<&Resource> {
         let (own, (group, version)) = (self.call.resource, split_api_version(api_version));
         let other = self.catalog.resource(group, version, &own.plural)?;

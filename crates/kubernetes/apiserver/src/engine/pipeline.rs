@@ -101,7 +101,8 @@ pub(super) async fn mutate(
     place(call, object)
 }
 
-/// Completes, validates and stores an object that has passed mutating admission. An update has the revision of `old`.
+/// Completes, validates and stores an object that has passed mutating admission. In an update, `object` carries the
+/// revision of `old`.
 pub(super) async fn store(
     call: &Call<'_>,
     strategy: &Write<'_>,

@@ -1,4 +1,4 @@
-//! The components that resource operations use. None of these modules depends on the engine.
+//! The components that resource operations use. None of these components depends on the engine.
 
 use std::{sync::Arc, time::Instant};
 

@@ -148,7 +148,8 @@ impl Change {
         })
     }
 
-    /// Creates the object, if this change can. Returns `None` if another request has created it since the read.
+    /// Creates the object, if this type of change may create objects. Returns `None` if another request has created it
+    /// since the read.
     async fn upsert(&self, call: &Call<'_>) -> Result<Option<Value>> {
         let rules = call.strategy_of("")?.rules();
         let creates = match (self, call.target.subresource.as_str()) {

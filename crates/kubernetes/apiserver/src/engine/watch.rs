@@ -33,7 +33,7 @@ const BOOKMARKS: Duration = Duration::from_secs(60);
 const BOOKMARK_RETRY: Duration = Duration::from_millis(100);
 /// The last bookmark is sent this long before the watch ends.
 const BEFORE_END: Duration = Duration::from_secs(2);
-/// The stored size of the objects that a watch processes before it yields, in bytes. Larger objects are handed to a
+/// How many bytes of stored objects a watch processes before it yields. An object larger than this is handed to a
 /// worker.
 const LIGHT_BYTES: usize = 32 << 10;
 

@@ -20,7 +20,8 @@ pub(crate) const SCHEMAS: &str = "flowschemas";
 pub(crate) const AUTO_UPDATE: &str = "apf.kubernetes.io/autoupdate-spec";
 /// The schemas and levels that apply even while their objects are missing.
 const MANDATORY: [&str; 2] = ["exempt", "catch-all"];
-/// The share of its level's nominal seats that one request can take, in percent, and the absolute maximum.
+/// The most seats that one request can take: as a percentage of its level's nominal seats, and as an absolute
+/// number.
 const WIDTH_PERCENT: u32 = 15;
 const WIDTH_MAX: u32 = 100;
 

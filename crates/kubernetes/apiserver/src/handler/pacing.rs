@@ -1,5 +1,5 @@
-//! Lets a network thread start only a few watches between two polls of its sockets. After a restart, thousands arrive
-//! within a second, and lease renewals must not wait for all of them.
+//! Lets a network thread start only a few watches between two polls of its sockets. After a restart, thousands of
+//! watches arrive within a second, and lease renewals must not wait for all of them.
 
 use std::rc::Rc;
 

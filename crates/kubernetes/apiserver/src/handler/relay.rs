@@ -56,7 +56,8 @@ mod tests {
 
     use super::*;
 
-    /// Counts the rounds that a hundred busy tasks run until a hundred requests have seen a reply from another thread.
+    /// Counts how many rounds 100 busy tasks complete before 100 requests have each received a reply from another
+    /// thread.
     async fn rounds(is_relayed: bool) -> usize {
         let (reply, mut requests, mut busy) = (watch::Sender::new(()), JoinSet::new(), JoinSet::new());
         let turns = Rc::new(Cell::new(0));

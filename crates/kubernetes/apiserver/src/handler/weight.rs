@@ -17,7 +17,7 @@ const STORED_MAX: usize = 16 << 10;
 /// Maximum product of the sizes of a custom object and its definition. Each part of a schema, such as a default, can
 /// apply to each part of the object.
 const SCHEMA_WORK_MAX: usize = 2 << 20;
-/// The longest selectors of a light request, in bytes. Each of their terms applies to each object.
+/// Maximum length of a light request's selectors, in bytes. Each selector term is evaluated for each object.
 const SELECTORS_MAX: usize = 2 << 10;
 /// The size that is charged to the workers' budget for a write whose size is not known in advance.
 const UNKNOWN_BYTES: usize = 1 << 20;
@@ -108,7 +108,8 @@ impl Weighed<'_> {
         }
     }
 
-    /// How many objects a request for a collection reads. `narrowed` has the name that its field selector asks for.
+    /// How many objects a request for a collection reads. `narrowed` includes the object name, if the request's field
+    /// selector specifies one.
     pub(super) fn objects(&self, narrowed: &Target) -> usize {
         if !matches!(narrowed.verb, Verb::List | Verb::DeleteCollection) || !narrowed.name.is_empty() {
             return 1;

@@ -11,7 +11,7 @@ use html5gum::{
 /// Maximum size of a page, before and after it is decompressed and rewritten.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
 
-/// The attributes of HTML that hold one URL, each with the elements that have it.
+/// The HTML attributes that hold a single URL, each with the elements that have that attribute.
 const LINKS: [(&str, &[&str]); 15] = [
     ("action", &["form"]),
     ("background", &["body"]),
@@ -83,7 +83,7 @@ impl Links {
     }
 }
 
-/// Escapes what could end the value of an attribute, with or without quotes.
+/// Escapes any character that could end an attribute value, whether the value is quoted or not.
 fn attribute_text(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:.-_%".contains(letter);
     text.chars()

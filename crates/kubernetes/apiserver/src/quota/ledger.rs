@@ -1,4 +1,4 @@
-//! Tracks how much of a namespace's quotas its objects use.
+//! Tracks how much quota the objects in each namespace use.
 //!
 //! A total is computed once. After that, only changed objects are examined, so the cost of a write under a quota does
 //! not depend on the number of objects.

@@ -26,7 +26,7 @@ pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Ra
     old.map_or(0, |old| old.cluster_ips().len())..spec.ip_families().len()
 }
 
-/// The networks from the flag, followed by the service CIDRs that accept new services.
+/// The networks from `--service-cluster-ip-range`, followed by the service CIDRs that accept new services.
 pub(super) fn networks(call: &Call<'_>, state: &Snapshot) -> Result<Vec<AddressRange>> {
     let mut networks = call.engine.settings.addresses.networks().to_vec();
     let catalog = call.engine.registry.catalog();

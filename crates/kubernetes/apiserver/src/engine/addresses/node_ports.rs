@@ -133,7 +133,7 @@ impl<'a> NodePorts<'a> {
     }
 }
 
-/// For each port, the first node port that one of its entries names.
+/// Maps each service port to the first node port that is specified for it.
 fn first_named(spec: ServiceSpec<'_>) -> BTreeMap<i64, i64> {
     spec.ports()
         .iter()

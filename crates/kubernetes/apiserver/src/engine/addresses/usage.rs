@@ -1,4 +1,5 @@
-//! Which cluster IPs and node ports are in use. It follows the cache, so an allocation reads only what has changed.
+//! Tracks which cluster IPs and node ports are in use. It follows the cache, so an allocation reads only what has
+//! changed.
 
 use std::{collections::BTreeMap, net::IpAddr};
 

@@ -31,8 +31,8 @@ async fn a_definition_waits_for_names_that_another_has() {
     assert_eq!(conditions(&api.get(&cogs).await), ["True NoConflicts", "True InitialNamesAccepted"]);
     assert!(is_served());
 
-    // An established definition stays established without the new name. It gets the name once the other definition is
-    // gone.
+    // An established definition that asks for a name in use stays established, but without that name. It gets the name
+    // once the other definition is gone.
     api.ok("MERGE", &gears, &json!({"spec": {"names": {"shortNames": ["short"]}}})).await;
     assert_eq!(conditions(&api.get(&gears).await), ["False ShortNamesConflict", "True InitialNamesAccepted"]);
     assert!(api.0.registry.catalog().resource("example.com", "v1", "gears").unwrap().short_names.is_empty());
