@@ -1,6 +1,6 @@
-//! Estimates the maximum cost of an expression from the schema. Kubernetes refuses definitions with rules that could cost too
-//! much, so this estimate returns the same numbers, including its peculiarities. Parts that cannot be estimated have a small
-//! cost.
+//! Estimates the maximum cost of an expression from the schema. Kubernetes refuses definitions with rules that could
+//! cost too much, so this estimate returns the same numbers as Kubernetes, quirks included. Parts that cannot be
+//! estimated have a small cost.
 
 mod calls;
 mod size;

@@ -199,7 +199,7 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
             }
             item
         }
-        // A null of an unknown type, such as the object of a deletion, has no fields.
+        // A null of an unknown type, such as `object` in a delete request, has no fields.
         Val::Null => None,
         Val::Authority(authority) => (key.as_text() == Some("requestResource"))
             .then(|| Val::Authority(Rc::new(authority.of_request()))),

@@ -164,7 +164,7 @@ pub fn is_identifier(text: &str) -> bool {
     kube_model::names::Format::CIdentifier.fits(text) && !names::KEYWORDS.contains(&text)
 }
 
-/// Formats an error with the line that it is in, as Kubernetes does.
+/// Formats an error together with its source line, as Kubernetes does.
 fn show(text: &str, fault: &Fault) -> String {
     let before = &text[..fault.at.min(text.len())];
     let start = before.rfind('\n').map_or(0, |at| at + 1);

@@ -207,7 +207,8 @@ fn translated(pattern: &str) -> String {
             }
             // In this engine, two dashes would mean class subtraction.
             '-' if in_brackets && letters.next_if_eq(&'-').is_some() => out.push_str(r"-\-"),
-            // No function returns capture groups. Go allows more group names than this engine, including duplicates.
+            // Group names are dropped: Go allows names that this engine rejects, including duplicates, and no CEL
+            // function returns capture groups.
             '(' if !in_brackets => {
                 let name = group_name(letters.clone());
                 out.push_str(if name > 0 { "(?:" } else { "(" });

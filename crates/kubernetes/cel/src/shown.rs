@@ -8,8 +8,8 @@ use super::value::{Val, count, span_text};
 /// Maximum length of a string that an expression can create, in bytes.
 pub(super) const LENGTH_MAX: usize = 10 << 20;
 
-/// Converts a value to text. Stops at the maximum length of a text, since a value can contain the same part
-/// many times.
+/// Converts a value to text. Stops at the maximum string length, since a value can contain the same part many
+/// times.
 pub(super) fn shown(value: &Val<'_>) -> String {
     let mut out = String::new();
     show(value, false, &mut out);

@@ -107,7 +107,7 @@ fn least(schema: &Value) -> u64 {
     }
 }
 
-/// How often a value can occur in an object, if the lists and maps around it have no limits.
+/// How many times a value can occur in an object, if the lists and maps around it have no limits.
 pub fn often(schema: &Value) -> u64 {
     REQUEST / (least(schema) + 1)
 }

@@ -47,7 +47,7 @@ pub(super) enum Expr {
     Not(Box<Node>),
     Negative(Box<Node>),
     Binary(Operator, Box<Node>, Box<Node>),
-    /// All operands of a chain such as `a && b && c`, which is a single level.
+    /// All operands of a chain such as `a && b && c`, which counts as a single nesting level.
     And(Vec<Node>),
     Or(Vec<Node>),
     If(Box<[Node; 3]>),

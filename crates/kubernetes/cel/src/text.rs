@@ -1,4 +1,4 @@
-//! Strings in expressions. They are cheap to copy, since each use of a variable copies its value.
+//! Strings in expressions. They must be cheap to copy, since each use of a variable copies its value.
 
 use std::{fmt, ops::Deref, rc::Rc};
 

@@ -142,8 +142,8 @@ impl<'s> Type<'s> {
         Type::Optional(self.into())
     }
 
-    /// The type that a policy variable gets for this type. Only scalars, and lists and maps of scalars, keep their
-    /// type.
+    /// The type of a policy variable whose expression has this type. Only scalars, and lists and maps of scalars, keep
+    /// their type.
     pub fn without_objects(&self) -> Type<'static> {
         match self {
             Type::Null => Type::Null,
@@ -182,7 +182,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// The type that values of both types have. `None` if there is none.
+    /// The common type of the two types. `None` if there is none.
     pub(super) fn join(&self, other: &Type<'s>) -> Option<Type<'s>> {
         self.combine(other, false)
     }

@@ -237,7 +237,7 @@ impl<'v> Val<'v> {
         }
     }
 
-    /// Whether two values are equal. Values of different types are not, except for numbers.
+    /// Whether two values are equal. Values of different types are never equal, except for numbers.
     pub fn same(&self, other: &Val<'_>) -> bool {
         if !count(0) {
             return false;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-/// The rows of each type: their number, the name of the field, and its type.
+/// The fields of each type: row number, field name and field type.
 type Types<'t> = BTreeMap<&'t str, Vec<(usize, &'t str, &'t str)>>;
 
 const KEYWORDS: [&str; 5] = ["continue", "enum", "match", "ref", "type"];
@@ -69,7 +69,7 @@ fn view(kind: &str, suffix: &str, life: &str) -> String {
     }
 }
 
-/// The view of a type that is not an object with fields in JSON.
+/// The view for a leaf type: one whose JSON form is not an object with fields.
 fn leaf(kind: &str) -> Option<&'static str> {
     Some(match kind {
         "string" => "Text",

@@ -46,7 +46,8 @@ pub struct Resource {
 pub struct ScalePaths {
     pub wanted: String,
     pub there: String,
-    /// The field holds a string, or a label selector in built-in kinds. The path is empty if there is no such field.
+    /// The path of the selector field, which holds a string or, in built-in kinds, a label selector. Empty if there is
+    /// no such field.
     pub selector: String,
 }
 
@@ -355,7 +356,7 @@ fn resource(plural: &str, own: &[&Row], columns: &[Row]) -> Resource {
 
 fn storage(row: &Row) -> Storage {
     let (group, version, plural) = (row.get(0), row.get(1), row.get(2));
-    // Events are stored once for both of their groups, and autoscalers once for both versions.
+    // Both API groups of events share one storage location, as do both versions of autoscalers.
     let (stored_group, stored_version) = match (group, plural) {
         ("events.k8s.io", "events") => ("", "v1"),
         ("autoscaling", _) => (group, "v2"),

@@ -90,8 +90,8 @@ fn rename<const N: usize>(object: &mut Value, names: [(&str, &str); N]) {
     map.extend(taken.into_iter().map(|(name, value)| (name.to_owned(), value)));
 }
 
-/// Fields of a definition that apply to all versions in `v1beta1`, with their names in each version of `v1`. kube-apiserver
-/// stores definitions as `v1beta1`.
+/// CRD fields that `v1beta1` sets once for all versions and `v1` sets per version, as pairs of the `v1beta1` name and
+/// the `v1` name. kube-apiserver stores CRDs as `v1beta1`.
 const OF_VERSIONS: [(&str, &str); 4] = [
     ("validation", "schema"),
     ("subresources", "subresources"),

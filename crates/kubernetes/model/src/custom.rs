@@ -27,7 +27,7 @@ pub struct Schema {
     pub validator: Box<dyn Validator>,
 }
 
-/// Validates custom resources. The crate that compiles schemas implements it. `root` is the schema, and `old` the
+/// Validates custom resources. Implemented by the crate that compiles schemas. `root` is the schema, and `old` the
 /// object that is replaced.
 pub trait Validator: fmt::Debug + Send + Sync {
     /// The validation errors in the values of an object, or only in its `status`.
@@ -43,7 +43,7 @@ impl Schema {
     /// `stored` object also has are tolerated, since an earlier release accepted them.
     ///
     /// # Errors
-    /// When an object within it has metadata of the wrong types, or the defaults are too large.
+    /// When an embedded object has a metadata field of the wrong type, or the defaults are too large.
     pub fn shape(
         &self,
         object: &mut Value,
@@ -65,7 +65,7 @@ impl Schema {
         }
     }
 
-    /// The schema of a version. A version that was removed from the definition uses this schema.
+    /// The schema of a version. A version that was removed from the definition falls back to `self.root`.
     pub fn of_version(&self, api_version: &str) -> &Value {
         self.versions.get(api_version).unwrap_or(&self.root)
     }

@@ -1,8 +1,7 @@
 //! The objects of Kubernetes: their types, encodings, defaults, patches and errors.
 //!
-//! The built-in kinds are tables in `data/`. Objects are JSON trees, which code reads and
-//! changes through the typed views in [`api`]. This crate knows no store, and serves
-//! no requests.
+//! The built-in kinds are tables in `data/`. Objects are JSON trees, which code reads and changes through the
+//! typed views in [`api`]. This crate does not access the store or serve requests.
 
 #![allow(missing_docs, reason = "most fields and variants are named as in Kubernetes' API")]
 

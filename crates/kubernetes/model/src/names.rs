@@ -54,7 +54,7 @@ pub enum Format {
     Cidr,
     /// An address without leading zeros. IPv4-mapped IPv6 addresses are not allowed.
     LegacyIp,
-    /// A CIDR with such an address, which must be the first address of the range.
+    /// A CIDR whose address is a valid `LegacyIp` and is the first address of the range.
     LegacyCidr,
     Any,
     /// A function that returns the problems.
@@ -181,7 +181,7 @@ impl Problems<'_> {
         }
     }
 
-    /// Refuses an otherwise valid address or range that is not written as it is displayed.
+    /// Refuses an otherwise valid address or range that is not written in canonical form.
     fn canonical(&mut self, parsed: Option<impl ToString>) -> &mut Self {
         let text =
             parsed.filter(|_| self.all.is_empty()).map_or(self.text.to_owned(), |parsed| parsed.to_string());

@@ -73,7 +73,7 @@ pub fn remove(object: &mut Value, path: &str) -> Option<Value> {
     holder.as_object_mut()?.remove(name)
 }
 
-/// Copies the value at a path from another object. If there is none, removes it.
+/// Copies the value at a path from another object. If `from` has no such value, removes it from `to`.
 pub fn copy(from: &Value, to: &mut Value, path: &str) {
     match at(from, path) {
         Some(value) => set(to, path, value.clone()),

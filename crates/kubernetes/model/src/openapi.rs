@@ -1,7 +1,8 @@
 //! The OpenAPI documents of the served resources: version 3 with a document for each group and version, and version 2
 //! with one for all. `kubectl explain`, client-side validation and client-go's typed apply read them.
 //!
-//! Only the metadata of built-in kinds has descriptions. The descriptions in Kubernetes are that project's own text.
+//! Only the metadata of built-in kinds has descriptions. Kubernetes' descriptions are not copied, since they are that
+//! project's own text.
 
 mod built_in;
 mod custom;

@@ -43,7 +43,7 @@ enum Test {
 
 impl Selector {
     /// # Errors
-    /// `BadRequest` if a selector is invalid, or if the kind cannot be selected by a field.
+    /// `BadRequest` if a selector is invalid, or names a field that is not selectable for this kind.
     pub fn read(resource: &Resource, labels: Option<&str>, fields: Option<&str>) -> Result<Selector> {
         let labels = syntax::labels(labels.unwrap_or_default()).map_err(Status::bad_request)?;
         let fields = syntax::fields(fields.unwrap_or_default()).map_err(Status::bad_request)?;

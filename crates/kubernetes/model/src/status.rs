@@ -71,7 +71,7 @@ impl Cause {
     }
 }
 
-/// Longest value in an error, in characters. Many errors can show the same value.
+/// Maximum length of a value shown in an error, in characters. Many errors can show the same value.
 const SHOWN_MAX: usize = 16 << 10;
 
 /// A value for use in an error: a string as Go quotes it, and anything else as JSON.
@@ -148,8 +148,8 @@ impl Status {
         Status { details, ..Status::new(404, "NotFound", "the server could not find the requested resource") }
     }
 
-    /// No group or page has the path. As in Kubernetes, the response is plain text, and kubectl adds the requested resource to
-    /// its message.
+    /// The error for a path that matches no group or page. As in Kubernetes, the response is plain text, and kubectl
+    /// adds the requested resource to its message.
     pub fn nowhere() -> Status {
         Status { details: None, ..Status::unknown_path() }
     }

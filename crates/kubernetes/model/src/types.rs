@@ -312,8 +312,8 @@ impl Field {
         !self.omit || (is_struct && !self.pointer)
     }
 
-    /// Whether validation distinguishes an empty list or map from an absent one. If so, decoding keeps it until the
-    /// object is validated.
+    /// Whether validation distinguishes an empty list or map from an absent one. If so, decoding keeps the empty value
+    /// until the object is validated.
     pub fn keeps_empty(&self, owner: TypeId) -> bool {
         const FIELDS: [(&str, &str); 5] = [
             ("autoscaling.v2.HPAScalingRules", "policies"),
@@ -326,8 +326,8 @@ impl Field {
             && FIELDS.contains(&(TYPES.get(owner).name, self.name))
     }
 
-    /// Whether validation distinguishes the zero time from an absent time. If so, decoding keeps it until the object is
-    /// validated.
+    /// Whether validation distinguishes the zero time from an absent time. If so, decoding keeps the zero time until
+    /// the object is validated.
     pub fn keeps_zero_time(&self, owner: TypeId) -> bool {
         const FIELDS: [(&str, &str); 3] = [
             ("batch.v1.JobStatus", "startTime"),

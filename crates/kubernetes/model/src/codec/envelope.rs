@@ -66,7 +66,7 @@ pub(super) fn parts_of(bytes: &[u8]) -> Result<Parts<'_>, String> {
     Ok((version, kind, message))
 }
 
-/// The version that replaces an old version with the same fields. Clients still send evictions in the old version.
+/// Maps an old version to its successor, which has the same fields. Clients still send evictions in the old version.
 pub(super) fn successor<'a>(version: &'a str, kind: &str) -> &'a str {
     if (version, kind) == ("policy/v1beta1", "Eviction") { "policy/v1" } else { version }
 }

@@ -1,4 +1,4 @@
-//! Reads objects that are stored as JSON without building their trees, which can be 200 times as large as the text.
+//! Reads stored JSON objects without building their trees, which can be 200 times as large as the text.
 
 use std::fmt;
 

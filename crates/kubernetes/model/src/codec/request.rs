@@ -102,8 +102,8 @@ impl<'a> BodyKind<'a> {
     /// Converts a client's object to the schema. The second value contains warnings.
     ///
     /// # Errors
-    /// `BadRequest` for another kind, for values of the wrong type, and in strict validation for unknown and duplicate
-    /// fields.
+    /// `BadRequest` for an object of another kind, for values of the wrong type, and in strict validation for unknown
+    /// and duplicate fields.
     pub fn shape(&self, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
         let (kind, version) = (kind_of(&body.object).to_owned(), api_version_of(&body.object).to_owned());
         let wrong = |why: String| unfit(&kind, &version, self.kind, &why);

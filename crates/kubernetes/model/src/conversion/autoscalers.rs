@@ -257,7 +257,7 @@ fn read_metric(metric: &Value, word: &str) -> Value {
         let [mut value, average, share] =
             ["Value", "AverageValue", "AverageUtilization"].map(|name| &source[format!("{word}{name}")]);
         let average = if name == "object" { &source["averageValue"] } else { average };
-        // These zeros are only placeholders for an unset value, next to the value that is set.
+        // If another value is set, a zero here is only a placeholder and means "unset".
         if name == "object" && word == TARGET && !average.is_null() && value == "0" {
             value = &Value::Null;
         }

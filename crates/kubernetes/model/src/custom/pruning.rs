@@ -26,7 +26,7 @@ pub fn prune(schema: &Value, object: &mut Value) {
 /// Prunes a value that a client has sent, and adds the paths of the unknown fields to `dropped`.
 ///
 /// # Errors
-/// When an embedded object has metadata of the wrong types.
+/// When an embedded object has a metadata field of the wrong type.
 pub fn prune_sent(
     schema: &Value,
     value: &mut Value,

@@ -27,7 +27,7 @@ use crate::{
     status::{Result, Status},
 };
 
-/// The manager that is assigned the existing fields when an object without owners is applied for the first time.
+/// When an object without owners is applied for the first time, its existing fields are assigned to this manager.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 
 /// Represents all other versions whose field names match the request's version.
@@ -42,7 +42,7 @@ static IDENTITY: LazyLock<Set> = LazyLock::new(|| {
     set
 });
 
-/// How a version in which a manager has written relates to the request's version.
+/// How the API version of a manager's last write relates to the request's version.
 #[derive(Clone, Copy, Debug)]
 pub enum Version<'a> {
     /// All fields have the same names.
@@ -104,7 +104,8 @@ pub struct FieldManager<'a> {
 }
 
 impl FieldManager<'_> {
-    /// Sets the owners in an object that is created or replaces `old`. The manager takes the fields that it changes.
+    /// Sets the owners in an object that is created or replaces `old`. The manager becomes the owner of the fields that
+    /// it changes.
     pub async fn update(&self, old: Option<&Value>, new: &mut Value) {
         let mut owners = self.owners_before(old, new);
         // If tracking was turned off for an object, it resumes only with the next apply.

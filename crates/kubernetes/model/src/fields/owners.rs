@@ -19,7 +19,8 @@ const ANCIENT: &str = "ancient-changes";
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Manager {
     pub(super) name: String,
-    /// The version of an update. `None` for an apply: a manager has one configuration, regardless of version.
+    /// The API version of an update. `None` for an apply: a manager has one configuration, regardless of
+    /// version.
     pub(super) updated: Option<String>,
     pub(super) subresource: String,
 }

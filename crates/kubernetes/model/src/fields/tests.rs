@@ -240,7 +240,7 @@ fn managers_of_different_versions_conflict_and_share() {
     }
 }
 
-/// A custom resource whose other version has this schema, and no conversion webhook.
+/// A custom resource without a conversion webhook. Its other version has this schema.
 struct Twin(Value);
 
 impl Versions for Twin {

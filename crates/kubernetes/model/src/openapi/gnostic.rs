@@ -145,7 +145,7 @@ fn schema(given: &Value) -> Vec<u8> {
     out
 }
 
-/// A message with the members that are strings, lists of strings, flags or integers.
+/// Encodes the object's strings, string lists, booleans and integers as a message.
 fn scalars(object: &Value, numbers: &[(&str, u32)]) -> Vec<u8> {
     let mut out = Vec::new();
     for (name, number) in numbers {

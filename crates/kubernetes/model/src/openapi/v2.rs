@@ -13,7 +13,8 @@ use crate::catalog::Catalog;
 
 /// Media type of the protobuf form.
 pub const PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
-/// The same type in requests. It is not a valid media type, so clients could not parse it in a response.
+/// The spelling that clients use in requests. It is not a valid media type, so clients could not parse it in
+/// a response.
 const PROTOBUF_ASKED: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
 /// Whether the client prefers protobuf to JSON.

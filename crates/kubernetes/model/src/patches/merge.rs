@@ -1,6 +1,5 @@
-//! JSON merge patches (RFC 7386). Null removes a field.
-//! The `json-patch` crate would add two dependencies for just this function: its JSON patches differ from those of
-//! Kubernetes (see `json`), so they could not be used.
+//! JSON merge patches (RFC 7386). Null removes a field. The `json-patch` crate would add two dependencies for just this
+//! function. It is of no use for JSON patches, which it applies differently from Kubernetes (see `json`).
 
 use serde_json::{Map, Value};
 

@@ -148,7 +148,7 @@ impl Writer<'_> {
         if is_empty && field.omit && !field.pointer {
             return Ok(());
         }
-        // The object was stored with a resource version, so there would be two.
+        // The object was stored with a resource version, so the output would contain that field twice.
         if field.name == "resourceVersion" && open.ty.name == "meta.v1.ObjectMeta" {
             return Err(Unusual);
         }

@@ -104,8 +104,8 @@ fn go_name(kind: &Kind) -> String {
     }
 }
 
-/// A string is not valid base64. The position points to an invalid character, or else to the incomplete group at the
-/// end.
+/// The error for a string that is not valid base64. Its position points to an invalid character, or else to the
+/// incomplete group at the end.
 pub(super) fn base64(source: Source, text: &str) -> String {
     let wrong = text.bytes().position(|byte| !byte.is_ascii_alphanumeric() && !b"+/=\r\n".contains(&byte));
     let at = wrong.unwrap_or(text.len() - text.len() % 4);
@@ -113,7 +113,7 @@ pub(super) fn base64(source: Source, text: &str) -> String {
     format!("{prefix}illegal base64 data at input byte {at}")
 }
 
-/// A string is not a quantity.
+/// The error for a string that is not a quantity.
 pub(super) fn quantity(text: &str) -> &'static str {
     let unit = text
         .trim()

@@ -1,4 +1,5 @@
-//! The code that all mutable views share. They leave the tree in the form in which Go would serialize it.
+//! The code that all mutable views share. The views leave the tree in the form in which Go would serialize
+//! it.
 
 use serde_json::{Map, Value};
 

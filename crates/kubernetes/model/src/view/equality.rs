@@ -39,7 +39,7 @@ pub(super) fn same(kind: &Kind, a: &Value, b: &Value, ignored: &[&str]) -> bool 
     }
 }
 
-/// Whether a type has a field at a path, which passes through lists and maps.
+/// Whether a type has a field at a path. The path may pass through lists and maps.
 pub(super) fn has_path(kind: &Kind, path: &str) -> bool {
     match kind {
         Kind::List(element) | Kind::Map(element) => has_path(element, path),

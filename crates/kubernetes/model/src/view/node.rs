@@ -51,7 +51,7 @@ pub struct Node<'a> {
     kind: &'static Kind,
     /// The last field in the path.
     name: &'static str,
-    /// Whether this is a field that is not a pointer, so that its zero value means that it is not set.
+    /// Whether this is a non-pointer field, for which the zero value means "not set".
     is_plain: bool,
     trail: Trail<'a>,
 }
@@ -181,7 +181,7 @@ impl<'a> Node<'a> {
         self.kind
     }
 
-    /// The fields of a struct that are set, in the order of their numbers.
+    /// The fields of a struct that are set, ordered by protobuf field number.
     pub fn members(&self) -> std::vec::IntoIter<Node<'a>> {
         let mut members = Vec::new();
         self.add_members(self.kind, &mut members);

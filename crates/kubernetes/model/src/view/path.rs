@@ -56,7 +56,7 @@ const INDEX: u32 = 1 << 31;
 /// The step to the value of a map.
 const KEY: u32 = INDEX - 1;
 
-/// The steps that led to a view. They are copied with each step, and allocate nothing.
+/// The steps that led to a view. The trail is copied at each step, without allocating.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Trail<'a> {
     start: &'a str,

@@ -135,7 +135,7 @@ impl<'a> List<'a> {
         Ok(())
     }
 
-    /// Checks that every changed element is listed in `$setElementOrder`, and that both have the same order.
+    /// Checks that every changed element is listed in `$setElementOrder`, and that the changes are in that order.
     pub(super) fn check_order(&self, changes: &[Value], order: &[Value]) -> Result<()> {
         if order.is_empty() || changes.is_empty() {
             return Ok(());
