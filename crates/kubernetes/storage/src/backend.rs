@@ -9,7 +9,7 @@ use crate::error::Error;
 /// A key with the revision of its last write, or 0 if it does not exist.
 pub type Seen = (String, Revision);
 
-/// Stores an object only if it, and the objects that it was validated against, are unchanged.
+/// Stores an object only if its stored version and the objects that it was validated against are unchanged.
 #[derive(Debug)]
 pub struct Write {
     /// The key of the object with the revision that the write replaces.

@@ -45,7 +45,7 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Reads the keys, at a revision or in their current state, and then follows their changes in a task of this
+    /// Reads the keys, at a revision or in their current state, and then follows their changes in a task on the current
     /// runtime.
     pub(crate) async fn open(
         source: Source,

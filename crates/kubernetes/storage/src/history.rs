@@ -18,7 +18,7 @@ const FIRST: u64 = 1 << 32;
 /// Events have consecutive numbers.
 #[derive(Debug)]
 pub(crate) struct History {
-    /// The revision after which all changes are known, and the state at it.
+    /// The revision after which all changes are known, and the state at that revision.
     oldest: (Revision, Objects),
     /// The revision of the initial list.
     listed: Revision,
@@ -62,7 +62,7 @@ pub(crate) struct Earlier {
     pub(crate) events: Vec<(Arc<Event>, Objects)>,
 }
 
-/// The memory of a step that has replaced an entry in a state of this size.
+/// Estimated memory of a step that replaces the entry `replaced`. It grows with the depth of the tree in `state`.
 pub(crate) fn step_bytes(replaced: Option<&Entry>, state: &Objects) -> usize {
     let depth = (usize::BITS - state.tree.len().leading_zeros()) as usize;
     STEP_BYTES + depth * NODE_BYTES + replaced.map_or(0, |old| old.key.len() + old.value.len())

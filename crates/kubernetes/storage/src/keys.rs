@@ -11,8 +11,8 @@ pub(crate) fn hash(name: impl AsRef<[u8]>) -> u64 {
 
 /// The part of a key that all objects of its resource share, with the trailing slash. `root` is the length of `ROOT/`.
 ///
-/// A path has two segments if the first is an API group or `services`, and otherwise one. So a key's resource can be
-/// determined without its definition.
+/// A resource's path has two segments if the first is an API group or `services`, and one segment otherwise. So the
+/// resource can be determined from the key alone.
 pub(crate) fn resource_prefix(root: usize, key: &[u8]) -> &[u8] {
     let root = root.min(key.len());
     let word_end = |start: usize| key[start..].iter().position(|byte| *byte == b'/').map(|at| start + at + 1);

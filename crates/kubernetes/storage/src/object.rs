@@ -1,6 +1,6 @@
 //! A stored object, with its labels and selectable fields beside its bytes.
 //!
-//! They are extracted when a selector first needs them, and then serve every list and watch.
+//! The labels and fields are extracted when a selector first needs them, and are then reused by every list and watch.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -148,7 +148,7 @@ impl Selection {
             return Ok(false);
         }
         let Some(labels) = part(Part::Labels)? else { return Ok(true) };
-        // The keys are sorted. A selector and an object can both have thousands of them.
+        // Uses a binary search over the sorted keys, since a selector and an object can both have thousands of keys.
         let labels: Vec<(&[u8], &[u8])> = labels.pairs().collect();
         Ok(self.selector.matches_labels(&|key| {
             let at = labels.binary_search_by_key(&key.as_bytes(), |(key, _)| key).ok()?;

@@ -24,7 +24,8 @@ use crate::{
     snapshot::{Objects, Snapshot},
 };
 
-/// Maximum age and number of objects of a shared lease. The values are the same as in Kubernetes.
+/// Limits for a shared lease: its age, and the number of objects attached to it. The values are the same as in
+/// Kubernetes.
 const SHARED_LEASE_TIME: Duration = Duration::from_secs(60);
 const SHARED_LEASE_OBJECTS: usize = 1000;
 
@@ -84,7 +85,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// The store in a cluster. A task of the current runtime fills the cache.
+    /// Opens the store in a cluster. A task on the current runtime fills the cache.
     ///
     /// # Errors
     /// When the objects cannot be listed or watched.
@@ -221,7 +222,8 @@ impl Store {
         self.backend.lease(ttl).await
     }
 
-    /// A lease for one more object that lives for at least `ttl`. All callers must pass the same `ttl`.
+    /// Returns a shared lease for one more object. The lease lasts for at least `ttl`. All callers must pass the same
+    /// `ttl`.
     ///
     /// # Errors
     /// When the store does not answer.
@@ -327,7 +329,8 @@ impl Store {
         Ok((cache.any(), cache))
     }
 
-    /// Waits until the revision of a read exists. Returns the revision if the read must show exactly that state.
+    /// Waits until the store has reached the revision that a read asks for. Returns the revision if the read must show
+    /// exactly that state.
     async fn reached(&self, at: At) -> Result<Option<Revision>, Status> {
         match at {
             At::Latest | At::Any => Ok(None),

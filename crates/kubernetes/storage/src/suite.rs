@@ -107,7 +107,7 @@ async fn cache_of(store: &Store, prefix: &str, after: Revision) -> Cache {
     }
 }
 
-/// The next changes, as their revisions with the old and the new value.
+/// The next `count` changes, each as its revision and a string with the old and the new value.
 async fn changes(watcher: &mut Watcher, count: usize) -> Vec<(Revision, String)> {
     let mut changes = Vec::new();
     while changes.len() < count {

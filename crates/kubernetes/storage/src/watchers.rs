@@ -24,7 +24,7 @@ pub const NODE: &str = "spec.nodeName";
 /// that select a node are woken instead.
 const INDEXED_BYTES_MAX: usize = 64 << 10;
 
-/// The only node whose objects a selector matches. Custom resources are not indexed, because their fields depend on
+/// The node that a selector is restricted to, if any. Custom resources are not indexed, because their fields depend on
 /// their version and definition.
 pub(crate) fn selected_node<'s>(resource: &Resource, selector: &'s Selector) -> Option<&'s str> {
     selector.required(NODE).filter(|_| resource.definition.is_none())

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::{metadata, prelude::*, strategy::Steps};
 
-/// If an object has one of these errors, its rules are not evaluated.
+/// If an object has one of these errors, its CEL rules are not evaluated.
 const UNREADABLE: [&str; 5] = [
     "FieldValueRequired",
     "FieldValueNotSupported",

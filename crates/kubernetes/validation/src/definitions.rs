@@ -185,7 +185,8 @@ fn columns(version: Version<'_>) -> Vec<Column> {
     columns
 }
 
-/// Whether an object can have the field that a write to the subresource `scale` creates.
+/// Whether the replicas field, which a write to the `scale` subresource creates, is within an object's depth
+/// limit.
 pub(crate) fn can_be_scaled(scale: Scale<'_>) -> bool {
     scale.spec_replicas_path().get().matches('.').count() < DEPTH_MAX
 }

@@ -75,7 +75,7 @@ async fn an_update_costs_the_same_with_many_watchers_of_other_nodes() {
         let decoded = DECODED.get();
         fixture.put_pod("n/a", "node-1").await;
         fixture.put_pod("n/a", "node-2").await;
-        // Each of the three states is decoded once. The move concerns the old and the new node.
+        // Each of the three states is decoded once. The move notifies the watchers of both the old and the new node.
         assert_eq!((DECODED.get() - decoded, fixture.statistics().notifications), (3, 3));
         let unread: Vec<usize> = (0..count).filter(|node| watchers[*node].progress().is_none()).collect();
         assert_eq!(unread, [1, 2]);

@@ -96,7 +96,8 @@ pub struct Followers {
 }
 
 impl Followers {
-    /// Like [`Follower::next`], but the result can be empty: a store can hold keys that belong to another store.
+    /// Like [`Follower::next`], but the result can be empty: events are dropped if their keys are assigned to a
+    /// different store.
     ///
     /// # Errors
     /// As for [`Follower::next`].

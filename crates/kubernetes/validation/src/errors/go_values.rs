@@ -9,12 +9,12 @@ use kube_model::{
 
 use super::{Errors, SHOWN_MAX};
 
-/// A value in JSON, with the names and the order of Go's fields.
+/// Formats a value as JSON, with Go's field names and field order.
 pub(crate) fn go_struct<'a>(view: impl View<'a>) -> String {
     written(view.node(), true)
 }
 
-/// A value in JSON as a client sends it, with the fields in the order of its type.
+/// Formats a value as JSON the way a client sends it, with the fields in declaration order.
 pub(crate) fn in_order<'a>(view: impl View<'a>) -> String {
     written(view.node(), false)
 }

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use crate::testing::{CATALOG, create, update};
 
-/// A line without indentation has a version, a resource and an object. Each line below it has `create`, `update` or a
-/// subresource, a merge patch of that object, and after `=>` the fields that kube-apiserver 1.37 refuses.
+/// A line without indentation has a version, a resource and an object. Each line below it has three parts: the
+/// operation (`create`, `update` or a subresource), a merge patch for that object, and, after `=>`, the fields that
+/// kube-apiserver 1.37 refuses.
 const VERDICTS: &str = include_str!("tests/verdicts.txt");
 
 /// `patch` has the members of a map in YAML's flow style.

@@ -28,8 +28,8 @@ pub fn is_waiting_for_names(stored: &Value) -> bool {
     conditions.any(|own| own.r#type() == NAMES_ACCEPTED && own.status() == "False")
 }
 
-/// The CRD after accepting those of its names that are not used by `others`, the other resources in its group. Once all
-/// names are accepted, the CRD is established permanently. `None` if nothing changes.
+/// Returns the CRD with each of its names accepted, unless one of `others` (the other resources in its group) uses that
+/// name. Once all names are accepted, the CRD is established permanently. `None` if nothing changes.
 pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) -> Option<Value> {
     let (old, mut conflict) = (Definition::of(stored), None);
     let resources =

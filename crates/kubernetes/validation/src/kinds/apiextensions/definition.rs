@@ -143,7 +143,8 @@ fn stored_versions(definition: Definition<'_>, e: &mut Errors) {
     for name in versions.iter().filter(|version| version.storage().get()).map(|version| version.name()) {
         e.check(stored).that(stored.contains(name.get()), format!("must have the storage version {name}"));
     }
-    // Objects may still be stored in a former storage version, and could not be converted if it were removed.
+    // Objects may still be stored in a former storage version, and could not be converted if that version
+    // were removed.
     for name in stored.iter().filter(|name| !names.contains(name.get())) {
         let why = format!(
             "missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in {name} and removes {name} from status.storedVersions"

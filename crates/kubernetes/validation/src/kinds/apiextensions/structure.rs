@@ -120,7 +120,8 @@ impl Walk {
         }
     }
 
-    /// A schema in `allOf` and the like, which must not describe a value.
+    /// Validates a restriction: a schema inside `allOf`, `anyOf`, `oneOf` or `not`. It may constrain a value, but must
+    /// not set its type, description and the like.
     fn restriction(&mut self, schema: Schema<'_>, exempt: &[Schema<'_>]) {
         if exempt.iter().any(|other| std::ptr::eq(other.json(), schema.json())) {
             return;

@@ -88,12 +88,14 @@ fn has_source(spec: Spec<'_>) -> bool {
     spec.data_source().is_set() || spec.data_source_ref().is_set()
 }
 
-/// An earlier release stored sources as they were sent. They are kept that way unless an update changes them.
+/// Whether the data sources are unchanged. An earlier release stored them exactly as sent, so they are normalized only
+/// if an update changes them.
 fn has_same_sources(spec: Spec<'_>, old: Spec<'_>) -> bool {
     spec.data_source().same(old.data_source()) && spec.data_source_ref().same(old.data_source_ref())
 }
 
-/// Makes `dataSource` and `dataSourceRef` equal if only one is given. `had_source` is whether the stored claim has one.
+/// Makes `dataSource` and `dataSourceRef` equal if only one is given. `had_source` is whether the stored claim has a
+/// data source.
 fn settle_sources(mut spec: SpecMut<'_>, had_source: bool) {
     // The feature for cross-namespace sources is disabled.
     if !spec.read().data_source_ref().namespace().is_empty() && !had_source {

@@ -1,4 +1,4 @@
-//! Endpoints: the addresses behind a service, in the form that endpoint slices replace.
+//! Endpoints: the addresses behind a service, in the older form that predates endpoint slices.
 
 use kube_model::api::core_v1::{EndpointAddress, EndpointSubset, Endpoints, EndpointsMut};
 

@@ -16,7 +16,8 @@ const ACRONYMS: [&str; 22] = [
     "api", "aws", "csi", "dns", "fc", "fs", "gce", "gmsa", "grpc", "http", "ip", "iqn", "iscsi", "nfs", "os",
     "pd", "rbd", "se", "ssl", "tcp", "tty", "uid",
 ];
-/// Fields are declared in the order of their numbers, with these exceptions: type, field, and preceding field.
+/// Go declares fields in the order of their protobuf numbers, except for these. Each entry has the type, the
+/// field, and the field that precedes it.
 const MOVED: [(&str, &str, &str); 29] = [
     ("PodSpec", "initContainers", "volumes"),
     ("PodSpec", "ephemeralContainers", "containers"),

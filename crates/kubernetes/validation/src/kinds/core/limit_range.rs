@@ -94,7 +94,7 @@ fn item(item: LimitRangeItem<'_>, e: &mut Errors) {
     }
 }
 
-/// The minimum, the default request, the default limit and the maximum of a resource must ascend.
+/// The minimum, the default request, the default limit and the maximum of a resource must be in ascending order.
 fn ordered(item: LimitRangeItem<'_>, name: &str, e: &mut Errors) {
     let [min, request, limit, max] =
         [item.min(), item.default_request(), item.default(), item.max()].map(|list| list.get(name));

@@ -27,7 +27,7 @@ use super::{
 };
 use crate::prelude::*;
 
-/// The field of an error that is about the pod as a whole.
+/// The field path for errors about the pod as a whole.
 const WHOLE: &str = "[]";
 
 pub(super) struct Pods;

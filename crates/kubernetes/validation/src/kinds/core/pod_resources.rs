@@ -96,7 +96,7 @@ fn written(spec: PodSpec<'_>, part: Part, name: &str, total: i128) -> String {
     quantity::written(total, first.map_or("0", |amount| amount.text()))
 }
 
-/// Fills in missing pod-level resources, if any are set, from the other pod-level values and from the containers.
+/// If any pod-level resources are set, derives the missing ones from them and from the containers.
 pub(super) fn complete(mut spec: PodSpecMut<'_>) {
     let read = spec.read();
     let own = read.resources();

@@ -58,7 +58,7 @@ pub(crate) fn collisions(count: Int<'_>, old: Int<'_>, e: &mut Errors) {
     }
 }
 
-/// Warns of a name that does not fit into a host name. `used` says where it is used.
+/// Warns if a name is not valid as part of a host name. `used` says where the name is used.
 pub(crate) fn warn_of_name(metadata: ObjectMeta<'_>, used: &str, w: &mut Warnings) {
     let problems = Format::DnsLabel.problems(metadata.name().get());
     if !problems.is_empty() {

@@ -1,4 +1,5 @@
-//! Events of `events.k8s.io`. They are the objects of the core group under stricter rules, and errors name the core group's fields.
+//! Events of `events.k8s.io`. They are the same objects as the core group's events, but have stricter rules. Errors use
+//! the core group's field names.
 
 use std::sync::LazyLock;
 

@@ -37,7 +37,8 @@ impl Strategy for FlowSchemas {
     }
 }
 
-/// Two schemas are the same in every cluster, so that administrators are never locked out, and every request has a level.
+/// The schemas `exempt` and `catch-all` are the same in every cluster, so that administrators are never locked out, and
+/// every request has a level.
 fn mandatory_spec(name: &str) -> Option<Value> {
     let (precedence, method, groups): (i64, Value, &[&str]) = match name {
         "exempt" => (1, Value::Null, &["system:masters"]),

@@ -135,7 +135,7 @@ fn request(request: DeviceRequest<'_>, e: &mut Errors) {
     }
 }
 
-/// Which devices a request or one of its alternatives wants, and how many.
+/// Validates which devices a request or one of its alternatives asks for, and how many.
 fn demand(demand: ExactDeviceRequest<'_>, e: &mut Errors) {
     e.check(demand.device_class_name()).required().format(Format::DnsSubdomain);
     parts::selectors(demand.selectors(), e);

@@ -8,7 +8,7 @@ const DRIVER_LETTERS_MAX: usize = 63;
 const POOL_BYTES_MAX: usize = 253;
 const IDENTIFIER_BYTES_MAX: usize = 32;
 
-/// A driver in a slice, in the status of a device or in a selector of devices.
+/// Validates a driver name in a slice, a device status or a device selector.
 pub(super) fn driver(name: Text<'_>, e: &mut Errors) {
     if e.check(name).not_empty().ok() {
         domain(&name.field_path(), name.get(), e);

@@ -13,7 +13,8 @@ use crate::{
 
 /// The status lists the indexes in a string, so their number has to be limited.
 const INDEXES_MAX: i64 = 100_000;
-/// The limit on running and on failed indexes if there are more than `INDEXES_MAX` completions.
+/// Maximum number of running indexes, and of failed indexes, if there are more than `INDEXES_MAX`
+/// completions.
 const INDEXES_OF_LARGE_JOB_MAX: i64 = 10_000;
 const MANAGER_BYTES_MAX: usize = 63;
 const NOT_INDEXED: &str = "requires indexed completion mode";

@@ -69,7 +69,7 @@ fn counts(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
     e.check(ready).that(ready.get() <= active.get(), "cannot set more ready pods than active");
     e.check(status.failed())
         .that(status.failed().get() >= old.failed().get(), "cannot decrease the failed counter");
-    // An elastic job forgets the indexes that it loses when it is scaled down.
+    // When an elastic job is scaled down, the removed indexes no longer count, so `succeeded` may decrease.
     let is_elastic = is_indexed(spec) && spec.completions().same(spec.parallelism());
     e.check(status.succeeded()).that(
         is_elastic || status.succeeded().get() >= old.succeeded().get(),

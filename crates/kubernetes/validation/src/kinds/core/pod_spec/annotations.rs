@@ -19,7 +19,7 @@ const TOLERATIONS: &str = "scheduler.alpha.kubernetes.io/tolerations";
 
 pub(crate) type Annotations<'a> = Map<'a, Text<'a>>;
 
-/// The type of the profile that an annotation names, and its name on the node.
+/// The type of the profile that an annotation names, and for `Localhost` the profile's name on the node.
 pub(crate) fn profile(annotation: &str) -> Option<(&'static str, Option<&str>)> {
     match annotation {
         "unconfined" => Some(("Unconfined", None)),

@@ -145,8 +145,8 @@ fn resize_policy(container: Container<'_>, scope: &Scope<'_>, e: &mut Errors) {
     }
 }
 
-/// Validates the uses of the pod's claims. A container uses either a whole claim or single requests of it, and each at
-/// most once.
+/// Validates the uses of the pod's claims. A container may refer either to a whole claim or to individual requests in
+/// it, and to each at most once.
 pub(super) fn claims(resources: ResourceRequirements<'_>, scope: &Scope<'_>, e: &mut Errors) {
     let mut used: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for claim in resources.claims() {

@@ -98,7 +98,7 @@ fn replaced_annotations(annotations: Annotations<'_>, spec: PodSpec<'_>, is_pod:
     let pod = spec.security_context();
     for container in all_containers(spec).filter(|_| !is_windows(spec)) {
         let key = format!("{APP_ARMOR}{}", container.name());
-        // The containers of a pod have already been given the profiles of their annotations.
+        // In a pod, unlike in a template, the profiles from the annotations have already been copied to the containers.
         let has_field = !is_pod && container.security_context().app_armor_profile().is_set();
         if !has_field && !annotations::is_same_profile(annotations.get(&key).get(), pod.app_armor_profile()) {
             warn(&key, r#"deprecated since v1.30; use the "appArmorProfile" field instead"#);

@@ -5,7 +5,8 @@ use rustls::{crypto::ring::sign::any_supported_type, pki_types::PrivateKeyDer};
 use crate::x509::{self, Certificate, PublicKey};
 
 /// # Errors
-/// The error that a Go program would report when loading the pair. Key sizes and curves that are unsupported here pass.
+/// The error that a Go program would report when loading the pair. If the key's size or curve is not supported here,
+/// the pair is accepted.
 pub(super) fn check(certificates: &[u8], keys: &[u8]) -> Result<(), String> {
     let is_key = |label: &str| label == "PRIVATE KEY" || label.ends_with(" PRIVATE KEY");
     let leaf = first_block(certificates, |label| label == "CERTIFICATE").map_err(|labels| match &labels[..] {

@@ -93,7 +93,7 @@ fn list_addresses(mut spec: ServiceSpecMut<'_>, old: Option<ServiceSpec<'_>>) {
     }
 }
 
-/// Sets the policy if there is none. A service that returns to one family loses its second address and family.
+/// Sets the policy if there is none. A service that goes back to single-stack loses its second address and family.
 fn choose_policy(mut spec: ServiceSpecMut<'_>, old: Option<ServiceSpec<'_>>) {
     let usual = if stands_alone(spec.read()) { REQUIRE_DUAL } else { SINGLE };
     spec.ip_family_policy().set_default(old.and_then(|old| old.ip_family_policy().opt()).unwrap_or(usual));

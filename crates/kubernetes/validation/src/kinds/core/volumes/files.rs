@@ -1,4 +1,4 @@
-//! Volumes whose files the kubelet writes: secrets, config maps, facts about the pod, tokens and certificates.
+//! Volumes whose files the kubelet writes: secrets, config maps, the downward API, tokens and certificates.
 
 use std::collections::BTreeSet;
 

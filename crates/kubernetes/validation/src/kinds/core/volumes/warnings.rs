@@ -11,7 +11,8 @@ use crate::{
 const FILES_COMPARED_MAX: usize = 256;
 const OVERLAPS_MAX: usize = 32;
 
-/// Warns of the sources that were removed from both pods and persistent volumes, whose fields have the same names.
+/// Warns about the sources that were removed from both pods and persistent volumes. The fields have the same names in
+/// both kinds.
 pub(crate) fn removed_disks(source: Volume<'_>, w: &mut Warnings) {
     removed(source.photon_persistent_disk().node(), 11, 16, w);
     removed(source.scale_io().node(), 16, 22, w);

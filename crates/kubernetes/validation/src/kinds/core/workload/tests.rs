@@ -1,8 +1,9 @@
 //! Tests pods, workloads and storage against the verdicts of kube-apiserver 1.37.2.
 //!
-//! `verdicts.tsv` covers rules that span fields or writes, which a single invalid field does not trigger. A row names
-//! an object in `objects.json`, and has the verdict on the last of its writes: the fields and kinds of the errors, or
-//! the number of warnings. A write is a list of `path=JSON`; an update begins with its subresource.
+//! `verdicts.tsv` covers rules that span fields or writes, which a single invalid field does not trigger. Each row has
+//! the name of an object in `objects.json`, a verdict, and a series of writes. The verdict is for the last write: the
+//! fields and kinds of the errors, or the number of warnings. A write is a list of `path=JSON`; an update begins with
+//! its subresource.
 
 use std::collections::BTreeSet;
 
