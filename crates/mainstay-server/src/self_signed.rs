@@ -21,7 +21,7 @@ use vfs::{Disk, RealDisk};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Creates the certificates that the settings require, unless valid ones exist from an earlier start, and
+/// Creates the certificates that the settings require, unless they exist from an earlier start, and
 /// adds their paths to the settings.
 ///
 /// # Errors
@@ -94,7 +94,7 @@ fn write_pair(dir: &Path, cert_path: &Path, key_path: &Path, hosts: &[&str], yea
     }
     let key = KeyPair::generate()?;
     let cert = params.self_signed(&key)?;
-    // The key is written first, because a certificate without it would look like a complete pair.
+    // The key is written first, so that a certificate never exists without its key.
     write_new(key_path, key.serialize_pem().as_bytes(), 0o600)?;
     log!(Info, "created key file", "path" => key_path.display().to_string());
     write_new(cert_path, cert.pem().as_bytes(), 0o644)?;

@@ -22,11 +22,11 @@ const ROWS: [(&str, &str, &str, &str); 12] = [
     ("… p50 of an update, ms", "everyday", "everyday-50", "update p50, ms"),
     ("… p50 of a get, ms", "everyday", "everyday-50", "get p50, ms"),
     ("idle: CPU, %", "everyday", "everyday-0", "CPU of all members, %"),
-    ("**Full load**: puts of 256 B a second", "one-member", "put", "puts/s"),
-    ("puts of 4 KiB a second", "one-member", "put-4k", "puts/s"),
-    ("updates of 1 KiB a second, as kube-apiserver makes them", "one-member", "update", "updates/s"),
-    ("linearizable gets a second", "one-member", "get", "gets/s"),
-    ("lists of 10,000 × 1 KiB a second", "one-member", "list", "lists/s"),
+    ("**Full load**: 256 B puts per second", "one-member", "put", "puts/s"),
+    ("4 KiB puts per second", "one-member", "put-4k", "puts/s"),
+    ("1 KiB updates per second, as kube-apiserver makes them", "one-member", "update", "updates/s"),
+    ("linearizable gets per second", "one-member", "get", "gets/s"),
+    ("lists per second (10,000 keys of 1 KiB each)", "one-member", "list", "lists/s"),
 ];
 
 /// All tables with their names.
@@ -109,7 +109,7 @@ fn soak(figures: &Value) -> String {
     };
     let whole = columns.map(|name| short(number(&figures["all"][name])));
     format!(
-        "| | p50, ms | p99, ms | worst, ms | p99 of the disk's syncs, ms | most resident, MiB |\n|---|---|---|---|---|---|\n| all {} minutes | {} |\n| single minutes | {} |",
+        "| | p50, ms | p99, ms | worst, ms | p99 of the disk's syncs, ms | peak resident memory, MiB |\n|---|---|---|---|---|---|\n| all {} minutes | {} |\n| single minutes | {} |",
         items(&figures["minutes"]).len(),
         whole.join(" | "),
         columns.map(range).join(" | ")

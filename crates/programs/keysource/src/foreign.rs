@@ -5,8 +5,8 @@ const CHARS_MAX: usize = 300;
 /// Minimum length of a word that may be a key or a token.
 const SECRET_CHARS_MIN: usize = 24;
 
-/// Truncates a message, and removes control characters and words that may be secrets. Shells echo the words of a
-/// command that they cannot run.
+/// Truncates a message, and removes control characters and words that may be secrets. A secret can end up in a
+/// message because a shell, for example, echoes a command that it cannot run.
 pub(crate) fn text(message: &str) -> String {
     let is_suspect = |word: &str| {
         let mut runs = word.split(|letter: char| !letter.is_ascii_alphanumeric() && !"+/-_".contains(letter));

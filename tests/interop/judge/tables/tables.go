@@ -1,5 +1,5 @@
-// Package tables reads the tables of built-in resources and types. The real server gets the same
-// requests as ours, so a wrong row shows as a difference.
+// Package tables reads the tables of built-in resources and types. The judge generates requests
+// from them and sends these to both servers, so a wrong row shows up as a difference in the replies.
 package tables
 
 import (

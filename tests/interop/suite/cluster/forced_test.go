@@ -10,7 +10,7 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestForceNewCluster kills two of three members. Upstream and the target each continue with
+// TestForceNewCluster kills all three members. Upstream and the target each continue with
 // --force-new-cluster on a copy of the third member's data, and must report the same id, members
 // and revision. A copy is then opened by the other binary without the flag.
 func TestForceNewCluster(t *testing.T) {

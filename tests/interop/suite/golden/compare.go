@@ -49,8 +49,8 @@ func compare(t *testing.T, want, got *side, table []call, listed map[string]stri
 	Judge(t, names, different(t, want, got, table), listed)
 }
 
-// Judge checks the differences between two tools. The argument names lists all calls of the table, and
-// the map differ describes each call whose results differ. Calls that differ must be listed with a
+// Judge checks the differences between two tools. `names` lists all calls of the table, and
+// `differ` describes each call whose results differ. Calls that differ must be listed with a
 // reason, and listed calls must differ.
 func Judge(t *testing.T, names []string, differ, listed map[string]string) {
 	t.Helper()

@@ -87,7 +87,7 @@ impl Users {
             grants.filter(fitting).map(|grant| span(&grant.key, &grant.range_end)).collect();
         let (mut at, end) = span(key, range_end);
         let end = match end {
-            // For an empty range, its first key is required.
+            // An empty range still needs permission for its start key.
             Some(end) if end <= *key => Some([key, &b"\0"[..]].concat().into()),
             other => other,
         };
@@ -182,7 +182,7 @@ impl Users {
     }
 }
 
-/// `[from, to)`; without an end: all keys from there on.
+/// Returns the range as `[from, to)`. If `to` is `None`, the range covers all keys from `from` on.
 fn span(key: &Bytes, range_end: &Bytes) -> (Bytes, Option<Bytes>) {
     let to = match range_end.as_ref() {
         [] => Some([key, &b"\0"[..]].concat().into()),

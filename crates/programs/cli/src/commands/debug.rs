@@ -157,7 +157,7 @@ async fn fetch(one: &Seen, settings: &Settings, path: &str) -> String {
     match tokio::time::timeout(PAGE_PATIENCE, asked).await {
         Ok(Ok(page)) => page,
         Ok(Err(error)) => format!("# {error}\n"),
-        Err(_) => "# it does not answer in time\n".to_owned(),
+        Err(_) => "# the member did not answer in time\n".to_owned(),
     }
 }
 

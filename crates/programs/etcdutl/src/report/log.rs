@@ -96,7 +96,7 @@ fn judge_pair(
             }
             if goes_on > applied {
                 remarks.note(format!(
-                    "the database is older than its log; a server starts with the database that a leader has sent, and with the log up to index {goes_on}. This report describes the old database"
+                    "the database is older than its log; a server will start from the database that a leader sent, which covers the log up to index {goes_on}. This report describes the old database"
                 ));
             }
             Some(goes_on)
