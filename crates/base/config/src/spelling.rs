@@ -6,30 +6,31 @@ const ERRORS_MAX: usize = 2;
 /// Whether a word is probably a misspelled name.
 #[must_use]
 pub fn is_near(word: &str, name: &str) -> bool {
-    typing_errors(word, name) <= ERRORS_MAX
+    typing_errors(word, name, ERRORS_MAX).is_some()
 }
 
 /// The most similar name, if one is similar enough.
 #[must_use]
 pub fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let errors = names.map(|name| (typing_errors(word, name), name));
-    errors.filter(|(errors, _)| *errors <= ERRORS_MAX).min().map(|(_, name)| name)
+    names.filter_map(|name| Some((typing_errors(word, name, ERRORS_MAX)?, name))).min().map(|(_, name)| name)
 }
 
-/// Number of letters that must be inserted, removed or replaced to change one word into the other.
-fn typing_errors(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
+/// Number of letters that must be inserted, removed or replaced to change one word into the other, or `None` if that
+/// is more than `most`. Giving up early keeps this cheap, because most names are very different from the word.
+fn typing_errors(a: &str, b: &str, most: usize) -> Option<usize> {
+    let (mut a, mut b) = (a.chars(), b.chars());
+    loop {
+        let (whole_a, whole_b) = (a.as_str(), b.as_str());
+        match (a.next(), b.next()) {
+            (None, None) => return Some(0),
+            (x, y) if x == y => {}
+            _ => {
+                let (most, a, b) = (most.checked_sub(1)?, a.as_str(), b.as_str());
+                let edits = [(a, b), (whole_a, b), (a, whole_b)];
+                return Some(1 + edits.into_iter().filter_map(|(a, b)| typing_errors(a, b, most)).min()?);
+            }
         }
     }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -38,9 +39,19 @@ mod tests {
 
     #[test]
     fn errors() {
-        for (a, b, errors) in [("get", "get", 0), ("gte", "get", 2), ("", "put", 3), ("statsu", "status", 2)]
-        {
-            assert_eq!(typing_errors(a, b), errors, "{a} {b}");
+        for (a, b, errors) in [
+            ("get", "get", 0),
+            ("gte", "get", 2),
+            ("", "put", 3),
+            ("statsu", "status", 2),
+            ("gét", "get", 1),
+            ("member", "embers", 2),
+        ] {
+            for most in 0..5 {
+                let expected = (errors <= most).then_some(errors);
+                assert_eq!(typing_errors(a, b, most), expected, "{a} {b} {most}");
+                assert_eq!(typing_errors(b, a, most), expected, "{b} {a} {most}");
+            }
         }
     }
 

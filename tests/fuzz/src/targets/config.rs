@@ -83,6 +83,8 @@ fn file_seeds() -> Vec<Vec<u8>> {
     [
         "name: m1\ndata-dir: /d\nlisten-client-urls: http://127.0.0.1:2379\nadvertise-client-urls: http://127.0.0.1:2379\nquota-backend-bytes: 100\nauto-compaction-retention: \"1\"\n",
         "{\"name\":\"m\",\"client-transport-security\":{\"cert-file\":\"a\",\"client-cert-auth\":true},\"peer-transport-security\":{\"auto-tls\":true}}",
+        // Found by fuzzing: looking for similar keys took too long.
+        "{\"client-transport-security\":{\"-eifcltre\":\"a\"},\"peer-transport-security\":{\"aUto2tls\":true}}",
         "cors: '*'\nhost-whitelist: a,b\nfeature-gates: \"AllAlpha=true\"\nunknown: [1, {a: b}]\nlog-outputs: [stderr]\nsnapshot-count: 1e3\n",
         "a: &a [*a, *a]\nb: !!binary aGk=\nc: |\n  text\n? x\n: y\n",
         "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b]\nd: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d]\n",
