@@ -227,7 +227,7 @@ mod tests {
         // A backslash at the end of a line does not make the value swallow the operations that follow.
         let script = "put k \"one \\\ntwo\"\nput l 1\n\n";
         assert_eq!(lines(script), [some("put k \"one \\\ntwo\""), some("put l 1"), None]);
-        assert!(words("put k \"one \\\ntwo\"").unwrap_err().contains("twice"));
+        assert!(words("put k \"one \\\ntwo\"").unwrap_err().contains("doubled"));
         assert_eq!(words("put k \"one \\\\\ntwo\"").unwrap(), ["put", "k", "one \\\ntwo"]);
         // An unterminated quote is ignored, as in etcdctl.
         assert_eq!(lines("put k \"one\nput l it\'s\n\n"), [some("put k \"one"), some("put l it\'s"), None]);
