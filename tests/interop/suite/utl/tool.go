@@ -142,7 +142,12 @@ func (r result) normalised(c call) result {
 		}
 		kept = append(kept, took.ReplaceAllString(logLine.ReplaceAllString(line, "$1\t"), `"took": TIME`))
 	}
-	r.stdout, r.stderr = golden.WithoutDescriptions(r.stdout), golden.WithoutDescriptions(strings.Join(kept, ""))
+	// What precedes the usage on standard error is errors and log lines, which are compared in full.
+	before, usage, _ := strings.Cut(strings.Join(kept, ""), "Usage:\n")
+	if usage != "" {
+		usage = golden.WithoutDescriptions("Usage:\n" + usage)
+	}
+	r.stdout, r.stderr = golden.WithoutDescriptions(r.stdout), before+usage
 	if c.anySize {
 		for _, text := range []*string{&r.stdout, &r.stderr} {
 			*text = sizes.ReplaceAllString(sizeField.ReplaceAllString(*text, "$1: SIZE"), "SIZE")
