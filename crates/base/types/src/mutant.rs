@@ -97,11 +97,21 @@ pub enum Mutant {
     EvidenceDeposes,
     /// Applied entries are committed to the database before they are durable in the local WAL.
     DatabaseBeforeLog,
+    /// A renewal at a new leader removes the extra election timeout that covers the renewals of the old leader.
+    RenewalShortens,
+    /// A new leader starts the leases at the first entry of an earlier term, before it has applied later revocations.
+    LeasesStartEarly,
+    /// The ids of proposals depend on the wall clock alone, so they repeat after it is set back.
+    ProposalIdsAgain,
+    /// A write is refused for lack of memory after it was queued for the log.
+    OverloadedButProposed,
+    /// An applied write is refused because the rows of its reply are no longer available.
+    AppliedButRefused,
 }
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 42] = [
+    pub const ALL: [Mutant; 47] = [
         Mutant::AckBeforeSync,
         Mutant::IndexApart,
         Mutant::RevisionFromRows,
@@ -144,6 +154,11 @@ impl Mutant {
         Mutant::EvidenceIgnored,
         Mutant::EvidenceDeposes,
         Mutant::DatabaseBeforeLog,
+        Mutant::RenewalShortens,
+        Mutant::LeasesStartEarly,
+        Mutant::ProposalIdsAgain,
+        Mutant::OverloadedButProposed,
+        Mutant::AppliedButRefused,
     ];
 }
 
