@@ -6,7 +6,7 @@ mod call;
 #[allow(unreachable_pub, reason = "generated")]
 mod v2;
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, thread, time::Duration};
 
 use cipher::{KeyBytes, WrapError, WrappedKey};
 use prost::Message;
@@ -18,8 +18,10 @@ use crate::foreign;
 /// The protocol's size limits: the first for a key id or a ciphertext, the second for all annotations together.
 const FIELD_BYTES_MAX: usize = 1 << 10;
 const ANNOTATIONS_BYTES_MAX: usize = 32 << 10;
+/// What is encrypted and decrypted to see whether a plugin works. It is never used as a key.
+const PROBE: KeyBytes = *b"mainstay checks this KMS plugin.";
 
-/// A KMS plugin. Calls block for at most its timeout.
+/// A KMS plugin. Each call to it blocks for at most its timeout.
 #[derive(Debug)]
 pub struct Kms {
     /// The address as the user wrote it.
@@ -77,7 +79,7 @@ impl Kms {
     /// Encrypts a data key. The result is only returned if the plugin can decrypt it.
     ///
     /// # Errors
-    /// See [`WrapError`].
+    /// `Unavailable`.
     pub fn wrap(&self, data_key: &KeyBytes) -> Result<WrappedKey, WrapError> {
         let current = self.current_id()?;
         let mut request = v2::EncryptRequest { plaintext: data_key.to_vec(), uid: uid() };
@@ -94,33 +96,68 @@ impl Kms {
             return failed(&format!("reports the key {current:?}, but has encrypted with {key_id:?}"));
         }
         let wrapped = WrappedKey { key_id, ciphertext, annotations };
-        match *Zeroizing::new(self.unwrap(&wrapped)?) == *data_key {
+        let decrypted = self.decrypt(&wrapped).map_err(|error| self.unavailable(error))?;
+        match *Zeroizing::new(decrypted) == *data_key {
             true => Ok(wrapped),
-            false => Err(WrapError::WrongKey(self.says("does not decrypt what it has just encrypted"))),
+            false => failed("does not decrypt what it has just encrypted"),
         }
     }
 
     /// Decrypts a data key.
     ///
     /// # Errors
-    /// See [`WrapError`].
+    /// The protocol has no error for an unknown key, and plugins report an outage of their service like any other
+    /// refusal. So `WrongKey` needs all of this: the plugin reports another key id, it can encrypt and decrypt with that
+    /// key, and it then refuses this data key again. Every other failure is `Unavailable`, even if it never ends.
+    ///
+    /// A plugin also reports another id after a rotation, while it still has the old key. A caller that keeps running
+    /// should therefore ask again later after `WrongKey` too.
     pub fn unwrap(&self, wrapped: &WrappedKey) -> Result<KeyBytes, WrapError> {
-        let WrappedKey { key_id, ciphertext, annotations } = wrapped.clone();
-        match self.call("Decrypt", &v2::DecryptRequest { ciphertext, uid: uid(), key_id, annotations }) {
-            Ok(v2::DecryptResponse { plaintext }) => KeyBytes::try_from(&Zeroizing::new(plaintext)[..])
-                .map_err(|_| {
-                    WrapError::WrongKey(self.says("has decrypted something that is not a data key"))
-                }),
-            // The protocol has no error for an unknown key. So a refusal counts as a wrong key, unless the plugin's
-            // status shows that it cannot reach its KMS.
-            Err(CallError::Refused(what)) => {
-                let (current, wanted) = (self.current_id()?, &wrapped.key_id);
-                let ids =
-                    format!("It has the key {current:?}, and the data keys are encrypted with {wanted:?}");
-                Err(WrapError::WrongKey(format!("{}. {ids}", self.says(&what))))
-            }
-            Err(error) => Err(self.unavailable(error)),
+        self.unwrap_retrying(wrapped, &[])
+    }
+
+    /// Like [`Kms::unwrap`], but before it reports `WrongKey`, it asks again after each of the `pauses`.
+    pub(crate) fn unwrap_retrying(
+        &self,
+        wrapped: &WrappedKey,
+        pauses: &[Duration],
+    ) -> Result<KeyBytes, WrapError> {
+        let refusal = match self.decrypt(wrapped) {
+            Err(CallError::Refused(what)) => self.says(&what),
+            other => return other.map_err(|error| self.unavailable(error)),
+        };
+        let current = self.current_id()?;
+        let wanted = &wrapped.key_id;
+        if current == *wanted {
+            return Err(WrapError::Unavailable(format!(
+                "{refusal}. It reports the key that is needed, {wanted:?}, so this is probably temporary. If it lasts, \
+                 check that the plugin may decrypt, and that this id was not given to a new key"
+            )));
         }
+        for pause in pauses {
+            thread::sleep(*pause);
+            match self.decrypt(wrapped) {
+                Err(CallError::Refused(_)) => {}
+                other => return other.map_err(|error| self.unavailable(error)),
+            }
+        }
+        // Status does not show whether Decrypt works.
+        self.wrap(&PROBE)?;
+        match self.decrypt(wrapped) {
+            Err(CallError::Refused(what)) => Err(WrapError::WrongKey(format!(
+                "{}. It has the key {current:?}, and the data keys are encrypted with {wanted:?}",
+                self.says(&what)
+            ))),
+            other => other.map_err(|error| self.unavailable(error)),
+        }
+    }
+
+    fn decrypt(&self, wrapped: &WrappedKey) -> Result<KeyBytes, CallError> {
+        let WrappedKey { key_id, ciphertext, annotations } = wrapped.clone();
+        let request = v2::DecryptRequest { ciphertext, uid: uid(), key_id, annotations };
+        let v2::DecryptResponse { plaintext } = self.call("Decrypt", &request)?;
+        KeyBytes::try_from(&Zeroizing::new(plaintext)[..])
+            .map_err(|_| CallError::Refused("has decrypted something that is not a data key".to_owned()))
     }
 }
 
@@ -137,44 +174,4 @@ fn uid() -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::{fs, os::unix::net::UnixListener, path::Path};
-
-    use super::*;
-
-    /// `UPDATE_PROTO=1` regenerates the code.
-    #[test]
-    fn generated_code_is_current() {
-        let (root, written) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap());
-        let descriptors = protox::compile(["kms.proto"], [root.join("proto")]).unwrap();
-        prost_build::Config::new().btree_map(["."]).out_dir(written.path()).compile_fds(descriptors).unwrap();
-        let (new, place) =
-            (fs::read_to_string(written.path().join("v2.rs")).unwrap(), root.join("src/kms/v2.rs"));
-        if std::env::var_os("UPDATE_PROTO").is_some() {
-            fs::write(&place, &new).unwrap();
-        }
-        assert!(fs::read_to_string(place).unwrap() == new, "v2.rs is not of kms.proto: set UPDATE_PROTO=1");
-    }
-
-    #[test]
-    fn addresses_are_those_of_kubernetes() {
-        let socket = |address| Kms::new(address, Duration::ZERO).map(|kms| kms.socket);
-        assert_eq!(socket("unix:///run/kms.sock"), socket("/run/kms.sock"));
-        assert_eq!(socket("unix:///@kms"), Ok("\0kms".into()));
-        assert!(socket("https://kms.example").is_err() && socket("unix://").is_err());
-    }
-
-    #[test]
-    fn a_plugin_that_is_gone_or_silent_is_unavailable() {
-        let dir = tempfile::tempdir().unwrap();
-        let _silent = UnixListener::bind(dir.path().join("silent")).unwrap();
-        for (name, reason) in
-            [("gone", "cannot be reached: No such file"), ("silent", "has not answered within")]
-        {
-            let time = Duration::from_millis(if name == "gone" { 60_000 } else { 50 });
-            let kms = Kms::new(dir.path().join(name).to_str().unwrap(), time).unwrap();
-            let error = kms.wrap(&[1; 32]).unwrap_err();
-            assert!(matches!(&error, WrapError::Unavailable(text) if text.contains(reason)), "{error:?}");
-        }
-    }
-}
+mod tests;

@@ -8,7 +8,10 @@ use std::{
 };
 
 use cipher::{KeyWrapper, LocalKeys, WrapError, WrappedKey};
-use rustix::fs::{Mode, OFlags};
+use rustix::{
+    fs::{Mode, OFlags},
+    io::Errno,
+};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -35,16 +38,16 @@ impl Local {
     fn read(&self) -> Result<Vec<Secret>, WrapError> {
         let name = self.name();
         match self {
-            // Retrying will not fix a wrong path.
-            Local::File(path) => read_file(path)
-                .map_err(|error| format!("cannot be read: {error}"))
-                .and_then(|bytes| parse::keys(&bytes))
-                .map_err(|why| WrapError::WrongKey(format!("{name} {why}"))),
+            Local::File(path) => {
+                let bytes = read_file(path).map_err(|error| unreadable(&name, &error))?;
+                parse::keys(&bytes).map_err(|why| WrapError::WrongKey(format!("{name} {why}")))
+            }
             Local::Command { line, timeout } => {
                 let printed = command::output(line, *timeout)
                     .map_err(|why| WrapError::Unavailable(format!("{name} {why}")))?;
+                // `curl` and pipelines exit with 0 although the service behind them has failed.
                 parse::keys(&printed)
-                    .map_err(|why| WrapError::WrongKey(format!("the output of {name} {why}")))
+                    .map_err(|why| WrapError::Unavailable(format!("the output of {name} {why}")))
             }
         }
     }
@@ -64,6 +67,25 @@ impl Local {
             Some(at) => wrapper(&keys[at]).unwrap(wrapped),
             None => Err(WrapError::WrongKey(format!("{} has only {}", self.name(), ids.join(", ")))),
         }
+    }
+}
+
+/// Retrying will not fix a wrong path or permission, but it may outlast a busy machine or a failing network mount.
+fn unreadable(name: &str, error: &io::Error) -> WrapError {
+    const TEMPORARY: [Errno; 8] = [
+        Errno::IO,
+        Errno::AGAIN,
+        Errno::MFILE,
+        Errno::NFILE,
+        Errno::NOMEM,
+        Errno::NOTCONN,
+        Errno::STALE,
+        Errno::TIMEDOUT,
+    ];
+    let why = format!("{name} cannot be read: {error}");
+    match Errno::from_io_error(error).is_some_and(|errno| TEMPORARY.contains(&errno)) {
+        true => WrapError::Unavailable(why),
+        false => WrapError::WrongKey(why),
     }
 }
 
@@ -87,4 +109,15 @@ pub(crate) fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(INPUT_BYTES_MAX + 64));
     file.take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_file_descriptors_is_not_a_wrong_key() {
+        assert!(matches!(unreadable("it", &Errno::MFILE.into()), WrapError::Unavailable(_)));
+        assert!(matches!(unreadable("it", &Errno::ACCESS.into()), WrapError::WrongKey(_)));
+    }
 }

@@ -57,7 +57,7 @@ impl From<cipher::Status> for KeyReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Problem {
-    /// The source does not answer. A restart would wait for it.
+    /// The source does not answer, or fails. A restart would wait for it.
     Unavailable,
     /// The source does not have the key. A restart would fail.
     WrongKey,

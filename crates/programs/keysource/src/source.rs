@@ -4,6 +4,7 @@ use std::{
     collections::VecDeque,
     fmt,
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use cipher::{KeyBytes, KeyWrapper, WrapError, WrappedKey};
@@ -16,6 +17,10 @@ use crate::{kms::Kms, local::Local, parse};
 const LOCAL: &str = "local:";
 /// Maximum number of keys for which a sample is kept.
 const SAMPLES_MAX: usize = 16;
+/// The pauses before a plugin is asked again for a key that is not its current one. A wrong key ends a start, and makes
+/// a running member advise a rotation, so a short outage must not look like one.
+const RETRY_PAUSES: [Duration; 3] =
+    [Duration::from_millis(500), Duration::from_millis(1500), Duration::from_secs(3)];
 
 /// A plugin, local keys, or both. With both, the plugin encrypts, and the local keys only decrypt what they
 /// encrypted earlier. This is how a directory is migrated to a plugin.
@@ -117,7 +122,7 @@ impl Source {
             .is_some_and(|rest| rest.len() == 16 && rest.bytes().all(|digit| digit.is_ascii_hexdigit()));
         match &self.kms {
             _ if is_local => self.local()?.unwrap(wrapped),
-            Some(kms) => kms.unwrap(wrapped),
+            Some(kms) => kms.unwrap_retrying(wrapped, &RETRY_PAUSES),
             None => Err(WrapError::WrongKey(format!(
                 "the key {:?} is in a KMS: give --encryption-kms-socket",
                 wrapped.key_id
@@ -164,7 +169,7 @@ impl KeyWrapper for Source {
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, path::Path, time::Duration};
+    use std::{fs, path::Path};
 
     use super::*;
     use crate::keyfile;
@@ -218,6 +223,18 @@ mod tests {
         fs::write(&path, &new).unwrap();
         assert!(wrong(source.check(&old_id)).ends_with(&format!("has only {new_id}")));
         assert!(wrong(source.check(&new_id)).contains("has not been used"));
+    }
+
+    #[test]
+    fn a_command_has_the_wrong_key_only_if_it_prints_other_keys() {
+        let of_command =
+            |line| Source::new(&config::Encryption { key_command: Some(line), ..settings() }).unwrap();
+        let wrapped = of_command(format!("echo {}", new_key().0)).wrap(&[7; 32]).unwrap();
+        for line in ["exit 1", "false | cat", "echo null", "echo '<h1>503 Service Unavailable</h1>'"] {
+            let error = of_command(line.to_owned()).unwrap(&wrapped).unwrap_err();
+            assert!(matches!(error, WrapError::Unavailable(_)), "{line}: {error}");
+        }
+        assert!(wrong(of_command(format!("echo {}", new_key().0)).unwrap(&wrapped)).contains("has only"));
     }
 
     #[test]

@@ -29,7 +29,7 @@ type plugin struct {
 	mu      sync.Mutex
 	keys    map[string]cipher.AEAD
 	current string
-	// fault is "", "slow", "unhealthy", "other id" or "other bytes".
+	// fault is "", "slow", "unhealthy", "throttled", "other id" or "other bytes".
 	fault string
 }
 
@@ -104,6 +104,8 @@ func (p *plugin) Decrypt(_ context.Context, uid string, request *service.Decrypt
 	defer p.mu.Unlock()
 	key, nonce := p.keys[request.KeyID], request.Annotations[annotation]
 	switch {
+	case p.fault == "throttled":
+		return nil, errors.New("Error 503")
 	case p.fault == "other bytes":
 		return bytes.Repeat([]byte{7}, 32), nil
 	case key == nil || len(nonce) != 12 || uid == "":
@@ -173,11 +175,35 @@ func TestKMS(t *testing.T) {
 	p.change(func() { p.fault = "other bytes" })
 	refuses(t, ours(t, p.flag(), "--replace-lost-member"), s.DataDir, "wrong encryption key")
 	p.change(func() { p.fault = "" })
-	p.addKey(t, "second")
+	p.addKey(t, "third")
+	p.change(func() { delete(p.keys, "second") })
 	refuses(t, ours(t, p.flag(), "--replace-lost-member"), s.DataDir, "wrong encryption key")
 	if digest(t, s.DataDir) != before {
 		t.Error("the directory was changed")
 	}
+}
+
+// Plugins return the errors of their service with the status Unknown, while Status succeeds.
+func TestAFailingKMSIsNotAWrongKey(t *testing.T) {
+	t.Parallel()
+	p := newPlugin(t)
+	p.start(t)
+	s := harness.Start(t, ours(t, p.flag()), harness.Options{})
+	write(t, s, 0, 5)
+	p.change(func() { p.fault = "throttled" })
+	fails(t, "Error 503", "encryption", "rotate", "--endpoints="+s.Addr)
+	reaches(t, s, func(now keyStatus) bool { return now.Problem == "unavailable" })
+	must(t, s.Stop())
+
+	late, err := harness.Spawn(ours(t, p.flag()), harness.Options{DataDir: s.DataDir, WorkDir: t.TempDir()})
+	must(t, err)
+	t.Cleanup(late.Kill)
+	logs(t, late, "probably temporary")
+	// Meanwhile the plugin gets a new key, and keeps the old one.
+	p.addKey(t, "second")
+	p.change(func() { p.fault = "" })
+	holds(t, late, 5)
+	reaches(t, late, func(now keyStatus) bool { return now.KeyID == "second" && now.Problem == "" })
 }
 
 func clearDirectory(t *testing.T) string {
