@@ -8,6 +8,7 @@ mod contract;
 mod crash;
 mod layers;
 mod library;
+mod named_tests;
 mod relay;
 mod repair;
 mod replace;
