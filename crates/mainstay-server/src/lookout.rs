@@ -55,8 +55,9 @@ impl Lookout {
         let lost = strangers.iter().find_map(|stranger| {
             let Stranger { url, cluster, .. } = stranger;
             Some(Lost(format!(
-                "this member belongs to cluster {own}, but the member at {url} answers for cluster {cluster}, {}. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {url}. If this directory has the right data, stop the other cluster first",
-                reason(stranger, &view, phase)?
+                "this member belongs to cluster {own}, but the member at {url} answers for cluster {cluster}, {}. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {}. If this directory has the right data, stop the other cluster first",
+                reason(stranger, &view, phase)?,
+                escape::shell_word(url)
             )))
         });
         if lost.is_none() && self.warned.get().is_none_or(|at| at.elapsed() >= REMINDER) {

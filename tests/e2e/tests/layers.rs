@@ -14,6 +14,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
         "crates/base",
         &[
             "types",
+            "escape",
             "golang",
             "yaml-writer",
             "prefetch",
@@ -41,7 +42,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
             "load-client",
         ],
     ),
-    ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
+    ("crates/server", &["serve", "routes", "node", "peer", "rpc", "ui", "traces"]),
     (
         "crates/programs",
         &["discovery", "keysource", "snapshots", "etcdutl", "backup", "etcdctl", "doctor", "cli", "proxy"],

@@ -3,7 +3,7 @@
 /// Bytes as text. Control characters and bytes that are not UTF-8 are escaped.
 pub fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
+        Ok(text) if !text.chars().any(escape::is_control) => text.to_owned(),
         _ => bytes.escape_ascii().to_string(),
     }
 }
@@ -41,6 +41,7 @@ mod tests {
     #[test]
     fn bytes_that_are_no_text_are_escaped() {
         assert_eq!(shown("grüße".as_bytes()), "grüße");
+        assert_eq!(shown("a\u{202e}".as_bytes()), "a\\xe2\\x80\\xae");
         assert_eq!(shown(b"a\x00\xff"), "a\\x00\\xff");
     }
 }

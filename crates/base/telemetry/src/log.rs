@@ -291,14 +291,15 @@ fn json(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> 
         line.push_str(&format!(",{}:{value}", Value::from(*key)));
     }
     line.push_str("}\n");
-    line
+    escape::controls(line)
 }
 
 fn console(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> String {
     let fields = fields.iter().filter(|(_, value)| !value.is_null());
     let fields: Vec<String> = fields.map(|(key, value)| pair(key, value)).collect();
     let tail = if fields.is_empty() { String::new() } else { format!("\t{{{}}}", fields.join(", ")) };
-    format!("{}\t{}\t{caller}\t{message}{tail}\n", local_timestamp(SystemTime::now()), level.name())
+    let time = local_timestamp(SystemTime::now());
+    escape::controls(format!("{time}\t{}\t{caller}\t{message}{tail}\n", level.name()))
 }
 
 /// Formats a field with spaces for the console format, like zap.
@@ -366,6 +367,17 @@ mod tests {
         assert_eq!((&value["n"], &value["s"]), (&3.into(), &"x".into()));
         assert!(value.get("error").is_none(), "{line}");
         assert!(line.ends_with("}\n") && line.starts_with("{\"level\":\"info\",\"ts\":\""));
+    }
+
+    #[test]
+    fn a_line_cannot_control_a_terminal() {
+        let name = "a\u{9b}2J\u{202e}";
+        let fields = [("user", name.into())];
+        let line = json(Level::Warn, "a.rs:1", name, &fields);
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["user"], name);
+        for line in [line, console(Level::Warn, "a.rs:1", name, &fields)] {
+            assert_eq!(line.matches(r"a\u009b2J\u202e").count(), 2, "{line}");
+        }
     }
 
     #[test]

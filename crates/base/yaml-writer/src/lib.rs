@@ -89,6 +89,9 @@ fn scalar(text: &str, style: Style) -> String {
                 '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
                     out += &format!("\\u{:04x}", u32::from(sign));
                 }
+                _ if style == Style::Commands && escape::is_control(sign) => {
+                    out += &format!("\\u{:04x}", u32::from(sign));
+                }
                 _ => out.push(sign),
             }
             out
@@ -109,6 +112,11 @@ mod tests {
     #[test]
     fn what_yaml_would_change_or_refuse_is_escaped() {
         assert_eq!(write(&json!("a\u{85}b\u{7f}")), "\"a\\u0085b\\u007f\"\n");
+    }
+
+    #[test]
+    fn commands_do_not_change_the_direction_of_text() {
+        assert_eq!(write(&json!({ "a\u{202e}": "\u{2066}" })), "\"a\\u202e\": \"\\u2066\"\n");
     }
 
     #[test]

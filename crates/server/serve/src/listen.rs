@@ -46,7 +46,17 @@ const PROBE_AFTER: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) enum Listening {
     Tcp(std::net::TcpListener),
-    Unix(StdUnixListener, SocketFile),
+    /// The file is removed when the last handle of the socket is dropped.
+    Unix(StdUnixListener, Arc<SocketFile>),
+}
+
+impl Listening {
+    pub(crate) fn try_clone(&self) -> io::Result<Listening> {
+        Ok(match self {
+            Listening::Tcp(socket) => Listening::Tcp(socket.try_clone()?),
+            Listening::Unix(socket, file) => Listening::Unix(socket.try_clone()?, Arc::clone(file)),
+        })
+    }
 }
 
 /// The actual address of a listener.
@@ -172,7 +182,7 @@ fn open_unix(path: &PathBuf) -> io::Result<(Listening, Bound)> {
     }
     let listener = StdUnixListener::bind(path)?;
     listener.set_nonblocking(true)?;
-    Ok((Listening::Unix(listener, SocketFile(path.clone())), Bound::Unix(path.clone())))
+    Ok((Listening::Unix(listener, Arc::new(SocketFile(path.clone()))), Bound::Unix(path.clone())))
 }
 
 /// A connection on its way to a network thread.

@@ -1,7 +1,7 @@
 //! Opens the listeners and loads their certificates. A server does this before anything else, so that errors
 //! in its configuration are reported first.
 
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use tls::{TlsError, TlsSide};
 
@@ -50,6 +50,18 @@ impl Sockets {
     /// The actual addresses of the listeners, in the order of the configuration.
     pub fn addresses(&self) -> &[Bound] {
         &self.addresses
+    }
+
+    /// A second handle of the same listeners, for a server that answers until the real one starts.
+    ///
+    /// # Errors
+    /// Fails if no file descriptor is left.
+    pub fn try_clone(&self) -> io::Result<Sockets> {
+        Ok(Sockets {
+            listening: self.listening.iter().map(Listening::try_clone).collect::<io::Result<_>>()?,
+            purposes: self.purposes.clone(),
+            addresses: self.addresses.clone(),
+        })
     }
 }
 

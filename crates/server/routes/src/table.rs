@@ -1,0 +1,137 @@
+//! The table. After a change, `UPDATE_DOCS=1 cargo test -p routes` writes `docs/routes.md`.
+
+use crate::{Access, Port, Program, Row};
+
+macro_rules! table {
+    ($($name:ident: $program:ident [$($port:ident),+] $method:literal $path:literal => $access:ident, $about:literal;)+) => {
+        /// A route with a row in the table.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Route {
+            $(#[doc = $about] $name,)+
+        }
+
+        impl Route {
+            /// All routes, in the order of the manual.
+            pub const ALL: &[Route] = &[$(Route::$name),+];
+
+            /// Its row.
+            pub const fn row(self) -> Row {
+                match self {
+                    $(Route::$name => Row {
+                        program: Program::$program,
+                        ports: &[$(Port::$port),+],
+                        method: $method,
+                        path: $path,
+                        access: Access::$access,
+                        about: $about,
+                    },)+
+                }
+            }
+        }
+    };
+}
+
+table! {
+    Gateway: Member [Client] "POST" "/v3/" => AsTheCall,
+        "the API as JSON. Only a token identifies the user";
+    GatewayBeta: Member [Client] "POST" "/v3beta/" => AsTheCall,
+        "the same";
+    Metrics: Member [Client, Metrics] "GET" "/metrics" => Anyone,
+        "counts, sizes and durations; ids of members and of the encryption key";
+    Health: Member [Client, Metrics] "GET" "/health" => Anyone,
+        "whether the member is healthy, and why not";
+    Live: Member [Client, Metrics] "GET" "/livez" => Anyone,
+        "whether the member is alive";
+    LiveCheck: Member [Client, Metrics] "GET" "/livez/" => Anyone,
+        "one of these checks";
+    Ready: Member [Client, Metrics] "GET" "/readyz" => Anyone,
+        "whether the member is ready";
+    ReadyCheck: Member [Client, Metrics] "GET" "/readyz/" => Anyone,
+        "one of these checks";
+    Version: Member [Client, Peer] "GET" "/version" => Anyone,
+        "the versions of member, cluster and storage";
+    Vars: Member [Client] "GET" "/debug/vars" => AnyoneInPart,
+        "Raft's status, and the command line without passwords. Reserved: the values of the `--backup-` flags";
+    CommandLine: Member [Client] "GET" "/debug/pprof/cmdline" => AnyoneInPart,
+        "with `--enable-pprof`: the same command line";
+    Profiles: Member [Client] "GET" "/debug/pprof/" => Anyone,
+        "with `--enable-pprof`: threads and memory of the process";
+    Top: Member [Client] "GET" "/mainstay/top" => AnyoneInPart,
+        "rates and durations of calls. Reserved: busy keys, clients and slow watchers";
+    Space: Member [Client] "GET" "/mainstay/space" => AsTheCall,
+        "the number and size of the keys in a range; judged as a read of that range";
+    Events: Member [Client] "GET" "/mainstay/events" => Anyone,
+        "recent elections and failures of members";
+    Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,
+        "whether the backup can be restored, without its location and errors";
+    Encryption: Member [Client] "GET" "/mainstay/encryption" => Anyone,
+        "the id of the key in use, and the progress of a rotation";
+    Rotate: Member [Client] "POST" "/mainstay/encryption/rotate" => Root,
+        "starts a rotation of the data key";
+    PeerPort: Member [Client] "GET" "/mainstay/peer-port" => Anyone,
+        "whom the peer port admits, for `mainstay doctor`";
+    UiRedirect: Member [Client] "GET" "/ui" => Anyone,
+        "with `--ui`: redirects to `/ui/`";
+    UiFiles: Member [Client] "GET" "/ui/" => Anyone,
+        "with `--ui`: the files of the web page";
+    UiCalls: Member [Client] "POST" "/ui/api/" => AsTheCall,
+        "with `--ui`: logins and reading calls of the page";
+    UiCluster: Member [Client] "GET" "/ui/data/cluster" => Anyone,
+        "with `--ui`: figures and events of all members";
+    UiChecks: Member [Client] "GET" "/ui/data/checks" => Anyone,
+        "with `--ui`: the doctor's findings about them";
+    UiHistory: Member [Client] "GET" "/ui/data/history" => Anyone,
+        "with `--ui`: half an hour of the member's metrics";
+    UiBackups: Member [Client] "GET" "/ui/data/backups" => ReaderOfAll,
+        "with `--ui`: location, contents and errors of the backups";
+    Members: Member [Peer] "GET" "/members" => Anyone,
+        "ids, names and URLs of the cluster and its members";
+    Probing: Member [Peer] "GET" "/raft/probing" => Anyone,
+        "the time";
+    Downgrade: Member [Peer] "GET" "/downgrade/enabled" => Anyone,
+        "whether a downgrade is enabled";
+    Confirm: Member [Peer] "GET" "/mainstay/confirm" => Anyone,
+        "whether this member has sent a certain request";
+    Promote: Member [Peer] "POST" "/members/promote/" => NotAUser,
+        "promotes a learner; with authentication it also needs a token of root";
+    Raft: Member [Peer] "POST" "/raft" => NotAUser,
+        "takes a message of Raft, which can change any data";
+    RaftSnapshot: Member [Peer] "POST" "/raft/snapshot" => NotAUser,
+        "takes a database that replaces the member's";
+    RaftStream: Member [Peer] "GET" "/raft/stream/" => Member,
+        "Raft's messages for a member, with all new writes";
+    RenewLease: Member [Peer] "POST" "/leases" => Member,
+        "renews a lease";
+    LeaseKeys: Member [Peer] "POST" "/leases/internal" => Member,
+        "the remaining time of a lease, and the names of its keys";
+    Hash: Member [Peer] "GET" "/members/hashkv" => Member,
+        "the hash of all keys at a revision";
+    Facts: Member [Peer] "GET" "/mainstay/facts" => Member,
+        "the member's figures and events, for the web page of the others";
+    RepairEntries: Member [Peer] "POST" "/mainstay/repair/entries" => MemberAlways,
+        "entries of the log, decrypted, for a member that repairs its files";
+    RepairDatabase: Member [Peer] "GET" "/mainstay/repair/database" => MemberAlways,
+        "the whole database, decrypted, with the hashes of all passwords, for the same purpose";
+    ProxyMemberMetrics: Proxy [Client, Metrics] "GET" "/metrics" => Anyone,
+        "the metrics of a member, fetched with the proxy's certificate";
+    ProxyMetrics: Proxy [Client, Metrics] "GET" "/proxy/metrics" => Anyone,
+        "the proxy's own metrics";
+    ProxyClusterHealth: Proxy [Client, Metrics] "GET" "/health" => Anyone,
+        "whether the cluster answers";
+    ProxyHealth: Proxy [Client, Metrics] "GET" "/proxy/health" => Anyone,
+        "whether the proxy answers";
+    ProxyProfiles: Proxy [Client] "GET" "/debug/pprof/" => Anyone,
+        "with `--enable-pprof`: threads, memory and command line of the proxy";
+    FleetPage: Fleet [Client] "GET" "/" => Anyone,
+        "the state and the problems of each cluster";
+    FleetJson: Fleet [Client] "GET" "/fleet.json" => Anyone,
+        "the same as JSON";
+    FleetDiscovery: Fleet [Client] "GET" "/discovery" => Anyone,
+        "the addresses of all members, for Prometheus";
+    FleetStyle: Fleet [Client] "GET" "/style.css" => Anyone,
+        "a file of the page";
+    FleetScript: Fleet [Client] "GET" "/page.js" => Anyone,
+        "a file of the page";
+    FleetIcon: Fleet [Client] "GET" "/icon.svg" => Anyone,
+        "a file of the page";
+}
