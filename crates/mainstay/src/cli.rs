@@ -31,7 +31,7 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>, run_server: RunServer) -
     let program = args.first().and_then(|path| Path::new(path).file_name()?.to_str()).unwrap_or_default();
     match program {
         "etcd" => etcd(&args, run_server),
-        "etcdctl" => etcdctl::run(&args, Vec::new()),
+        "etcdctl" => etcdctl::run(&args, etcdctl::Usual::default()),
         "etcdutl" => as_text(&args[1..], |args| ExitCode::from(etcdutl::run(args))),
         "kube-apiserver" => as_text(&args[1..], |args| apiserver(Program::Kubernetes, args)),
         _ => mainstay(&args, run_server),
@@ -67,7 +67,10 @@ fn mainstay(args: &[String], run_server: RunServer) -> ExitCode {
             print(&version());
             ExitCode::SUCCESS
         }
-        Some("etcdctl") => etcdctl::run(&args[1..], cli::usual_flags()),
+        Some("etcdctl") => {
+            let cli::UsualFlags { flags, certs_dir } = cli::usual_flags();
+            etcdctl::run(&args[1..], etcdctl::Usual { flags, certs_dir })
+        }
         Some("etcdutl") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run(args))),
         Some("bbolt") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run_bbolt(args))),
         Some("migrate") => as_text(&args[2..], |args| ExitCode::from(etcdutl::migrate_check(args))),

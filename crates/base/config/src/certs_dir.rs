@@ -91,11 +91,26 @@ impl CertsDir {
         self.identities.iter().find(|identity| identity.name == name)
     }
 
+    /// The identity for a command with this value of `--user`: that user's, or else the one for any command. The
+    /// second result is whether the certificate replaces a login: it is the user's own, and `user` has no password.
+    ///
+    /// # Errors
+    /// When the user has no certificate here, and it is not clear which other one to use.
+    pub fn for_user(&self, user: &str) -> Result<(&Identity, bool), String> {
+        // The name of a certificate may contain a colon.
+        let (name, password) =
+            user.split_once(':').filter(|_| self.named(user).is_none()).unwrap_or((user, ""));
+        match self.named(name) {
+            Some(own) => Ok((own, password.is_empty())),
+            None => Ok((self.for_command()?, false)),
+        }
+    }
+
     /// The identity for a command: root, or else the only user, or else the only member.
     ///
     /// # Errors
     /// When there is none, or several.
-    pub fn for_command(&self) -> Result<&Identity, String> {
+    fn for_command(&self) -> Result<&Identity, String> {
         if let Some(root) = self.named("root") {
             return Ok(root);
         }
@@ -115,7 +130,7 @@ impl CertsDir {
             return Err(format!(
                 "{} is not a member certificate (it lacks the organization {MEMBERS}): create it with `mainstay cert member {} HOST --overwrite`",
                 found.certificate.display(),
-                found.name
+                escape::shell_word(&found.name)
             ));
         }
         Ok(found)

@@ -186,21 +186,21 @@ impl Context {
     }
 }
 
-/// Fills in the missing files of `tls` from a certificate directory. Returns whether the certificate belongs to
-/// `user`, who then needs no password.
+/// Fills in the missing files of `tls` from a certificate directory. `user` is the value of `--user`. Returns whether
+/// the certificate belongs to that user and `user` has no password, so that no login is needed.
 ///
 /// # Errors
 /// When the directory is unreadable, or it is not clear which certificate to use.
-pub(crate) fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
+fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
     let dir = CertsDir::open(dir)?;
     tls.ca.get_or_insert_with(|| dir.authority());
     if tls.cert.is_some() {
         return Ok(false);
     }
-    let named = dir.named(user);
-    let identity = named.map_or_else(|| dir.for_command(), Ok)?;
-    (tls.cert, tls.key) = (Some(identity.certificate.clone()), Some(identity.key.clone()));
-    Ok(named.is_some())
+    let (identity, is_login) = dir.for_user(user)?;
+    tls.cert = Some(identity.certificate.clone());
+    tls.key = Some(identity.key.clone());
+    Ok(is_login)
 }
 
 #[cfg(test)]

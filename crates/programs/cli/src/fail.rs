@@ -57,11 +57,12 @@ impl Failed {
 
     /// The text for standard error.
     pub(crate) fn text(&self) -> String {
-        match (self.what.as_str(), self.next.as_str()) {
+        // The text may come from a server.
+        escape::controls(match (self.what.as_str(), self.next.as_str()) {
             ("", _) => String::new(),
             (what, "") => format!("Error: {what}\n"),
             (what, next) => format!("Error: {what}\nTry:   {next}\n"),
-        }
+        })
     }
 }
 

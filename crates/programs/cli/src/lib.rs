@@ -15,7 +15,7 @@ mod progress;
 mod table;
 mod tree;
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use cmdline::{Call, Flags, Outcome, value_of, variable_name};
 
@@ -41,9 +41,17 @@ pub fn flags_of(words: &[String]) -> Result<Flags, ExitCode> {
     parse(words).map(|call| call.flags)
 }
 
-/// Values from `MAINSTAY_` variables for the flags of `mainstay etcdctl`. They apply where neither the flags nor etcdctl's
-/// variables are set.
-pub fn usual_flags() -> Vec<(String, String)> {
+/// What `MAINSTAY_` variables mean for `mainstay etcdctl`.
+#[derive(Debug)]
+pub struct UsualFlags {
+    /// Values of flags, by name. They apply where neither the flags nor etcdctl's variables are set.
+    pub flags: Vec<(String, String)>,
+    /// `MAINSTAY_CERTS_DIR`.
+    pub certs_dir: Option<PathBuf>,
+}
+
+/// Reads the `MAINSTAY_` variables for `mainstay etcdctl`.
+pub fn usual_flags() -> UsualFlags {
     const SHARED: [&str; 7] =
         ["endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password"];
     let variables = variables();
@@ -55,20 +63,8 @@ pub fn usual_flags() -> Vec<(String, String)> {
         let entries = client::endpoint_entries(std::slice::from_ref(endpoints));
         *endpoints = entries.iter().map(|entry| client::with_usual_port(entry)).collect::<Vec<_>>().join(",");
     }
-    if let Some(dir) = value("certs-dir") {
-        let mut tls = client::Tls::default();
-        match context::certify(&mut tls, dir.as_ref(), &value("user").unwrap_or_default()) {
-            Ok(true) if value("password").is_none() => flags.retain(|(name, _)| name != "user"),
-            Ok(_) => {}
-            Err(why) => output::tell(&format!("Warning: MAINSTAY_CERTS_DIR: {why}\n")),
-        }
-        for (name, path) in [("cacert", tls.ca), ("cert", tls.cert), ("key", tls.key)] {
-            let path = path.filter(|_| value(name).is_none());
-            flags.extend(path.map(|path| (name.to_owned(), path.display().to_string())));
-        }
-    }
     flags.extend(value("timeout").map(|value| ("command-timeout".to_owned(), value)));
-    flags
+    UsualFlags { flags, certs_dir: value("certs-dir").map(PathBuf::from) }
 }
 
 /// Parses the words after the name of the program, without running the command.

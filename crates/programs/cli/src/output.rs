@@ -70,7 +70,7 @@ pub(crate) fn rows(format: Format, heads: &[&str], rows: Vec<Row>) -> Done {
         Format::Plain | Format::Table => return table_part(format, heads, &rows, &mut Vec::new()),
         Format::Json => {
             let all = rows.into_iter().map(|row| Value::Object(row.fields)).collect();
-            format!("{:#}\n", Value::Array(all))
+            document(&Value::Array(all))
         }
         Format::Yaml => yaml_writer::write(
             &rows.into_iter().map(|row| Value::Object(row.fields)).collect(),
@@ -97,7 +97,7 @@ pub(crate) fn table_part(format: Format, heads: &[&str], rows: &[Row], widths: &
 pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
     match format {
         Format::Plain | Format::Table => say(plain),
-        Format::Json => say(format!("{:#}\n", Value::Object(row.fields))),
+        Format::Json => say(document(&Value::Object(row.fields))),
         Format::Yaml => say(format!(
             "---\n{}",
             yaml_writer::write(&Value::Object(row.fields), yaml_writer::Style::Commands)
@@ -109,8 +109,18 @@ pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
 fn line(format: Format, row: &Row) -> String {
     match format {
         Format::Name => format!("{}\n", row.cells.first().map_or("", String::as_str)),
-        _ => format!("{}\n", Value::Object(row.fields.clone())),
+        _ => escape::controls(format!("{}\n", Value::Object(row.fields.clone()))),
     }
+}
+
+/// An indented JSON document.
+pub(crate) fn document(value: &Value) -> String {
+    escape::controls(format!("{value:#}\n"))
+}
+
+/// An argument as one word of a command that the user may paste into a shell.
+pub(crate) fn quoted(word: &str) -> String {
+    escape::shell_word(&words::to_bytes(word)).into_owned()
 }
 
 /// Writes to standard output.

@@ -4,6 +4,7 @@ use std::{path::Path, time::Duration};
 
 use client::{Client, Endpoint, Settings, Tls, endpoint_entries};
 use cmdline::{Notice, typed, variable_name, words};
+use config::certs_dir::CertsDir;
 use discovery::SystemNames;
 use telemetry::{
     log,
@@ -151,10 +152,11 @@ impl Context {
             }
         }
         let endpoints = usable(&self.endpoints().await?)?;
-        let tls = self.tls()?;
+        let mut tls = self.tls()?;
+        let certificate = self.certify(&mut tls);
         let secure =
             tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify || self.server_name().is_some();
-        let (login, token) = self.credentials()?;
+        let (login, token) = self.credentials(certificate)?;
         let printer = Printer::new(self.flags.get(flag::WRITE_OUT), self.flags.get(flag::HEX))
             .ok_or_else(|| Failed::new(BAD_FEATURE, "unsupported output format"))?;
         let defaults = Settings::default();
@@ -209,7 +211,7 @@ impl Context {
         // A password given with the user name on the command line takes precedence over a password from the
         // environment.
         let pair = self.flags.changed(flag::USER) && self.flags.get(flag::USER).contains(':');
-        for (name, value) in std::mem::take(&mut self.usual) {
+        for (name, value) in std::mem::take(&mut self.usual.flags) {
             if !(self.flags.changed(&name) || pair && name == "password") {
                 // Invalid values are ignored, as for all environment variables.
                 let _ = self.flags.set(&name, &value);
@@ -269,15 +271,57 @@ impl Context {
         })
     }
 
+    /// Fills in the missing files of `tls` from the certificate directory, if there is one.
+    fn certify(&self, tls: &mut Tls) -> Certificate {
+        let Some(dir) = &self.usual.certs_dir else { return Certificate::Given };
+        let chosen = CertsDir::open(dir).and_then(|dir| {
+            tls.ca.get_or_insert_with(|| dir.authority());
+            if tls.cert.is_some() || tls.key.is_some() {
+                return Ok(Certificate::Given);
+            }
+            let (identity, is_login) = dir.for_user(self.flags.get(flag::USER))?;
+            tls.cert = Some(identity.certificate.clone());
+            tls.key = Some(identity.key.clone());
+            Ok(if is_login { Certificate::OfUser } else { Certificate::Chosen })
+        });
+        chosen.unwrap_or_else(|why| {
+            tell(&format!("Warning: MAINSTAY_CERTS_DIR: {why}\n"));
+            Certificate::Given
+        })
+    }
+
     /// Returns user name and password for a login, or a token.
-    fn credentials(&self) -> Result<(Login, Option<String>), Failed> {
+    fn credentials(&self, certificate: Certificate) -> Result<(Login, Option<String>), Failed> {
         let token = self.flags.get(flag::AUTH_JWT_TOKEN);
         if !token.is_empty() {
             return Ok((None, Some(token.to_owned())));
         }
-        let login = login(self.flags.get(flag::USER), self.flags.get(flag::PASSWORD), "Password: ")?;
+        let user = self.flags.get(flag::USER);
+        let password = self.flags.get(flag::PASSWORD);
+        if certificate == Certificate::OfUser && password.is_empty() {
+            return Ok((None, None));
+        }
+        let login = login(user, password, "Password: ")?;
+        // etcdctl ignores a user without a password. Here the command would then run as somebody else, usually as root.
+        if certificate == Certificate::Chosen && login.is_none() && !user.is_empty() {
+            let name = golang::quote(user.split(':').next().unwrap_or_default());
+            return Err(Failed::args(format!(
+                "the user {name} has no certificate in MAINSTAY_CERTS_DIR, and no password was given: use --user NAME:PASSWORD, or create one with `mainstay cert user`"
+            )));
+        }
         Ok((login, None))
     }
+}
+
+/// Where the client's certificate comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Certificate {
+    /// From flags or variables, if there is one.
+    Given,
+    /// From the certificate directory, and it logs in as `--user`.
+    OfUser,
+    /// From the certificate directory, only to connect. `--user` needs a password.
+    Chosen,
 }
 
 /// User name and password; `None` without a login.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cmdline::{Call, Flags};
 
-use crate::{fail::Failed, flag, text, tree::Run};
+use crate::{Usual, fail::Failed, flag, text, tree::Run};
 
 /// One call of a command: its flags, its arguments, and its environment.
 #[derive(Debug)]
@@ -14,8 +14,7 @@ pub(crate) struct Context {
     /// The command line as it was typed.
     pub(crate) words: Vec<String>,
     pub(crate) variables: Vec<(String, String)>,
-    /// Default values of flags, by name.
-    pub(crate) usual: Vec<(String, String)>,
+    pub(crate) usual: Usual,
     /// Whether the command is `watch`, whose environment variables do not set flags.
     pub(crate) watches: bool,
 }
@@ -28,7 +27,7 @@ impl Context {
             args: call.args,
             words: words.to_vec(),
             variables,
-            usual: Vec::new(),
+            usual: Usual::default(),
             watches,
         }
     }

@@ -14,15 +14,23 @@ mod print;
 mod text;
 mod tree;
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use cmdline::Outcome;
 
 use crate::{context::Context, output::say};
 
-/// Runs a command line. Its first word is the name of the program. `usual` contains values for flags that are
-/// set neither on the command line nor by environment variables.
-pub fn run(words: &[String], usual: Vec<(String, String)>) -> ExitCode {
+/// Settings for what neither the command line nor etcdctl's environment variables set.
+#[derive(Debug, Default)]
+pub struct Usual {
+    /// Values of flags, by name.
+    pub flags: Vec<(String, String)>,
+    /// A directory of `mainstay cert`. It provides the authority, and the certificate of `--user`.
+    pub certs_dir: Option<PathBuf>,
+}
+
+/// Runs a command line. Its first word is the name of the program.
+pub fn run(words: &[String], usual: Usual) -> ExitCode {
     let variables = std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()));
     let call = match tree::PROGRAM.parse(words.get(1..).unwrap_or_default()) {

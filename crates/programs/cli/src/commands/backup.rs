@@ -27,12 +27,12 @@ pub(crate) use self::{
     get::run as get,
     key::run as new_key,
 };
-use super::{encryption, recover::quoted};
+use super::encryption;
 use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row, size},
+    output::{self, Row, quoted, size},
 };
 
 impl From<Error> for Failed {

@@ -157,7 +157,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
         let what = format!("there are {} below {:?}", output::count(there, "key"), load.prefix);
         return Err(Failed::new(what).next(format!(
             "`mainstay del --prefix {} --yes` if an earlier run left them, else another --prefix",
-            load.prefix
+            output::quoted(&load.prefix)
         )));
     }
     let mut interrupt =
@@ -170,7 +170,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
             ran = &mut running => break ran,
             () = interrupt.wait() => {
                 load.progress.borrow_mut().wipe();
-                let cleaned = format!("`mainstay del --prefix {} --yes` removes them", load.prefix);
+                let cleaned = format!("`mainstay del --prefix {} --yes` removes them", output::quoted(&load.prefix));
                 if interrupted {
                     return Err(Failed::new("interrupted twice: keys of this run may be left").next(cleaned));
                 }

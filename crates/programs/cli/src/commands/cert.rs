@@ -4,16 +4,16 @@ mod authority;
 pub(super) mod facts;
 mod folder;
 mod pkcs12;
+mod roles;
 
 use std::{
     path::{Path, PathBuf},
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use client::Reason;
 use cmdline::words;
 use config::certs_dir::{AUTHORITY, LOCAL_HOSTS};
-use proto::etcdserverpb as pb;
+use escape::shell_path;
 use serde_json::json;
 
 use self::{
@@ -25,7 +25,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row},
+    output::{self, Row, quoted},
     table::Tone,
 };
 
@@ -74,11 +74,9 @@ fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str, exported: Opt
         exported.into_iter().flat_map(Exported::fields).map(|(name, value)| (name.to_owned(), value)),
     );
     let browser = exported.map(Exported::text).unwrap_or_default();
-    output::one(
-        context.format,
-        row,
-        format!("{certificate} until {}, {key}\n{next}{browser}", date(facts.ends)),
-    )
+    let files =
+        format!("{} until {}, {}", shell_path(&pair.certificate), date(facts.ends), shell_path(&pair.key));
+    output::one(context.format, row, format!("{files}\n{next}{browser}"))
 }
 
 /// Parses a newly created certificate.
@@ -100,7 +98,7 @@ pub(crate) async fn init(context: Context) -> Done {
 /// The `--dir` flag for printed commands; empty for the default directory.
 fn dir_flag(context: &Context) -> String {
     if context.flags.changed(flag::DIR) {
-        format!(" --dir {}", context.flags.get(flag::DIR))
+        format!(" --dir {}", quoted(context.flags.get(flag::DIR)))
     } else {
         String::new()
     }
@@ -128,13 +126,11 @@ pub(crate) async fn member(context: Context) -> Done {
         LOCAL_HOSTS.iter().map(|host| (*host).to_owned()).filter(|host| !context.args[1..].contains(host)),
     );
     let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts })?;
-    let (ca, cert, key) = (folder.certificate_of(AUTHORITY), pair.certificate.display(), pair.key.display());
-    let ca = ca.display();
+    // etcd's flags are not offered: with one authority, they would let users connect to the peer port.
     let next = format!(
-        "start the member with\n  --certs-dir {folder} --name {name}\nor with\n  \
-         --cert-file {cert} --key-file {key} --trusted-ca-file {ca} --client-cert-auth \\\n  \
-         --peer-cert-file {cert} --peer-key-file {key} --peer-trusted-ca-file {ca} --peer-client-cert-auth\n\
-         and https:// in its URLs\n"
+        "start the member with\n  --certs-dir {} --name {}\n",
+        shell_path(folder.dir()),
+        quoted(&name)
     );
     made(&context, &pair, &facts, &next, None)
 }
@@ -145,24 +141,26 @@ pub(crate) async fn user(context: Context) -> Done {
     if for_browser {
         can_export(&context, &name)?;
     }
+    let roles: Vec<String> =
+        context.flags.get(flag::ROLE).iter().filter(|role| !role.is_empty()).cloned().collect();
+    // The cluster is checked before any file is written, because the certificate gets all roles of its user.
+    let grant =
+        if roles.is_empty() { None } else { Some(roles::Grant::check(&context, &name, roles).await?) };
     let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts: Vec::new() })?;
-    let roles: Vec<&String> = context.flags.get(flag::ROLE).iter().filter(|role| !role.is_empty()).collect();
-    if !roles.is_empty() {
-        add_user(&context, &name, &roles).await.map_err(|failed| {
-            let what = format!(
-                "the certificate {} was created, but the user was not: {}",
-                pair.certificate.display(),
-                failed.what
-            );
-            failed.about(what)
+    if let Some(grant) = grant {
+        grant.apply().await.map_err(|failed| {
+            let what =
+                format!("the certificate {} was created, but {}", pair.certificate.display(), failed.what);
+            failed.about(what).next("the same command with --overwrite")
         })?;
     }
-    let ca = folder.certificate_of(AUTHORITY);
     let next = format!(
-        "use it with\n  mainstay --cacert {} --cert {} --key {} status\nor with\n  --certs-dir {folder} --user {name}\n",
-        ca.display(),
-        pair.certificate.display(),
-        pair.key.display()
+        "use it with\n  mainstay --cacert {} --cert {} --key {} status\nor with\n  --certs-dir {} --user {}\n",
+        shell_path(&folder.certificate_of(AUTHORITY)),
+        shell_path(&pair.certificate),
+        shell_path(&pair.key),
+        shell_path(folder.dir()),
+        quoted(&name)
     );
     let exported = for_browser.then(|| Exported::write(&folder, &name)).transpose()?;
     if !for_browser {
@@ -201,8 +199,9 @@ fn warn_of_old_export(context: &Context, name: &str) {
     let path = folder(context).pkcs12_of(name);
     if path.exists() {
         output::tell(&format!(
-            "Warning: {} still has the old certificate; `mainstay cert export {name}{} --overwrite` replaces it\n",
+            "Warning: {} still has the old certificate; `mainstay cert export {}{} --overwrite` replaces it\n",
             path.display(),
+            quoted(name),
             dir_flag(context)
         ));
     }
@@ -231,27 +230,12 @@ impl Exported {
     }
 
     fn text(&self) -> String {
-        let (Exported { path, password, .. }, authority) = (self, self.authority.display());
+        let (Exported { path, password, .. }, authority) = (self, shell_path(&self.authority));
+        let path = quoted(path);
         format!(
             "in a browser, import {authority} as an authority, and {path} with this password, which is not stored:\n  {password}\n"
         )
     }
-}
-
-/// Adds a user without a password, and gives it roles.
-async fn add_user(context: &Context, name: &str, roles: &[&String]) -> Done {
-    let client = context.connect().await?;
-    let options = Some(proto::authpb::UserAddOptions { no_password: true });
-    let add = pb::AuthUserAddRequest { name: name.to_owned(), options, ..Default::default() };
-    match client.user_add(add).await {
-        Err(error) if error.reason() != Some(Reason::UserExists) => return Err(error.into()),
-        _ => {}
-    }
-    for role in roles {
-        let grant = pb::AuthUserGrantRoleRequest { user: name.to_owned(), role: (*role).clone() };
-        client.user_grant_role(grant).await?;
-    }
-    Ok(())
 }
 
 pub(crate) async fn renew(context: Context) -> Done {

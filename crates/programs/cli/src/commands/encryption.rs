@@ -16,12 +16,12 @@ use keysource::{KeyReport, Problem, Report};
 use serde_json::{Value, json};
 
 use self::members::Member;
-use super::{recover::quoted, status::members as statuses};
+use super::status::members as statuses;
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
-    output::{self, Format, Row, shown},
+    output::{self, Format, Row, quoted, shown},
 };
 
 const HEADS: &[&str] = &["MEMBER", "KEY", "SOURCE", "DATA KEY", "SINCE", "STATE"];

@@ -85,7 +85,7 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     let reports = look_at(&clusters).await;
     if context.flags.get(flag::DISCOVERY) {
-        output::say(format!("{:#}\n", page::discovery(&reports)))?;
+        output::say(output::document(&page::discovery(&reports)))?;
         return Ok(());
     }
     write(context.format, &reports)?;

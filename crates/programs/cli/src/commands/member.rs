@@ -10,7 +10,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row},
+    output::{self, Row, quoted},
 };
 
 const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS"];
@@ -106,11 +106,15 @@ pub(crate) async fn add(context: Context) -> Done {
     } else {
         String::new()
     };
-    let peers = urls.join(",");
-    let clients = urls.first().map(|url| client_url(url)).unwrap_or_default();
+    let peers = quoted(&urls.join(","));
+    let clients = quoted(&urls.first().map(|url| client_url(url)).unwrap_or_default());
+    let data_dir = quoted(&format!("{name}.etcd"));
+    let name = quoted(&name);
+    // It contains the names that the other members have chosen.
+    let initial = quoted(&initial);
     let tls = if peers.contains("https://") { "\nand with the TLS flags of the other members" } else { "" };
     let plain = format!(
-        "added {:x}; start it with\n  mainstay server --name {name} --data-dir {name}.etcd \\\n    \
+        "added {:x}; start it with\n  mainstay server --name {name} --data-dir {data_dir} \\\n    \
          --initial-cluster-state existing --initial-cluster {initial} \\\n    \
          --initial-advertise-peer-urls {peers} --listen-peer-urls {peers} \\\n    \
          --advertise-client-urls {clients} --listen-client-urls {clients}{tls}\n{promote}",
@@ -127,7 +131,11 @@ fn check_urls(urls: &[String]) -> Done {
         None => Ok(()),
         Some(url) => {
             let what = format!("{url:?} is not a peer URL");
-            Err(Failed::misused(what).next(format!("http://{url}, or https://{url}")))
+            Err(Failed::misused(what).next(format!(
+                "{}, or {}",
+                quoted(&format!("http://{url}")),
+                quoted(&format!("https://{url}"))
+            )))
         }
     }
 }

@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 use snapshots::{Failure, Key};
 use tokio::{net::TcpStream, time::timeout};
 
-pub(super) use self::steps::quoted;
 use self::{
     judge::{Verdict, judge},
     place::{Candidate, Live},
@@ -28,7 +27,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Format, Row, count},
+    output::{self, Format, Row, count, quoted},
 };
 
 /// The new cluster's revision is the survivor's plus this number, as after a restore. The lost members cannot have
@@ -254,7 +253,8 @@ async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
         "{name} answers at {url} in a new cluster, perhaps made from that member's data"
     ))
     .next(format!(
-        "`--join {url}` with an empty directory; or stop the new cluster, if this data is to replace it"
+        "`--join {}` with an empty directory; or stop the new cluster, if this data is to replace it",
+        quoted(url)
     )))
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn export(context: Context) -> Done {
         let mut text = String::new();
         for pair in &pairs {
             let row = kv::row(pair, false);
-            text.push_str(&format!("{}\n", Value::Object(row.fields)));
+            text.push_str(&escape::controls(format!("{}\n", Value::Object(row.fields))));
         }
         count += pairs.len() as i64;
         // On the first page, `left` is the total number of keys.

@@ -59,7 +59,8 @@ static USER: Command<Run> = Command {
     usage: "NAME",
     short: "Make the certificate of a user; with --role, also add the user to the cluster",
     long: "Make the certificate of a user: with authentication enabled, it logs in as NAME without a password. With --role the \
-           user is added to the cluster at --endpoints, and gets these roles.",
+           user is added to the cluster at --endpoints, and gets these roles. If the user exists and has other roles, \
+           nothing is created.",
     flags: &[
         DIR,
         DAYS,

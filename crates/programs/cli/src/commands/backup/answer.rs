@@ -6,10 +6,9 @@ use serde_json::{Value, json};
 
 use super::{location, target, told::ProgressPrinter};
 use crate::{
-    commands::recover::quoted,
     context::Context,
     fail::{Done, Failed},
-    output::{self, Format, Row, shown},
+    output::{self, Format, Row, quoted, shown},
     table::{Screen, Tone},
 };
 

@@ -28,10 +28,11 @@ pub(crate) async fn run(context: Context) -> Done {
         vec![full.revision().to_string()],
     );
     let plain = format!(
-        "revision {}, from {}, {}\nrestore it:  etcdutl snapshot restore {to} --data-dir DIRECTORY\n",
+        "revision {}, from {}, {}\nrestore it:  etcdutl snapshot restore {} --data-dir DIRECTORY\n",
         full.revision(),
         full.time(),
-        size(bytes(length))
+        size(bytes(length)),
+        output::quoted(to)
     );
     output::one(context.format, row, plain)
 }

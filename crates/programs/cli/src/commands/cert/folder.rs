@@ -48,6 +48,10 @@ impl Folder {
         Folder(path)
     }
 
+    pub(super) fn dir(&self) -> &Path {
+        &self.0
+    }
+
     /// The paths of the files with this name.
     ///
     /// # Errors

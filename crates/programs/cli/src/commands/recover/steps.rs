@@ -6,7 +6,7 @@ use super::{
     judge::{Verdict, label, voters},
     place::Live,
 };
-use crate::output::count;
+use crate::output::{count, quoted};
 
 /// The plan as text. `key_flags` are the encryption key flags that the user passed.
 pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flags: &str) -> String {
@@ -159,15 +159,6 @@ fn listened(url: &str) -> String {
         Ok(parsed) if !parsed.is_bindable() => format!("{}://0.0.0.0:{}", parsed.scheme(), parsed.port()),
         _ => url.to_owned(),
     }
-}
-
-/// Quotes a word for shells.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-:@%+=,".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]
