@@ -5,7 +5,7 @@
 //!   lines are allowed, and missing ones fail the test. [`items`] lists the public items of libraries.
 //! - **Data**: all later releases can open the data of a release without loss. [`stored`] creates and opens
 //!   the data directories, backups and API server stores in `data/`, which has one folder for each release.
-//!   `formats/` has a directory of format 2, the encrypted one. All keys and passwords in there are for these tests only.
+//!   `formats/` has the first directory of format 2, the encrypted one. All keys and passwords in there are for these tests only.
 //!
 //! Help texts and other wording may change. If a wrong result is corrected, that is not a violation:
 //! `corrected.tsv` lists it with the reason.

@@ -36,15 +36,16 @@ fn a_snapshot() {
 
 #[test]
 fn an_encrypted_member() {
-    if compat::recording().is_some() {
-        stored::encrypted::store();
+    if let Some(release) = compat::recording() {
+        stored::encrypted::store(&release);
     }
-    let sample = stored::encrypted::sample();
-    let dir = sample.unpack();
-    let ring = fs::read(dir.path().join("data/member/keyring")).expect("there is a key ring");
-    assert!(ring.starts_with(b"mainstay keyring\x02\0\0\0"), "the sample has another format");
-    let server = stored::encrypted::open(dir.path(), &[]).unwrap_or_else(|exit| panic!("{exit:?}"));
-    assert_eq!(stored::facts(&server.client()), sample.expected());
+    for (release, stored) in stored::encrypted::of_all_releases() {
+        let dir = stored.unpack();
+        let ring = fs::read(dir.path().join("data/member/keyring")).expect("there is a key ring");
+        assert!(ring.starts_with(b"mainstay keyring\x02\0\0\0"), "{release}: it has another format");
+        let server = stored::encrypted::open(dir.path(), &[]).unwrap_or_else(|exit| panic!("{exit:?}"));
+        assert_eq!(stored::facts(&server.client()), stored.expected(), "{release}");
+    }
 }
 
 fn opens(kind: Kind) {

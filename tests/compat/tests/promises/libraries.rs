@@ -4,11 +4,12 @@ use std::{collections::BTreeSet, fs};
 
 use compat::{items, recorded};
 
-const LIBRARIES: [(&str, &str); 6] = [
+const LIBRARIES: [(&str, &str); 7] = [
     ("mainstay_client", "crates/clients/mainstay-client"),
     ("mainstay_cache", "crates/clients/mainstay-cache"),
     ("mainstay_controller", "crates/clients/mainstay-controller"),
     ("mainstay_registry", "crates/clients/mainstay-registry"),
+    ("mainstay_server", "crates/mainstay-server"),
     ("mainstay_tls", "crates/base/tls"),
     ("client", "crates/clients/client"),
 ];

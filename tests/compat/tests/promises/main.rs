@@ -1,6 +1,7 @@
 //! Checks the compatibility with earlier releases; see the documentation of the crate.
 
 mod backups;
+mod chart;
 mod commands;
 mod data;
 mod kubernetes;
