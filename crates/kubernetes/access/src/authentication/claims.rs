@@ -91,7 +91,9 @@ impl Claims {
             one => *one == ***audience,
         };
         let audiences: Vec<String> = audiences.iter().filter(is_for).cloned().collect();
-        let is_current = claims["nbf"].as_i64()? <= now + LEEWAY && now - LEEWAY <= claims["exp"].as_i64()?;
+        let issued = if claims["iat"].is_null() { now } else { claims["iat"].as_i64()? };
+        let start = claims["nbf"].as_i64()?.max(issued);
+        let is_current = start <= now + LEEWAY && now - LEEWAY <= claims["exp"].as_i64()?;
         let about = &claims["kubernetes.io"];
         let bound =
             Bound::ALL.into_iter().filter_map(|kind| Some((kind, Reference::read(about.get(kind.claim())?))));
@@ -120,5 +122,22 @@ impl Claims {
             secret: Some(secret),
             audiences,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_from_the_future_is_refused() {
+        let is_valid = |issued: Value| {
+            let claims = json!({"aud": "a", "nbf": 900, "exp": 5000, "iat": issued});
+            Claims::read(&claims, &["a".to_owned()], 1000).is_some()
+        };
+        assert_eq!(
+            [json!(1060), Value::Null, json!(1061), json!("900")].map(is_valid),
+            [true, true, false, false]
+        );
     }
 }

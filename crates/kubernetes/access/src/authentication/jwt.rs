@@ -15,7 +15,7 @@ use super::{Identity, TokenAuthenticator, common};
 use crate::cluster::{Cluster, Pending};
 
 /// How far the issuer's clock may be ahead, in seconds. A token that has expired gets no such grace.
-const EARLY_MAX: u64 = 300;
+const EARLY_MAX: i64 = 60;
 
 /// One issuer of tokens.
 struct Issuer {
@@ -52,14 +52,75 @@ impl Issuers {
             .0
             .iter()
             .find(|own| said.claims["iss"] == own.url && own.algorithms.contains(&said.header.alg))?;
+        // Checked first, so that an expired token does not wait for the issuer's keys.
+        if !is_current(&said.claims, Moment::now().seconds) {
+            return None;
+        }
         let mut validation = Validation::new(said.header.alg);
         validation.set_audience(&issuer.audiences);
-        validation.set_required_spec_claims(&["exp", "aud"]);
-        (validation.validate_nbf, validation.leeway) = (true, EARLY_MAX);
-        let claims = issuer.keys.verify(token, said.header.kid.as_deref(), &validation).await?;
+        validation.set_required_spec_claims(&["aud"]);
+        validation.validate_exp = false;
+        let mut claims = issuer.keys.verify(token, said.header.kid.as_deref(), &validation).await?;
         let is_well_formed = (claims["sub"].is_string() || claims["sub"].is_null())
             && (claims["iat"].is_number() || claims["iat"].is_null());
-        (is_well_formed && claims["exp"].as_f64()? > Moment::now().seconds as f64)
-            .then(|| issuer.mapping.user(&claims))?
+        // Fetching the keys can take a while.
+        if !is_well_formed || !is_current(&claims, Moment::now().seconds) {
+            return None;
+        }
+        make_doubles(&mut claims);
+        issuer.mapping.user(&claims)
+    }
+}
+
+/// Whether `now` is within the validity period of a token. Fractions of seconds are dropped, as in Kubernetes.
+fn is_current(claims: &Value, now: i64) -> bool {
+    let seconds = |claim: &str| claims[claim].as_f64().map(|time| time as i64);
+    let has_begun = claims["nbf"].is_null() || seconds("nbf").is_some_and(|start| start <= now + EARLY_MAX);
+    has_begun && seconds("exp").is_some_and(|end| end > now)
+}
+
+/// In Kubernetes' expressions, every number in a claim is a double. Otherwise `claims.exp - claims.nbf` would fail when
+/// only one of the two has a fraction.
+fn make_doubles(claims: &mut Value) {
+    match claims {
+        Value::Number(number) => *claims = number.as_f64().into(),
+        Value::Array(items) => items.iter_mut().for_each(make_doubles),
+        Value::Object(fields) => fields.values_mut().for_each(make_doubles),
+        Value::Null | Value::Bool(_) | Value::String(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_token_may_be_a_minute_early_and_never_late() {
+        for (claims, expected) in [
+            (json!({"exp": 1001}), true),
+            (json!({"exp": 1001.5, "nbf": 1060.5}), true),
+            (json!({"exp": 2000, "nbf": 1061}), false),
+            (json!({"exp": 2000, "nbf": "soon"}), false),
+            (json!({"exp": 1000.5}), false),
+            (json!({"nbf": 900}), false),
+        ] {
+            assert_eq!(is_current(&claims, 1000), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn rules_calculate_with_whole_and_fractional_times() {
+        let config = json!({
+            "claimMappings": {"username": {"claim": "sub", "prefix": ""}},
+            "claimValidationRules": [{"expression": "claims.exp - claims.nbf <= 3600"}],
+        });
+        let mapping = Mapping::read(&config).unwrap();
+        for (end, expected) in [(json!(2000), true), (json!(2000.5), true), (json!(4600.5), false)] {
+            let mut claims = json!({"sub": "jane", "nbf": 1000, "exp": end});
+            make_doubles(&mut claims);
+            assert_eq!(mapping.user(&claims).is_some(), expected, "{claims}");
+        }
     }
 }
