@@ -13,6 +13,7 @@ mod definitions;
 mod delete;
 mod eviction;
 mod hooks;
+mod kubelet_options;
 mod list;
 mod options;
 mod owners;

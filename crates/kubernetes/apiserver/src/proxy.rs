@@ -173,15 +173,30 @@ pub(crate) fn headers_for(parts: &Parts, remote: &str, front_proxy: &FrontProxy)
     headers
 }
 
+/// Why the client does not get the response of a backend.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Failure {
+    /// There is no usable response.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The backend has neither accepted nor refused an upgrade. A client would follow a redirect with its credentials.
+    #[error("invalid upgrade response: status code {}", .0.as_u16())]
+    InvalidUpgrade(StatusCode),
+}
+
 /// Passes a response on. `kept` is dropped when the whole response has been sent, or when the upgraded connection ends.
 pub(crate) fn relay(
     mut response: Response<Incoming>,
     was_upgrade: bool,
     kept: impl Any,
-) -> Result<Answer, String> {
+) -> Result<Answer, Failure> {
+    let status = response.status();
+    if was_upgrade && status != StatusCode::SWITCHING_PROTOCOLS && status < StatusCode::BAD_REQUEST {
+        return Err(Failure::InvalidUpgrade(status));
+    }
     *response.headers_mut() = passed_on(response.headers(), |_| false);
     *response.version_mut() = http::Version::HTTP_11;
-    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+    if status != StatusCode::SWITCHING_PROTOCOLS {
         let keep = move |error| {
             let _kept = &kept;
             io::Error::other(error)
@@ -189,7 +204,9 @@ pub(crate) fn relay(
         return Ok(response.map(|body| Box::pin(body.map_err(keep)) as Streamed).into());
     }
     if !was_upgrade {
-        return Err("the backend has switched protocols without being asked".to_owned());
+        return Err(Failure::Unreachable(
+            "the backend has switched protocols without being asked".to_owned(),
+        ));
     }
     let upgraded = hyper::upgrade::on(&mut response);
     let mut answer = Answer::from(response.map(|_| Bytes::new()));

@@ -12,12 +12,10 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{Call, admission};
+use super::{Call, admission, kubelet_options};
 use crate::proxy::{Backend, escaped};
 
 const PASSED_ON: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
-const LOG_OPTIONS: [&str; 8] =
-    ["follow", "limitBytes", "previous", "sinceSeconds", "sinceTime", "stream", "tailLines", "timestamps"];
 
 /// Whether another server answers the request.
 pub(crate) fn is_passed_on(target: &Target) -> bool {
@@ -34,6 +32,7 @@ pub(crate) fn is_long_running(target: &Target) -> bool {
 /// request if the pod has no node.
 pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backend>> {
     let subresource = call.target.subresource.as_str();
+    let options = kubelet_options::read(call.target, call.query)?;
     // A WebSocket begins with a GET, but read permission must not be enough to run commands.
     if call.target.verb == Verb::Get && !matches!(subresource, "log" | "proxy") {
         call.engine
@@ -48,7 +47,7 @@ pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backen
     }
     let pod = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
     let pod = Pod::of(&pod);
-    let path = kubelet_path(call, pod)?;
+    let path = kubelet_path(call, pod, &options)?;
     match pod.spec().node_name().opt() {
         Some(node) => kubelet(call, &read(call, "nodes", "", node).await?, path).map(Some),
         None if subresource == "log" => Ok(None),
@@ -63,24 +62,12 @@ async fn read(call: &Call<'_>, plural: &str, namespace: &str, name: &str) -> Res
     found.ok_or_else(|| Status::not_found(Named { group: "", kind: plural }, name))
 }
 
-fn kubelet_path(call: &Call<'_>, pod: Pod<'_>) -> Result<String> {
-    let (query, subresource) = (call.query, call.target.subresource.as_str());
+fn kubelet_path(call: &Call<'_>, pod: Pod<'_>, options: &[(&str, String)]) -> Result<String> {
     let place = format!("{}/{}", escaped(&call.target.namespace), escaped(&call.target.name));
-    let (path, options): (_, Vec<(&str, &str)>) = match subresource {
-        "portforward" => {
-            (format!("/portForward/{place}"), query.all("ports").map(|ports| ("port", ports)).collect())
-        }
-        "log" => {
-            let options = LOG_OPTIONS.into_iter().filter_map(|name| Some((name, query.get(name)?)));
-            (format!("/containerLogs/{place}/{}", container(call, pod)?), options.collect())
-        }
-        _ => {
-            let streams = [("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")];
-            let streams = streams.into_iter().filter(|(own, _)| query.flag(own)).map(|(_, name)| (name, "1"));
-            let command =
-                query.all("command").filter(|_| subresource == "exec").map(|word| ("command", word));
-            (format!("/{subresource}/{place}/{}", container(call, pod)?), command.chain(streams).collect())
-        }
+    let path = match call.target.subresource.as_str() {
+        "portforward" => format!("/portForward/{place}"),
+        "log" => format!("/containerLogs/{place}/{}", container(call, pod)?),
+        subresource => format!("/{subresource}/{place}/{}", container(call, pod)?),
     };
     let options: Vec<String> =
         options.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();

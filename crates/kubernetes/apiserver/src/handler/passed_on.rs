@@ -18,7 +18,7 @@ use crate::{
     aggregated::{Remote, name_user},
     engine::{self, Engine},
     proxy::{
-        self, Backend,
+        self, Backend, Failure,
         links::{Links, PAGE_BYTES_MAX},
     },
     request::Target,
@@ -43,10 +43,10 @@ impl Original<'_> {
         proxy::headers_for(&self.parts, self.remote, &engine.settings.front_proxy)
     }
 
-    async fn pass_to(self, backend: &Backend, headers: HeaderMap) -> std::result::Result<Answer, String> {
+    async fn pass_to(self, backend: &Backend, headers: HeaderMap) -> std::result::Result<Answer, Failure> {
         let is_upgrade = proxy::is_upgrade(&headers);
-        let response = backend.send(self.parts.method, headers, Box::pin(self.body)).await?;
-        proxy::relay(response, is_upgrade, self.kept)
+        let response = backend.send(self.parts.method, headers, Box::pin(self.body)).await;
+        proxy::relay(response.map_err(Failure::Unreachable)?, is_upgrade, self.kept)
     }
 }
 
@@ -103,16 +103,36 @@ async fn exchange(
             Ok(moved.body(Bytes::new()).map_err(Status::internal)?.into())
         }
         "proxy" => {
-            let answer = original.pass_to(backend, headers).await.map_err(unreachable)?;
-            keep_within(engine, answer, Links { authority: backend.authority(), prefix: own_path.to_owned() })
-                .await
+            let answer = original.pass_to(backend, headers).await.map_err(|failure| match failure {
+                Failure::Unreachable(why) => unreachable(why),
+                Failure::InvalidUpgrade(_) => Status::unclassified(failure.to_string()),
+            })?;
+            let links = Links { authority: backend.authority(), prefix: own_path.to_owned() };
+            // A pod may send a browser to a login page elsewhere. A node must not send an administrator anywhere else.
+            if target.resource == "nodes" && redirects(&answer).any(|link| !links.stays_within(link)) {
+                return Ok(refused_redirect());
+            }
+            keep_within(engine, answer, links).await
         }
         _ if !proxy::is_upgrade(&headers) => Err(Status::bad_request("Upgrade request required")),
-        _ => {
-            let passed = original.pass_to(backend, headers).await;
-            passed.map_err(|why| Status::unclassified(format!("error dialing backend: {why}")))
-        }
+        _ => original.pass_to(backend, headers).await.map_err(|failure| match failure {
+            Failure::Unreachable(why) => Status::unclassified(format!("error dialing backend: {why}")),
+            Failure::InvalidUpgrade(_) => Status::unclassified(failure.to_string()),
+        }),
     }
+}
+
+/// Where a response would send its client, together with the client's credentials.
+fn redirects(answer: &Answer) -> impl Iterator<Item = &HeaderValue> {
+    let is_redirect = answer.response.status().is_redirection();
+    answer.response.headers().get_all(header::LOCATION).into_iter().filter(move |_| is_redirect)
+}
+
+fn refused_redirect() -> Answer {
+    Answer::error(
+        StatusCode::BAD_GATEWAY,
+        "the backend attempted to redirect this request, which is not permitted",
+    )
 }
 
 /// Splits a path after the name of its subresource. The rest is passed on as it is.
@@ -161,11 +181,12 @@ async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer>
     let mut response =
         backend.send(Method::GET, HeaderMap::new(), serve::whole(Bytes::new())).await.map_err(failed)?;
     let code = response.status();
-    if code.is_success() {
+    if (StatusCode::OK..=StatusCode::PARTIAL_CONTENT).contains(&code) {
+        *response.status_mut() = StatusCode::OK;
         // A browser must not render container output as a page.
         *response.headers_mut() =
             HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"))]);
-        return proxy::relay(response, false, kept).map_err(failed);
+        return proxy::relay(response, false, kept).map_err(|failure| failed(failure.to_string()));
     }
     let text = proxy::read(response, REFUSAL_BYTES_MAX).await.map_err(failed)?;
     let text = String::from_utf8_lossy(&text).into_owned();
@@ -190,20 +211,14 @@ pub(super) async fn to_remote(
     };
     let mut headers = original.headers(engine);
     name_user(&mut headers, user).map_err(Status::internal)?;
-    let passed = original.pass_to(&backend, headers).await;
-    let answer = passed.map_err(unreachable)?;
-    // A client would follow a redirect with its credentials.
-    Ok(
-        match answer.response.status().is_redirection()
-            && answer.response.headers().contains_key(header::LOCATION)
-        {
-            true => Answer::error(
-                StatusCode::BAD_GATEWAY,
-                "the backend attempted to redirect this request, which is not permitted",
-            ),
-            false => answer,
-        },
-    )
+    match original.pass_to(&backend, headers).await {
+        Ok(answer) if redirects(&answer).next().is_some() => Ok(refused_redirect()),
+        Ok(answer) => Ok(answer),
+        Err(Failure::Unreachable(why)) => Err(unreachable(why)),
+        Err(failure @ Failure::InvalidUpgrade(_)) => {
+            Ok(Answer::error(StatusCode::SERVICE_UNAVAILABLE, &failure.to_string()))
+        }
+    }
 }
 
 #[cfg(test)]
@@ -216,6 +231,34 @@ mod tests {
         let links = Links { authority: "pod:80".to_owned(), prefix: "/proxy".to_owned() };
         let answer = keep_within(&*crate::testing::engine(&[]).await, moved.into(), links).await.unwrap();
         assert!(answer.response.headers().get_all(header::LOCATION).iter().eq(["/proxy/a/"]));
+    }
+
+    #[test]
+    fn a_node_may_redirect_only_within_its_proxy() {
+        let links = Links { authority: "node:10250".to_owned(), prefix: "/api/v1/nodes/n/proxy".to_owned() };
+        let stays = |link: &'static str| links.stays_within(&HeaderValue::from_static(link));
+        for link in [
+            "/logs/",
+            "logs/",
+            "./",
+            "https://node:10250/a?b=../c",
+            "/api/v1/nodes/n/proxy/a",
+            "/api/v1/secrets",
+        ] {
+            assert!(stays(link), "{link}");
+        }
+        for link in [
+            "https://other.example/",
+            "https://node:10250@other.example/",
+            "//other.example/",
+            "/\\other.example/",
+            "/\t/other.example/",
+            "../../m/proxy/",
+            "/%2e%2E/../m/proxy/",
+            "/api/v1/nodes/n/proxy-not",
+        ] {
+            assert!(!stays(link), "{link}");
+        }
     }
 
     #[test]

@@ -7,6 +7,8 @@ use html5gum::{
     Span, Tokenizer,
     emitters::callback::{CallbackEmitter, CallbackEvent},
 };
+use http::HeaderValue;
+use kube_model::query::decode;
 
 /// Maximum size of a page, before and after it is decompressed and rewritten.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
@@ -49,6 +51,20 @@ impl Links {
 
     pub(crate) fn changed(&self, link: &str) -> Option<String> {
         self.path_of(link).map(|path| format!("{}{path}", self.prefix))
+    }
+
+    /// Whether a link, once it is [changed](Links::changed), leads back to the same backend through this server.
+    pub(crate) fn stays_within(&self, link: &HeaderValue) -> bool {
+        let Ok(link) = link.to_str() else { return false };
+        let link = self.changed(link).unwrap_or_else(|| link.to_owned());
+        let path = link.split(['?', '#']).next().unwrap_or_default();
+        let is_inside = match path.strip_prefix(&self.prefix) {
+            Some(rest) => rest.starts_with('/'),
+            // A colon in the first segment ends a scheme.
+            None => path.split('/').next().is_some_and(|first| !first.is_empty() && !first.contains(':')),
+        };
+        // Browsers drop tabs, and take a backslash for a slash.
+        is_inside && !path.contains(['\\', '\t']) && decode(path, false).split('/').all(|word| word != "..")
     }
 
     /// Changes the links, and no other byte.
