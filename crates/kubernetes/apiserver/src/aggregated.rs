@@ -60,8 +60,13 @@ impl Aggregated {
 
     /// The server for a path at or below `/apis/GROUP/VERSION`, or for its document in `/openapi/v3`.
     pub(crate) fn serving(&self, path: &str) -> Option<Arc<Remote>> {
-        let mut words = path.strip_prefix("/openapi/v3").unwrap_or(path).strip_prefix("/apis/")?.split('/');
+        let document = path.strip_prefix("/openapi/v3");
+        let mut words = document.unwrap_or(path).strip_prefix("/apis/")?.split('/');
         let (remotes, group, version) = (self.all(), words.next()?, words.next()?);
+        // All users may read `/openapi/*`, so nothing but the document is passed on under that right.
+        if document.is_some() && words.next().is_some() {
+            return None;
+        }
         remotes
             .iter()
             .find(|(key, _)| key.0 == group && key.1 == version)

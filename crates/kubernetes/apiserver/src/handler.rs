@@ -31,7 +31,7 @@ use self::{
     passed_on::Original,
     reply::Reply,
     resources::Incoming,
-    route::{check_method, route},
+    route::{check_for_remote, check_method, route},
     websocket::Socket,
     weight::Weighed,
 };
@@ -168,12 +168,16 @@ async fn serve(
     decision.enforce(&user, &narrowed)?;
     let (class, is_watch) = (class.as_ref(), target.verb == Verb::Watch);
     if let Some(remote) = engine.aggregated.serving(&target.path) {
+        check_for_remote(&target, &parts.method)?;
         let _seat = api.seat(class, None, &query, (0, is_watch)).await?;
         let original = Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) };
         let passed = passed_on::to_remote(engine, &remote, &user, original);
         return timeout(time_of(&query, engine.settings.request_timeout)?, passed)
             .await
             .unwrap_or_else(|_| Err(Status::timeout()));
+    }
+    if target.form.has_gap {
+        return Err(Status::nowhere());
     }
     if !target.is_resource {
         let labels = |name: &str| Labels {

@@ -227,6 +227,10 @@ impl Catalog {
         self.group(group)?.versions.iter().find(|served| served.name == version)
     }
 
+    pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<&Arc<Resource>> {
+        self.version(group, version)?.resources.iter().find(|resource| resource.kind == kind)
+    }
+
     pub fn resource(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
         self.version(group, version)?.resources.iter().find(|resource| resource.plural == plural)
     }

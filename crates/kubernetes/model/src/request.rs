@@ -24,6 +24,20 @@ pub struct Target {
     /// The selectors of a request for a collection, as they were sent. Only a [narrowed](Target::narrowed) target has them.
     pub field_selector: String,
     pub label_selector: String,
+    pub form: PathForm,
+}
+
+/// How the path of a request is written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PathForm {
+    /// The verb comes from the path and not from the method, as in the deprecated `/api/v1/watch/pods`.
+    pub has_verb: bool,
+    /// More segments follow the subresource.
+    pub has_rest: bool,
+    /// The part that names the target has an empty segment. Another server could find another target in such a path.
+    pub has_gap: bool,
+    /// A segment is `.` or `..`. A server that resolves it would find another target.
+    pub has_dots: bool,
 }
 
 /// The action of a request, or the action that a permission allows.
@@ -108,50 +122,72 @@ impl fmt::Display for Verb {
 
 /// Subresources of namespaces. Other names in this position are resources in the namespace.
 const OF_NAMESPACES: [&str; 2] = ["status", "finalize"];
+/// The verbs that deprecated paths have before the resource.
+const VERBS_IN_PATHS: [&str; 2] = ["proxy", "watch"];
 
 impl Target {
     pub fn read(method: &Method, path: &str, query: &Query) -> Target {
         // As in Go, an escaped slash also separates segments. Servers that receive a forwarded request read it that
         // way.
-        let words: Vec<String> =
-            decode(path, false).split('/').filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        let decoded = decode(path, false);
+        let words: Vec<&str> = decoded.split('/').filter(|word| !word.is_empty()).collect();
         let mut target = Target { path: path.to_owned(), ..Target::default() };
-        let mut rest = match words.first().map(String::as_str) {
-            Some("api") if words.len() > 2 => {
-                target.version = words[1].clone();
+        target.form.has_dots = words.iter().any(|word| matches!(*word, "." | ".."));
+        let mut rest = match words[..] {
+            ["api", version, _, ..] => {
+                target.version = version.to_owned();
                 &words[2..]
             }
-            Some("apis") if words.len() > 3 => {
-                (target.group, target.version) = (words[1].clone(), words[2].clone());
+            ["apis", group, version, _, ..] => {
+                target.group = group.to_owned();
+                target.version = version.to_owned();
                 &words[3..]
             }
-            _ => return Target { verb: method.as_str().to_ascii_lowercase().as_str().into(), ..target },
+            _ => {
+                target.form.has_gap = decoded.contains("//");
+                return Target { verb: method.as_str().to_ascii_lowercase().as_str().into(), ..target };
+            }
         };
         target.is_resource = true;
-        // The deprecated path of watches: `/watch/…`.
-        let watches = rest[0] == "watch" && rest.len() > 1;
-        if watches {
+        let verb_in_path = Some(rest[0]).filter(|word| VERBS_IN_PATHS.contains(word) && rest.len() > 1);
+        if verb_in_path.is_some() {
+            target.form.has_verb = true;
             rest = &rest[1..];
         }
         if rest[0] == "namespaces" && rest.len() > 1 {
-            target.namespace = rest[1].clone();
-            let within = rest.get(2).is_some_and(|word| !OF_NAMESPACES.contains(&word.as_str()));
-            if within {
+            target.namespace = rest[1].to_owned();
+            if rest.get(2).is_some_and(|word| !OF_NAMESPACES.contains(word)) {
                 rest = &rest[2..];
             }
         }
-        target.resource = rest[0].clone();
-        target.name = rest.get(1).cloned().unwrap_or_default();
-        // The rest of a proxied path belongs to the subresource.
-        target.subresource = rest.get(2).cloned().unwrap_or_default();
-        target.verb = match (verb_of(method), target.name.is_empty()) {
-            _ if watches => Verb::Watch,
-            (Verb::Get, true) if query.flag("watch") => Verb::Watch,
-            (Verb::Get, true) => Verb::List,
-            (Verb::Delete, true) => Verb::DeleteCollection,
-            (verb, _) => verb,
+        // The deprecated path of proxies continues after the name with the path at the backend.
+        let (own, below) = rest.split_at(rest.len().min(if verb_in_path == Some("proxy") { 2 } else { 3 }));
+        let word = |index: usize| own.get(index).copied().unwrap_or_default().to_owned();
+        target.resource = word(0);
+        target.name = word(1);
+        target.subresource = word(2);
+        target.form.has_rest = !below.is_empty();
+        target.form.has_gap = decoded.split('/').skip(1).take(words.len() - below.len()).any(str::is_empty);
+        target.verb = match (verb_in_path, verb_of(method), target.name.is_empty()) {
+            (Some(verb), _, _) => verb.into(),
+            (None, Verb::Get, true) if query.flag("watch") => Verb::Watch,
+            (None, Verb::Get, true) => Verb::List,
+            (None, Verb::Delete, true) => Verb::DeleteCollection,
+            (None, verb, _) => verb,
         };
         target
+    }
+
+    /// All objects of a resource, in all namespaces.
+    pub fn of_resource(verb: Verb, group: &str, version: &str, resource: &str) -> Target {
+        Target {
+            verb,
+            is_resource: true,
+            group: group.to_owned(),
+            version: version.to_owned(),
+            resource: resource.to_owned(),
+            ..Target::default()
+        }
     }
 
     /// The resource with its subresource, as in rules: `pods/status`.
@@ -165,6 +201,10 @@ impl Target {
     /// The target that is authorized and audited. A list or a watch that selects a single name targets that object.
     pub fn narrowed(&self, query: &Query) -> Target {
         let mut narrowed = self.clone();
+        // As in Kubernetes, selectors count only if the verb comes from the method.
+        if self.form.has_verb {
+            return narrowed;
+        }
         if matches!(self.verb, Verb::List | Verb::Watch | Verb::DeleteCollection) {
             narrowed.field_selector = query.get("fieldSelector").unwrap_or_default().to_owned();
             narrowed.label_selector = query.get("labelSelector").unwrap_or_default().to_owned();
@@ -222,6 +262,7 @@ mod tests {
             (Method::DELETE, "/api/v1/namespaces/a/pods", ["deletecollection", "", "a", "pods", "", ""]),
             (Method::GET, "/api/v1/namespaces", ["list", "", "", "namespaces", "", ""]),
             (Method::GET, "/apis/g/v1/cs/a%3Ab", ["get", "g", "", "cs", "a:b", ""]),
+            (Method::GET, "/apis/g/v1/proxy/namespaces/a/cs/b/x", ["proxy", "g", "a", "cs", "b", ""]),
             (Method::POST, "/version", ["post", "", "", "", "", ""]),
             (Method::GET, "/version", ["get", "", "", "", "", ""]),
             (Method::GET, "/apis/apps/v1", ["get", "", "", "", "", ""]),

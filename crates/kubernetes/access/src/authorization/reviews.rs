@@ -28,7 +28,6 @@ impl Authorizers {
         };
         let target = match (spec.resource_attributes().given(), spec.non_resource_attributes()) {
             (Some(wanted), _) => Target {
-                path: String::new(),
                 verb: wanted.verb().get().into(),
                 is_resource: true,
                 group: wanted.group().to_string(),
@@ -39,6 +38,7 @@ impl Authorizers {
                 name: wanted.name().to_string(),
                 field_selector: field_text(wanted.field_selector()),
                 label_selector: label_text(wanted.label_selector()),
+                ..Target::default()
             },
             (None, wanted) => Target {
                 path: wanted.path().to_string(),

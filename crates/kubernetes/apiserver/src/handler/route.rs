@@ -15,6 +15,9 @@ use crate::{
 pub(super) fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>> {
     let resource = catalog.resource(&target.group, &target.version, &target.resource);
     let resource = resource.ok_or_else(|| unknown_resource(catalog, target))?;
+    if !has_known_form(resource, target) {
+        return Err(Status::unknown_path());
+    }
     if !is_place(resource, target) {
         // A request without a namespace can only list and watch.
         let is_list = resource.namespaced && target.namespace.is_empty() && target.name.is_empty();
@@ -28,6 +31,28 @@ pub(super) fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>>
 fn unknown_resource(catalog: &Catalog, target: &Target) -> Status {
     let is_built_in = catalog.version(&target.group, &target.version).is_some_and(pages::is_built_in);
     if is_built_in { Status::unknown_path() } else { Status::nowhere() }
+}
+
+/// Only a watch of the resource itself has its verb in the path, and only a proxy has a path below its subresource. As in
+/// Kubernetes, custom resources ignore such a path.
+fn has_known_form(resource: &Resource, target: &Target) -> bool {
+    let is_plain_watch = target.verb == Verb::Watch && target.subresource.is_empty();
+    let takes_rest = target.subresource == "proxy" || resource.definition.is_some();
+    (!target.form.has_verb || is_plain_watch) && (!target.form.has_rest || takes_rest)
+}
+
+/// An aggregated server gets the method and the path as they were sent, and must find the same verb and target in them
+/// that were authorized here.
+pub(super) fn check_for_remote(target: &Target, method: &Method) -> Result<()> {
+    if target.form.has_gap || target.form.has_dots {
+        return Err(Status::nowhere());
+    }
+    if hides_method(target, method) { Err(Status::method_not_allowed()) } else { Ok(()) }
+}
+
+/// Whether a request was authorized as a watch, although its method does not read.
+fn hides_method(target: &Target, method: &Method) -> bool {
+    target.verb == Verb::Watch && !matches!(*method, Method::GET | Method::HEAD)
 }
 
 /// Whether the path fits the scope of the resource. Without this check, permissions in a namespace would apply to
@@ -72,7 +97,10 @@ pub(super) fn check_method(resource: &Resource, target: &Target, method: &Method
         Method::GET | Method::POST | Method::DELETE | Method::OPTIONS => false,
         _ => true,
     };
-    if is_missing && resource.definition.is_none() { Err(Status::method_not_allowed()) } else { Ok(()) }
+    if hides_method(target, method) || (is_missing && resource.definition.is_none()) {
+        return Err(Status::method_not_allowed());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -131,6 +159,73 @@ mod tests {
             let target = Target::read(&Method::POST, path, &Query::default());
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
             assert_eq!(check_verb(resource, &target).is_ok(), expected, "{path}");
+        }
+    }
+
+    /// Tries every method on every path of every built-in resource.
+    #[test]
+    fn the_authorized_verb_is_that_of_the_method() {
+        let catalog = Catalog::built_in();
+        let methods =
+            ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT", "WATCH"];
+        let mut served = 0;
+        for resource in catalog.preferred() {
+            let root = if resource.group.is_empty() { "api" } else { "apis" };
+            let scope = if resource.namespaced { "/namespaces/a" } else { "" };
+            let mut tails = vec![String::new(), "/x".to_owned()];
+            for part in &resource.subresources {
+                tails.extend([format!("/x/{}", part.name), format!("/x/{}/y", part.name)]);
+            }
+            for (verb, tail) in
+                ["", "/watch", "/proxy"].iter().flat_map(|verb| tails.iter().map(move |tail| (verb, tail)))
+            {
+                let path =
+                    format!("/{root}/{}{verb}{scope}/{}{tail}", resource.api_version(), resource.plural);
+                for name in methods {
+                    let method: Method = name.parse().unwrap();
+                    let target = Target::read(&method, &path, &Query::default());
+                    if route(&catalog, &target)
+                        .and_then(|found| check_method(&found, &target, &method))
+                        .is_err()
+                    {
+                        continue;
+                    }
+                    served += 1;
+                    let is_proxy = target.subresource == "proxy";
+                    let verbs: &[&str] = match name {
+                        "GET" if target.subresource.is_empty() => &["get", "list", "watch"],
+                        "GET" => &["get"],
+                        "HEAD" if is_proxy => &["get"],
+                        "POST" => &["create"],
+                        "PUT" => &["update"],
+                        "PATCH" => &["patch"],
+                        "DELETE" => &["delete", "deletecollection"],
+                        "OPTIONS" if is_proxy => &[""],
+                        _ => &[],
+                    };
+                    assert!(verbs.contains(&target.verb.as_str()), "{name} {path}: {}", target.verb);
+                    assert!(is_proxy || !path.ends_with("/y"), "{name} {path}");
+                }
+            }
+        }
+        assert!(served > 500, "{served}");
+    }
+
+    #[test]
+    fn an_aggregated_server_gets_only_unambiguous_requests() {
+        for (method, path, expected) in [
+            (Method::GET, "/apis/g/v1/namespaces/a/things/", Ok(())),
+            (Method::GET, "/apis/g/v1/watch/things", Ok(())),
+            (Method::POST, "/apis/g/v1/things/x/proxy/a//b", Ok(())),
+            (Method::POST, "/apis/g/v1/watch/things", Err(405)),
+            (Method::GET, "/apis/g/v1//things", Err(404)),
+            (Method::GET, "/apis/g/v1//", Err(404)),
+            (Method::GET, "/apis/g/v1/namespaces/%2Fa/things", Err(404)),
+            (Method::GET, "/apis/g/v1/things/x//status", Err(404)),
+            (Method::GET, "/apis/g/v1/namespaces/a/things/x/status/%2e%2e/../../../b/things", Err(404)),
+        ] {
+            let target = Target::read(&method, path, &Query::default());
+            assert_eq!(check_for_remote(&target, &method).map_err(|status| status.code), expected, "{path}");
         }
     }
 
