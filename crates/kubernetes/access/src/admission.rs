@@ -38,7 +38,7 @@ const VALIDATING_POLICIES: &str = "ValidatingAdmissionPolicy";
 const VALIDATING_WEBHOOKS: &str = "ValidatingAdmissionWebhook";
 
 /// The plugins that run only if `--enable-admission-plugins` names them.
-pub const OPTIONAL: [&str; 1] = ["NodeRestriction"];
+pub const OPTIONAL: [&str; 2] = ["NodeRestriction", plugins::OWNER_REFERENCES];
 
 /// Whether a plugin is supported. The server itself implements `NamespaceLifecycle` and charges quotas.
 pub fn is_known(name: &str) -> bool {
@@ -171,8 +171,10 @@ impl Admission {
     /// The enabled plugins for a write.
     fn plugins<'a>(&'a self, attributes: &'a Attributes<'_>) -> impl Iterator<Item = &'static Plugin> + 'a {
         let has_object = matches!(attributes.operation, Operation::Create | Operation::Update);
-        let handles =
-            |plugin: &Plugin| plugin.resources.iter().any(|resource| resource.is(attributes.resource));
+        let handles = |plugin: &Plugin| {
+            plugin.resources.is_empty()
+                || plugin.resources.iter().any(|resource| resource.is(attributes.resource))
+        };
         PLUGINS.iter().filter(move |plugin| {
             (has_object || plugin.sees_all) && handles(plugin) && self.is_on(plugin.name)
         })

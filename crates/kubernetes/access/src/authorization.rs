@@ -2,6 +2,7 @@
 
 mod conditions;
 mod config;
+mod contents;
 mod effort;
 mod escalation;
 mod impersonation;
@@ -18,8 +19,10 @@ use kube_model::{
     user::User,
 };
 
+pub use contents::Submission;
 pub use effort::Effort;
 pub(crate) use escalation::is_cleanup;
+pub use impersonation::Impersonated;
 pub use nodes::Nodes;
 pub use rbac::{Aggregation, Outdated, Rbac, RbacKind};
 
@@ -239,6 +242,15 @@ impl Decision {
         | Decision::Deny(reason)
         | Decision::NoOpinion(reason)) = self;
         reason
+    }
+
+    /// Why a right is not granted. Unlike in [`Decision::enforce`], an authorizer's failure is one more such reason.
+    fn refusal(self, user: &User, target: &Target) -> Option<Status> {
+        let decision = match self {
+            Decision::Aborted(why) | Decision::Failed(why) => Decision::Deny(why),
+            decided => decided,
+        };
+        decision.enforce(user, target).err()
     }
 
     /// Turns the decision about a request into its result.

@@ -15,8 +15,13 @@ pub(crate) fn account_name(namespace: &str, name: &str) -> String {
 
 /// A service account as a user, with its groups.
 pub(crate) fn account_user(namespace: &str, name: &str) -> User {
+    authenticated(bare_account_user(namespace, name))
+}
+
+/// A service account that has not authenticated itself, and therefore has only the groups of service accounts.
+pub(crate) fn bare_account_user(namespace: &str, name: &str) -> User {
     let groups = vec!["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
-    authenticated(User { name: account_name(namespace, name), groups, ..User::default() })
+    User { name: account_name(namespace, name), groups, ..User::default() }
 }
 
 /// The namespace and name of the service account behind a user name. A name that is not valid for a service account
@@ -32,6 +37,15 @@ pub(crate) fn authenticated(mut user: User) -> User {
         user.groups.push(AUTHENTICATED.to_owned());
     }
     user
+}
+
+/// The node that the token of a service account is bound to, directly or through a pod.
+pub(crate) fn node_of_account(user: &User) -> Option<&str> {
+    account_of(&user.name)?;
+    match user.extra.get("authentication.kubernetes.io/node-name")?.as_slice() {
+        [node] if Format::DnsSubdomain.fits(node) => Some(node),
+        _ => None,
+    }
 }
 
 /// The name of the node that a user represents. The name can be empty.

@@ -35,7 +35,7 @@ pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
 pub use patterns::{Pattern, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
-pub use value::{ANY, Authority, Judge, Val};
+pub use value::{ANY, Authority, Judge, Val, Verdict};
 
 use lexer::Fault;
 use serde_json::Value;

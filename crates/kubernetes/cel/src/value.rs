@@ -6,7 +6,7 @@ mod link;
 mod span;
 mod version;
 
-pub use self::authority::{Authority, Judge};
+pub use self::authority::{Authority, Judge, Verdict};
 pub(crate) use self::{
     format::Format,
     link::Link,
@@ -75,7 +75,7 @@ pub enum Val<'v> {
     Version(Rc<Version>),
     Authority(Rc<Authority<'v>>),
     /// The reason why something is not allowed. `None` if it is allowed.
-    Decision(Option<Rc<str>>),
+    Decision(Rc<Verdict>),
 }
 
 /// Keys with their values.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kube_cel::{ANY, Authority, COST_MAX, Judge, Program, Val};
+use kube_cel::{ANY, Authority, COST_MAX, Judge, Program, Val, Verdict};
 use kube_model::{
     api::admissionregistration_v1::MatchCondition,
     request::Target,
@@ -12,7 +12,7 @@ use kube_model::{
 use serde_json::Value;
 
 use super::{review, versioned::Versioned};
-use crate::{authorization::Decision, subjects::account_user, words::listed};
+use crate::{authorization::Decision, subjects::bare_account_user, words::listed};
 
 /// The variables of an evaluation.
 pub(super) type Names<'v> = [(&'v str, Val<'v>)];
@@ -103,10 +103,11 @@ impl<'a> Facts<'a> {
     pub(super) fn with<T>(&self, params: &Value, work: impl FnOnce(Vec<(&str, Val<'_>)>) -> T) -> T {
         let attributes = self.versioned.attributes();
         let judge: &Judge<'_> = &|target: &Target, account: Option<(&str, &str)>| {
-            let account = account.map(|(namespace, name)| account_user(namespace, name));
+            let account = account.map(|(namespace, name)| bare_account_user(namespace, name));
             match attributes.authorizers.decide(account.as_ref().unwrap_or(attributes.user), target) {
-                Decision::Allow(_) => Ok(()),
-                other => Err(other.reason().to_owned()),
+                Decision::Allow(reason) => Verdict::Allowed(reason),
+                Decision::Deny(reason) | Decision::NoOpinion(reason) => Verdict::Refused(reason),
+                Decision::Aborted(error) | Decision::Failed(error) => Verdict::Failed(error),
             }
         };
         // The name of a new object is not in the path.

@@ -1,10 +1,11 @@
-//! The admission plugins that Kubernetes enables by default, and `NodeRestriction`, in the same order.
+//! The admission plugins that Kubernetes enables by default, and the optional ones that are supported, in the same order.
 
 mod certificates;
 mod classes;
 mod devices;
 mod limits;
 mod nodes;
+mod owners;
 mod restriction;
 mod runtime;
 mod scheduling;
@@ -16,6 +17,7 @@ use kube_model::status::Result;
 use serde_json::Value;
 
 pub(super) use devices::check_admin_access;
+pub(super) use owners::NAME as OWNER_REFERENCES;
 pub(super) use scheduling::CLASSES;
 pub use volumes::protection_of;
 
@@ -29,6 +31,7 @@ type Validate = fn(&Attributes<'_>, &Value, Option<&Value>) -> Result<()>;
 /// An admission plugin. It is called for creations and updates of its resources, and of their subresources.
 pub(super) struct Plugin {
     pub(super) name: &'static str,
+    /// Empty for a plugin that is called for all resources.
     pub(super) resources: &'static [BuiltIn],
     pub(super) mutate: Option<Mutate>,
     pub(super) validate: Option<Validate>,
@@ -56,7 +59,7 @@ const PODS: &[BuiltIn] = &[BuiltIn::PODS];
 const CLAIMS: &[BuiltIn] = &[BuiltIn::VOLUME_CLAIMS];
 const REQUESTS: &[BuiltIn] = &[certificates::REQUESTS];
 
-pub(super) static PLUGINS: [Plugin; 20] = [
+pub(super) static PLUGINS: [Plugin; 21] = [
     plugin("LimitRanger", &[BuiltIn::PODS, BuiltIn::VOLUME_CLAIMS])
         .mutates(limits::mutate)
         .validates(limits::validate),
@@ -77,6 +80,7 @@ pub(super) static PLUGINS: [Plugin; 20] = [
     plugin("DefaultTolerationSeconds", PODS).mutates(scheduling::tolerate),
     plugin("DefaultStorageClass", CLAIMS).mutates(classes::of_storage),
     plugin("StorageObjectInUseProtection", &volumes::PROTECTED).mutates(volumes::protect),
+    plugin(owners::NAME, &[]).validates(owners::check),
     plugin("PersistentVolumeClaimResize", CLAIMS).validates(volumes::check_size),
     plugin("RuntimeClass", PODS).mutates(runtime::mutate).validates(runtime::validate),
     plugin("CertificateApproval", REQUESTS).validates(certificates::approve),

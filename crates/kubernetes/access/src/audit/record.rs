@@ -23,8 +23,14 @@ use super::{
     Audit,
     policy::{AuditConfig, Level, Stage},
 };
-use crate::authorization::Decision;
+use crate::authorization::{Decision, Impersonated};
 
+/// The header with the ID of a request's audit events.
+pub const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
+/// Longest ID that is taken from a client, in bytes.
+const ID_BYTES_MAX: usize = 256;
+/// Longest `User-Agent` that is logged whole, in bytes, as in Kubernetes.
+const AGENT_BYTES_MAX: usize = 1024;
 /// The status code that is logged for a request without a response. As with a timeout, the request's write may have
 /// been stored.
 const ABANDONED: u16 = 504;
@@ -56,6 +62,8 @@ struct State {
     /// `None` until the request is authenticated.
     user: Option<Value>,
     impersonated: Option<Value>,
+    /// The verb that has allowed a constrained impersonation.
+    constraint: Option<Verb>,
     /// The name in the body of a create request.
     name: Option<String>,
     annotations: BTreeMap<String, String>,
@@ -82,6 +90,7 @@ impl Record {
             config: audit.policy.config(&User::default(), target),
             user: None,
             impersonated: None,
+            constraint: None,
             name: None,
             annotations: BTreeMap::new(),
             sent: None,
@@ -116,8 +125,10 @@ impl Record {
     }
 
     /// Records the impersonated user.
-    pub fn impersonates(&self, user: &User) {
-        self.state().impersonated = Some(user_info(user));
+    pub fn impersonates(&self, other: &Impersonated) {
+        let mut state = self.state();
+        state.impersonated = Some(user_info(&other.user));
+        state.constraint.clone_from(&other.constraint);
     }
 
     /// Records the decision of authorization.
@@ -226,9 +237,12 @@ impl Request {
         event["stageTimestamp"] = Moment::now().micro_text().into();
         event["user"] = state.user.clone().unwrap_or_else(|| json!({}));
         let annotations = (!state.annotations.is_empty()).then(|| json!(state.annotations));
+        let constraint =
+            state.constraint.as_ref().map(|verb| json!({"impersonationConstraint": verb.as_str()}));
         for (name, value) in [
             ("objectRef", self.target.is_resource.then(|| reference(&self.target, state.name.as_ref()))),
             ("impersonatedUser", state.impersonated.clone()),
+            ("authenticationMetadata", constraint),
             ("responseStatus", (stage != Stage::RequestReceived).then(|| state.status.clone())),
             ("annotations", annotations),
         ] {

@@ -3,7 +3,7 @@
 //! The verb `impersonate` allows any request that the impersonated user may make. A constrained impersonation needs two
 //! rights instead: `impersonate:MODE` for the identity, and `impersonate-on:MODE:VERB` for the request.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use http::{HeaderMap, HeaderValue};
 use kube_model::{
@@ -14,14 +14,25 @@ use kube_model::{
     user::User,
 };
 
-use super::{Authorizers, Decision, Effort};
-use crate::subjects::{ANONYMOUS, MASTERS, UNAUTHENTICATED, account_of, account_user, authenticated};
+use super::{Authorizers, Effort};
+use crate::subjects::{
+    ANONYMOUS, MASTERS, UNAUTHENTICATED, account_of, account_user, authenticated, node_of_account,
+};
 
 const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
 const UID: &str = "impersonate-uid";
 const EXTRA: &str = "impersonate-extra-";
 const AUTHENTICATION: &str = "authentication.k8s.io";
+
+/// An impersonation that is allowed.
+#[derive(Clone, Debug)]
+pub struct Impersonated {
+    /// The user whose rights apply to the request.
+    pub user: User,
+    /// The verb that has allowed a constrained impersonation, such as `impersonate:user-info`.
+    pub constraint: Option<Verb>,
+}
 
 impl Authorizers {
     /// The user that `user` impersonates, or `None` without impersonation headers. The result is valid only if the
@@ -35,21 +46,29 @@ impl Authorizers {
         request: &Target,
         headers: &HeaderMap,
         effort: &Effort,
-    ) -> Result<Option<User>> {
+    ) -> Result<Option<Impersonated>> {
         let Some(wanted) = wanted(headers)? else { return Ok(None) };
-        let decide = |right: &Target| self.decide_within(user, right, effort);
-        let may =
-            |rights: Vec<Target>| rights.iter().try_for_each(|right| decide(right).enforce(user, right));
-        let Err(refusal) = may(rights(&wanted, &Verb::Impersonate, "")) else {
-            return Ok(Some(completed(wanted)));
+        let may = |user: &User, rights: &[Target]| {
+            rights.iter().try_for_each(|right| self.decide_within(user, right, effort).enforce(user, right))
         };
-        let covers_request = |mode: &Constraint| {
+        let Err(mut refusal) = may(user, &rights(&wanted, &Verb::Impersonate, "")) else {
+            return Ok(Some(Impersonated { user: completed(wanted), constraint: None }));
+        };
+        for mode in Constraint::of(user, &wanted) {
+            let asking = mode.asking(user);
             let verb = format!("impersonate-on:{}:{}", mode.name(), request.verb);
-            matches!(decide(&Target { verb: verb.as_str().into(), ..request.clone() }), Decision::Allow(_))
-        };
-        let mode = Constraint::of(&wanted).filter(covers_request).ok_or(refusal)?;
-        may(mode.rights(&wanted))?;
-        Ok(Some(completed(mode.with_groups(wanted))))
+            if may(&asking, &[Target { verb: verb.as_str().into(), ..request.clone() }]).is_err() {
+                continue;
+            }
+            match may(&asking, &mode.rights(&wanted)) {
+                Ok(()) => {
+                    let user = completed(mode.with_groups(wanted));
+                    return Ok(Some(Impersonated { user, constraint: Some(mode.verb()) }));
+                }
+                Err(status) => refusal = status,
+            }
+        }
+        Err(refusal)
     }
 }
 
@@ -83,45 +102,70 @@ fn wanted(headers: &HeaderMap) -> Result<Option<User>> {
 /// The modes of constrained impersonation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Constraint {
-    Node,
+    /// A service account acts as the node that its token is bound to.
+    AssociatedNode,
+    ArbitraryNode,
     ServiceAccount,
     UserInfo,
 }
 
 impl Constraint {
-    /// `None` for identities that only the verb `impersonate` allows.
-    fn of(wanted: &User) -> Option<Constraint> {
+    /// The modes in which `user` could act as `wanted`. Empty for identities that only the verb `impersonate` allows.
+    fn of(user: &User, wanted: &User) -> &'static [Constraint] {
         let is_only_name = wanted.uid.is_empty() && wanted.groups.is_empty() && wanted.extra.is_empty();
-        let is_key = |key: &String| key.contains('/') && Format::QualifiedName.fits(key);
-        if node_of(&wanted.name).is_some() {
-            is_only_name.then_some(Constraint::Node)
-        } else if account_of(&wanted.name).is_some() {
-            is_only_name.then_some(Constraint::ServiceAccount)
-        } else {
-            let has_blank = wanted.groups.iter().chain(wanted.extra.values().flatten()).any(String::is_empty);
-            (!wanted.is_in(MASTERS) && !has_blank && wanted.extra.keys().all(is_key))
-                .then_some(Constraint::UserInfo)
+        if let Some(node) = node_of(&wanted.name) {
+            return match (is_only_name, node_of_account(user) == Some(node)) {
+                (false, _) => &[],
+                (true, true) => &[Constraint::AssociatedNode, Constraint::ArbitraryNode],
+                (true, false) => &[Constraint::ArbitraryNode],
+            };
         }
+        if account_of(&wanted.name).is_some() {
+            return if is_only_name { &[Constraint::ServiceAccount] } else { &[] };
+        }
+        let is_key = |key: &String| {
+            key.contains('/') && Format::QualifiedName.fits(key) && !key.contains(char::is_uppercase)
+        };
+        let has_blank = wanted.groups.iter().chain(wanted.extra.values().flatten()).any(String::is_empty);
+        let is_plain = !wanted.is_in(MASTERS) && !has_blank && wanted.extra.keys().all(is_key);
+        if is_plain { &[Constraint::UserInfo] } else { &[] }
     }
 
     fn name(self) -> &'static str {
         match self {
-            Constraint::Node => "arbitrary-node",
+            Constraint::AssociatedNode => "associated-node",
+            Constraint::ArbitraryNode => "arbitrary-node",
             Constraint::ServiceAccount => "serviceaccount",
             Constraint::UserInfo => "user-info",
         }
     }
 
+    fn verb(self) -> Verb {
+        Verb::from(format!("impersonate:{}", self.name()).as_str())
+    }
+
+    /// The user as the authorizers see it. For its own node, they learn only the keys of its extras, so that one
+    /// decision holds for the pods of all nodes.
+    fn asking(self, user: &User) -> Cow<'_, User> {
+        if self != Constraint::AssociatedNode {
+            return Cow::Borrowed(user);
+        }
+        let keys = user.extra.keys().cloned().collect();
+        let extra = BTreeMap::from([("authentication.kubernetes.io/associated-node-keys".to_owned(), keys)]);
+        Cow::Owned(User { extra, ..user.clone() })
+    }
+
     fn rights(self, wanted: &User) -> Vec<Target> {
-        let verb = Verb::from(format!("impersonate:{}", self.name()).as_str());
+        let verb = self.verb();
         match node_of(&wanted.name) {
+            Some(_) if self == Constraint::AssociatedNode => vec![right(&verb, AUTHENTICATION, "nodes", "*")],
             Some(node) => vec![right(&verb, AUTHENTICATION, "nodes", node)],
             None => rights(wanted, &verb, AUTHENTICATION),
         }
     }
 
     fn with_groups(self, mut wanted: User) -> User {
-        if self == Constraint::Node {
+        if matches!(self, Constraint::AssociatedNode | Constraint::ArbitraryNode) {
             wanted.groups = vec!["system:nodes".to_owned()];
         }
         wanted
@@ -133,8 +177,7 @@ fn node_of(user: &str) -> Option<&str> {
 }
 
 fn right(verb: &Verb, group: &str, resource: &str, name: &str) -> Target {
-    let [group, version, resource, name] = [group, "v1", resource, name].map(str::to_owned);
-    Target { verb: verb.clone(), is_resource: true, group, version, resource, name, ..Target::default() }
+    Target { name: name.to_owned(), ..Target::of_resource(verb.clone(), group, "v1", resource) }
 }
 
 /// The rights for each part of an identity. `group` is the API group of users, groups and service accounts.

@@ -10,6 +10,7 @@
 //!
 //! The futures of admission are boxed. They are large, and would be copied into the stack frame of each caller.
 
+use kube_access::authorization::Submission;
 use kube_model::{
     clock::Moment,
     codec::{Body, BodyKind},
@@ -115,6 +116,9 @@ pub(super) async fn store(
     call.engine.access.authorizers.may_grant(call.user, call.target, &object, old)?;
     let allocation = call.engine.addresses.give(call, &mut object, old).await?;
     complete(call, strategy, &mut object, old)?;
+    let Call { engine, user, target, resource, .. } = *call;
+    let submission = Submission { cluster: &engine.cluster, user, target, resource, object: &object, old };
+    engine.access.authorizers.may_submit(&submission).await?;
     if let Some(old) = old.filter(|old| is_released(strategy, &object, old)) {
         Box::pin(admission::validate(call, &object, Some(old))).await?;
         return Ok(commit::remove(call, old, call.dry_run)

@@ -175,11 +175,12 @@ impl Change {
             meta_mut(&mut object).resource_version().clear();
         }
         // Permission to update does not include permission to create.
+        let authorizers = &call.engine.access.authorizers;
+        authorizers.authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
         let whole = Target { subresource: String::new(), ..call.target.clone() };
-        call.engine
-            .access
-            .authorizers
-            .authorize(call.user, &Target { verb: Verb::Create, ..whole.clone() })?;
+        if !call.target.subresource.is_empty() {
+            authorizers.authorize(call.user, &Target { verb: Verb::Create, ..whole.clone() })?;
+        }
         let creation = Call {
             target: &whole,
             manager: call.manager.clone(),

@@ -6,7 +6,7 @@ use http::HeaderMap;
 use kube_access::{
     audit::Record,
     authentication::ClientCertificate,
-    authorization::{Decision, Effort},
+    authorization::{Decision, Effort, Impersonated},
     node_of,
 };
 use kube_model::user::User;
@@ -37,8 +37,9 @@ pub(super) async fn decided_user(
     let effort = Effort::small();
     let mut decided = decide(engine, &user, headers, target, &effort);
     // A kubelet asks for a pod's secrets as soon as it sees the pod, which may be before the pod is indexed.
-    let is_refused_node = |(other, decision): &(Option<User>, Decision)| {
-        node_of(other.as_ref().unwrap_or(&user)).is_some() && !matches!(decision, Decision::Allow(_))
+    let is_refused_node = |(other, decision): &(Option<Impersonated>, Decision)| {
+        node_of(other.as_ref().map_or(&user, |other| &other.user)).is_some()
+            && !matches!(decision, Decision::Allow(_))
     };
     let needs_index = decided.as_ref().is_ok_and(is_refused_node);
     if effort.is_spent() || needs_index {
@@ -59,7 +60,7 @@ pub(super) async fn decided_user(
     let (other, decision) = decided?;
     if let Some(other) = other {
         record.inspect(|record| record.impersonates(&other));
-        user = other;
+        user = other.user;
     }
     record.inspect(|record| record.decided(&decision));
     Ok((user, decision))
@@ -72,9 +73,10 @@ fn decide(
     headers: &HeaderMap,
     target: &Target,
     effort: &Effort,
-) -> Result<(Option<User>, Decision)> {
+) -> Result<(Option<Impersonated>, Decision)> {
     let authorizers = &engine.access.authorizers;
     let other = authorizers.impersonate(user, target, headers, effort)?;
-    let decision = authorizers.decide_within(other.as_ref().unwrap_or(user), target, effort);
+    let decision =
+        authorizers.decide_within(other.as_ref().map_or(user, |other| &other.user), target, effort);
     Ok((other, decision))
 }

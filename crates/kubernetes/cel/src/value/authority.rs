@@ -4,9 +4,16 @@ use std::fmt;
 
 use kube_model::request::Target;
 
-/// Checks a permission of the user, or of a service account (namespace and name). An error contains the reason for the
-/// denial.
-pub type Judge<'v> = dyn Fn(&Target, Option<(&str, &str)>) -> Result<(), String> + 'v;
+/// Checks a permission of the user, or of a service account (namespace and name).
+pub type Judge<'v> = dyn Fn(&Target, Option<(&str, &str)>) -> Verdict + 'v;
+
+/// The result of a check, with the authorizer's reason or its error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Allowed(String),
+    Refused(String),
+    Failed(String),
+}
 
 /// A check that is being built, such as `authorizer.group("apps").resource("deployments")`.
 #[derive(Clone)]
@@ -31,6 +38,13 @@ impl<'v> Authority<'v> {
 
     /// `authorizer.requestResource`.
     pub(crate) fn of_request(&self) -> Authority<'v> {
-        Authority { target: self.own.clone(), ..self.clone() }
+        let own = self.own;
+        let target = Target {
+            subresource: own.subresource.clone(),
+            namespace: own.namespace.clone(),
+            name: own.name.clone(),
+            ..Target::of_resource(own.verb.clone(), &own.group, "*", &own.resource)
+        };
+        Authority { target, ..self.clone() }
     }
 }

@@ -4,7 +4,7 @@
 
 use kube_model::{
     api::certificates_v1::{CertificateSigningRequest, ClusterTrustBundle},
-    request::{Target, Verb},
+    request::Verb,
     status::Result,
     view::View,
 };
@@ -48,22 +48,8 @@ pub(super) fn attest(attributes: &Attributes<'_>, bundle: &Value, old: Option<&V
     }
 }
 
-/// Permission for `example.com/*` covers all signers of that domain.
 fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
-    let domain = signer.split('/').next().unwrap_or_default();
-    let is_allowed = [signer.to_owned(), format!("{domain}/*")].into_iter().any(|name| {
-        let [group, version, resource] = [GROUP, "*", "signers"].map(str::to_owned);
-        let right = Target {
-            verb: verb.clone(),
-            is_resource: true,
-            group,
-            version,
-            resource,
-            name,
-            ..Target::default()
-        };
-        attributes.authorizers.allows(attributes.user, &right)
-    });
+    let is_allowed = attributes.authorizers.allows_for_signer(attributes.user, &verb, signer);
     let what = if verb == Verb::Attest { "for" } else { "requests with" };
     match is_allowed {
         true => Ok(()),

@@ -136,10 +136,18 @@ pub(super) fn check_certificate(attributes: &Attributes<'_>, node: &str, request
     same("ServiceAccountUID", spec.service_account_uid().get(), meta(&account).uid().get())?;
     let mut sources = pod.spec().volumes().iter().flat_map(|volume| volume.projected().sources());
     let is_wanted = sources.any(|source| source.pod_certificate().signer_name() == spec.signer_name());
-    attributes.demand(is_wanted, || {
+    // In a rule, a slash would begin a subresource.
+    let signer = spec.signer_name().get().replace('/', ":");
+    let verb = "request-serviceaccounts-podcertificate-signer".into();
+    let right = Target {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        ..Target::of_resource(verb, &attributes.resource.group, &attributes.resource.version, &signer)
+    };
+    attributes.demand(is_wanted || attributes.authorizers.allows(attributes.user, &right), || {
         format!(
-            "pod {:?} has no volume with the signer {:?}",
-            spec.pod_name().get(),
+            "pod {:?} does not mount a podCertificate projected volume for signer {:?}",
+            format!("{namespace}/{}", spec.pod_name()),
             spec.signer_name().get()
         )
     })
