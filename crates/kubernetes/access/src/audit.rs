@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use file::LogFile;
 use policy::Policy;
-pub use record::Record;
+pub use record::{AUDIT_ID, Record, given_id};
 use telemetry::log::Rotation;
 
 use crate::files::{self, FileError};

@@ -2,6 +2,7 @@
 //! authenticators.
 
 mod bootstrap;
+mod certificate;
 mod claims;
 mod front_proxy;
 mod jwt;
@@ -10,7 +11,7 @@ mod service_accounts;
 mod token_file;
 mod webhook;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use http::{HeaderMap, header};
 use kube_model::{
@@ -23,6 +24,7 @@ use serde_json::{Value, json};
 use tls::der::Names;
 
 use bootstrap::BootstrapTokens;
+pub use certificate::ClientCertificate;
 pub use front_proxy::FrontProxy;
 pub use jwt::{AuthenticationConfig, OidcFlags};
 pub use service_accounts::{AccountSettings, LAST_USED, ServiceAccounts};
@@ -38,17 +40,6 @@ use crate::{
 
 /// Tells the audit log which credential a user presented.
 const CREDENTIAL: &str = "authentication.kubernetes.io/credential-id";
-
-/// The certificate that a client presented in the TLS handshake.
-#[derive(Clone, Copy, Debug)]
-pub enum ClientCertificate<'a> {
-    /// No certificate.
-    Absent,
-    /// A certificate that has expired or was issued by another CA.
-    Invalid,
-    /// A currently valid certificate, with its names.
-    Valid(&'a Names),
-}
 
 /// The user of a token, and the requested audiences for which the token is valid.
 struct Identity {
@@ -140,9 +131,7 @@ impl Authenticators {
         headers: &HeaderMap,
         path: &str,
     ) -> Result<User> {
-        if let ClientCertificate::Valid(names) = certificate
-            && let Some(user) = user_of(names)
-        {
+        if let Some(user) = certificate.user() {
             return Ok(user);
         }
         let user = match (bearer(headers), certificate) {
@@ -192,13 +181,6 @@ impl Authenticators {
         }
         Ok(None)
     }
-}
-
-fn user_of(names: &Names) -> Option<User> {
-    let name = names.common_name.clone().filter(|name| !name.is_empty())?;
-    let hash: String = names.hash.iter().map(|byte| format!("{byte:02x}")).collect();
-    let extra = BTreeMap::from([(CREDENTIAL.to_owned(), vec![format!("X509SHA256={hash}")])]);
-    Some(authenticated(User { name, groups: names.organizations.clone(), extra, ..User::default() }))
 }
 
 /// The audiences that are in both lists, if there are any.
@@ -251,7 +233,7 @@ mod tests {
         assert_eq!(user(true, absent, "s3cret").unwrap(), "jane dev ops system:authenticated");
         assert_eq!(user(true, invalid, "s3cret").unwrap(), "jane dev ops system:authenticated");
         assert_eq!(
-            user(true, ClientCertificate::Valid(&names), "wrong").unwrap(),
+            user(true, ClientCertificate::Valid { names: &names, uid: "" }, "wrong").unwrap(),
             "admin system:masters system:authenticated"
         );
         assert_eq!(user(true, absent, "").unwrap(), "system:anonymous system:unauthenticated");

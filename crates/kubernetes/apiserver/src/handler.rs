@@ -21,7 +21,7 @@ use std::{
 
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
-use kube_access::audit::Record;
+use kube_access::audit::{AUDIT_ID, Record, given_id};
 use serve::{Answer, Peer, RequestBody};
 use tokio::time::timeout;
 
@@ -53,7 +53,6 @@ use crate::{
 /// Largest request body in bytes, as in Kubernetes.
 const BODY_MAX: usize = 3 << 20;
 static NO_HEADERS: LazyLock<HeaderMap> = LazyLock::new(HeaderMap::new);
-const AUDIT_ID: header::HeaderName = header::HeaderName::from_static("audit-id");
 
 /// The state that is needed to serve client requests.
 pub(crate) struct Api {
@@ -120,7 +119,7 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
 
 /// Serves a request, and records it in the metrics and the audit log.
 async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answer {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
     let begin = |audit| Record::begin(audit, &parts, &peer.remote, &target.narrowed(&query));
@@ -128,6 +127,10 @@ async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answ
         Ok(record) => record,
         Err(status) => return Reply::refusal(&status).into(),
     };
+    let id = record.as_ref().map(Record::id).or(given_id(&parts.headers));
+    let id = id.and_then(|id| HeaderValue::from_str(id).ok());
+    // A server that the request is passed on to logs it under the same ID.
+    parts.headers.extend(id.clone().map(|id| (AUDIT_ID, id)));
     let mut notes = Notes::default();
     let served = serve(api, peer, (parts, query, target), body, record.as_ref(), &mut notes).await;
     let mut answer = served.unwrap_or_else(|status| Reply::recorded_refusal(&status, record.as_ref()).into());
@@ -137,9 +140,9 @@ async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answ
         (measured.code, measured.bytes) =
             (code, usize::try_from(answer.response.size_hint().lower()).unwrap_or_default());
     }
+    answer.response.headers_mut().extend(id.map(|id| (AUDIT_ID, id)));
     if let Some(record) = record {
         record.responds(code);
-        answer.response.headers_mut().extend(HeaderValue::from_str(record.id()).map(|id| (AUDIT_ID, id)));
         if record.is_large() {
             let write = async move || {
                 drop(record);

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use http::{header, request::Parts};
+use http::{HeaderMap, HeaderName, HeaderValue, header, request::Parts, uri::PathAndQuery};
 use kube_model::{
     api::meta_v1::PartialObjectMetadataMut,
     clock::Moment,
@@ -79,10 +79,13 @@ impl Record {
     /// # Errors
     /// When the system's random number generator fails.
     pub fn begin(audit: &Arc<Audit>, parts: &Parts, remote: &str, target: &Target) -> Result<Record> {
-        let (id, agent) = (new_uid()?, parts.headers.get(header::USER_AGENT));
+        let id = given_id(&parts.headers).map_or_else(new_uid, |id| Ok(id.to_owned()))?;
+        let agent = parts.headers.get(header::USER_AGENT).map(HeaderValue::as_bytes).unwrap_or_default();
+        // The authority of a URI is the client's claim, and has no effect on the request.
+        let uri = parts.uri.path_and_query().map_or("", PathAndQuery::as_str);
         let common = json!({
-            "kind": "Event", "apiVersion": "audit.k8s.io/v1", "auditID": id, "verb": target.verb.as_str(), "requestURI": parts.uri.to_string(),
-            "sourceIPs": sources(parts, remote), "userAgent": agent.and_then(|agent| agent.to_str().ok()).unwrap_or_default(),
+            "kind": "Event", "apiVersion": "audit.k8s.io/v1", "auditID": id, "verb": target.verb.as_str(), "requestURI": uri,
+            "sourceIPs": sources(parts, remote), "userAgent": shortened_agent(agent),
             "requestReceivedTimestamp": Moment::now().micro_text(),
         });
         let state = Mutex::new(State {
@@ -153,11 +156,12 @@ impl Record {
         }
     }
 
-    /// Records the request body, if the policy selects it.
-    pub fn sent(&self, body: impl FnOnce() -> Value) {
+    /// Records the request body, if the policy selects it. Pass the decoded value that the request is carried out with,
+    /// and never a second reading of its bytes: a client could make the two differ.
+    pub fn sent(&self, body: &Value) {
         let config = self.state().config;
         if config.level >= Level::Request {
-            let text = shown(Cow::Owned(body()), config);
+            let text = shown(Cow::Borrowed(body), config);
             self.state().sent = Some(text);
         }
     }
@@ -261,6 +265,19 @@ impl Request {
         }
         line.push_str("}\n");
         self.audit.log.write(&line)
+    }
+}
+
+/// The ID that a client or a proxy has chosen, so that it can find the request in the logs of several servers.
+pub fn given_id(headers: &HeaderMap) -> Option<&str> {
+    let id = headers.get(AUDIT_ID)?.to_str().ok()?;
+    (1..=ID_BYTES_MAX).contains(&id.len()).then_some(id)
+}
+
+fn shortened_agent(agent: &[u8]) -> String {
+    match agent.split_at_checked(AGENT_BYTES_MAX) {
+        Some((head, [_, ..])) => format!("{}...TRUNCATED", String::from_utf8_lossy(head)),
+        _ => String::from_utf8_lossy(agent).into_owned(),
     }
 }
 

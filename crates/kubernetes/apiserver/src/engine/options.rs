@@ -3,7 +3,7 @@
 use kube_model::{
     api::meta_v1::{DeleteOptions, DeleteOptionsMut},
     codec::Validation,
-    object::{kind_of, meta, set_type},
+    object::{api_version_of, kind_of, meta, set_type},
     query::Query,
     status::{Cause, Named, Result, Status},
     typed,
@@ -189,6 +189,13 @@ impl Deletion {
             causes.push(Cause::invalid(is_unsafe.field_name(), is_unsafe.json(), &why));
         }
         refuse("DeleteOptions", causes)
+    }
+
+    /// The options under the API version that the client has used.
+    pub(crate) fn in_version_of(&self, body: &Value) -> Value {
+        let mut options = self.0.clone();
+        set_type(&mut options, api_version_of(body), "DeleteOptions");
+        options
     }
 
     pub(super) fn view(&self) -> DeleteOptions<'_> {

@@ -71,7 +71,19 @@ pub(crate) async fn patch(call: &Call<'_>, kind: PatchKind, bytes: &[u8]) -> Res
         PatchKind::Apply => Change::Apply(apply::read(call, bytes)?),
         _ => Change::Patch(read(kind, bytes)?),
     };
+    if let Some(record) = call.record {
+        match &change {
+            Change::Patch(patch) => record.sent(&patch.change),
+            // A configuration of another kind is refused. The audit policy may leave out bodies of that kind.
+            Change::Apply(config) if is_of_other_kind(call, config) => {}
+            Change::Apply(object) | Change::Replace(object) => record.sent(object),
+        }
+    }
     change.make(call).await
+}
+
+fn is_of_other_kind(call: &Call<'_>, config: &Value) -> bool {
+    kind_of(config) != BodyKind::of(call.resource, &call.target.subresource).kind
 }
 
 fn read(kind: PatchKind, bytes: &[u8]) -> Result<Patch> {

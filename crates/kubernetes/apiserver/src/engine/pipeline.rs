@@ -35,6 +35,11 @@ pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Res
     let (mut object, warnings) = kind.shape(body, call.validation)?;
     warnings.iter().for_each(|warning| call.warn(warning));
     call.strategy()?.default(&mut object);
+    // Only now is the body known to be of the kind that the audit policy has selected.
+    if let Some(record) = call.record {
+        record.name(meta(&object).name().get());
+        record.sent(&object);
+    }
     place(call, &mut object).map(|()| object)
 }
 

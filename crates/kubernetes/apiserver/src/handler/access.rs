@@ -22,10 +22,10 @@ pub(super) async fn decided_user(
     target: &Target,
     record: Option<&Record>,
 ) -> Result<(User, Decision)> {
-    let certificate = match peer.credential.as_ref().map(Credential::verify) {
+    let certificate = match peer.credential.as_ref().map(|own| own.verify().zip(own.certificate())) {
         None => ClientCertificate::Absent,
         Some(None) => ClientCertificate::Invalid,
-        Some(Some(names)) => ClientCertificate::Valid(names),
+        Some(Some((names, der))) => ClientCertificate::verified(names, der),
     };
     let authenticators = &engine.access.authenticators;
     let proxy = peer.credential.as_ref().and_then(Credential::verify_proxy);

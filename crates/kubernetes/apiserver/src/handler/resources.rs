@@ -102,19 +102,12 @@ impl Incoming {
         let target = &self.target;
         if target.verb == Verb::Patch {
             let kind = PatchKind::of_body(&self.headers, call.resource)?;
-            if let Some(record) = &self.record {
-                record.sent(|| crate::yaml::read_body(bytes).unwrap_or_default().value);
-            }
             return self.finish(engine::patch(call, kind, bytes).await?);
         }
         let media = media::of_body(&self.headers)?;
         let expected = BodyKind::of(&self.resource, &target.subresource);
         let read = || read_body(media, bytes, expected.kind, &expected.api_version);
         let body = read()?;
-        if let Some(record) = &self.record {
-            record.name(crate::object::name(&body.object));
-            record.sent(|| body.object.clone());
-        }
         match target.verb {
             Verb::Create => self.finish(engine::create(call, body).await?),
             _ => self.finish(engine::update(call, body, read).await?),
@@ -126,10 +119,10 @@ impl Incoming {
             true => None,
             false => Some(read_body(media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
         };
-        if let (Some(record), Some(body)) = (&self.record, &body) {
-            record.sent(|| body.clone());
-        }
         let deletion = Deletion::read(call, body.as_ref())?;
+        if let (Some(record), Some(body)) = (&self.record, &body) {
+            record.sent(&deletion.in_version_of(body));
+        }
         if self.target.verb == Verb::Delete {
             return self.finish(engine::delete(call, &deletion).await?);
         }

@@ -69,6 +69,11 @@ impl Credential {
         self.verify_by(&self.as_proxy, |loaded| loaded.proxies.clone())
     }
 
+    /// The client's own certificate in DER. It proves nothing until it is verified.
+    pub fn certificate(&self) -> Option<&[u8]> {
+        self.chain.first().map(AsRef::as_ref)
+    }
+
     fn verify_by(
         &self,
         verdict: &RefCell<Verdict>,
