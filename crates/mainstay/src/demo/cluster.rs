@@ -67,6 +67,8 @@ async fn show(plan: &Plan) -> Result<()> {
     let load = (plan.load > 0).then(|| tokio::spawn(put_all_the_time(writer, plan.load, told)));
     let mut reports = interval(REPORT_EVERY);
     let mut kills = interval(plan.kill_every.unwrap_or(Duration::MAX / 4));
+    reports.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    kills.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The first tick of both timers is immediate.
     reports.tick().await;
     kills.tick().await;
@@ -175,7 +177,10 @@ async fn put_all_the_time(client: Client, rate: u64, told: mpsc::Sender<Put>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let places = std::sync::Arc::new(tokio::sync::Semaphore::new(IN_FLIGHT));
     for number in 0_u64.. {
-        ticks.tick().await;
+        // Puts that were missed during a long pause, such as a laptop's sleep, are not made up for.
+        if ticks.tick().await.elapsed() > REPORT_EVERY {
+            ticks.reset();
+        }
         let Ok(place) = std::sync::Arc::clone(&places).acquire_owned().await else { return };
         let (client, told) = (client.clone(), told.clone());
         tokio::spawn(async move {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use telemetry::{log, metrics};
-use tokio::time::{Instant, interval_at, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use types::MemberId;
 
 use crate::{
@@ -58,6 +58,7 @@ impl Health {
 /// Sends probes continuously, and switches to the next URL after a failure.
 pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, id: MemberId, name: &'static str) {
     let mut probes = interval_at(Instant::now() + PROBE_INTERVAL, PROBE_INTERVAL);
+    probes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut look = Instant::now() + SICK_INTERVAL;
     let mut health = Health::default();
     let (mut pinned, mut link) = (0, None);

@@ -12,7 +12,7 @@ use proto::{
     mvccpb::{KeyValue, event::EventType},
 };
 use telemetry::log;
-use tokio::time::{Instant, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::{
     Leasing, REVOKE,
@@ -72,6 +72,7 @@ impl Leasing {
         let mut watch = client.watch(watch).await?;
         self.state().lease = Some((granted.id, lives(asked, granted.ttl)));
         let mut renewals = interval(RENEWAL);
+        renewals.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = renewals.tick() => {
