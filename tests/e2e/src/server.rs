@@ -86,6 +86,7 @@ pub fn run_command(command: &mut Command) -> Exit {
     let read =
         |path: &Path| String::from_utf8_lossy(&fs::read(path).expect("the output is there")).into_owned();
     let (stdout, stderr) = (read(&out), read(&err));
+    assert_no_panic(&stderr);
     match status {
         Some(status) => Exit { code: status.code(), stdout, stderr },
         None => {
@@ -93,6 +94,14 @@ pub fn run_command(command: &mut Command) -> Exit {
             let _ = child.wait();
             panic!("{command:?} does not end:\n{stderr}")
         }
+    }
+}
+
+/// Fails the test if a program has panicked, even if the test got all that it expected.
+fn assert_no_panic(stderr: &str) {
+    if let Some(at) = stderr.find(" panicked at ") {
+        let report: Vec<&str> = stderr[at..].lines().take(LOG_LINES).collect();
+        panic!("the program has{}", report.join("\n"));
     }
 }
 
@@ -394,8 +403,10 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
-        if thread::panicking() {
-            let log = self.log();
+        let log = self.log();
+        if !thread::panicking() {
+            assert_no_panic(&log);
+        } else {
             let lines: Vec<&str> = log.lines().collect();
             eprintln!("log of the server:\n{}", lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
         }
@@ -446,4 +457,15 @@ fn listeners(log: &[serde_json::Value]) -> Listeners {
 
 fn json_lines(text: &str) -> Vec<serde_json::Value> {
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "the program has panicked at a.rs")]
+    fn a_panic_of_a_program_fails_the_test() {
+        run_command(Command::new("sh").args(["-c", "echo \"thread 'net-0' (7) panicked at a.rs:1:1:\" >&2"]));
+    }
 }

@@ -3,13 +3,14 @@
 //! Metrics are atomic numbers in [`metrics()`]. One table contains their names, types, labels and buckets,
 //! and a test compares it with contract/metrics.tsv. Logs are lines of JSON (`level, ts, caller, msg, ...`),
 //! written by a separate thread, so that requests never wait for them.
-//! Members that share a process have a [`scope`] each.
+//! Members that share a process have a [`scope`] each. [`panics`] counts panics, and makes them fail tests.
 //!
 //! The spans of traces have their own queue ([`span`]), and the crate `traces` sends them.
 
 pub mod log;
 mod metric;
 mod metrics;
+pub mod panics;
 mod process;
 pub mod profile;
 mod render;

@@ -1,8 +1,11 @@
-//! The `process_*` metrics, which the operating system provides. They are read on each scrape.
+//! The `process_*` metrics, which the operating system provides, and the number of panics. They are read on each scrape.
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::render::{head, number, push};
+use crate::{
+    panics,
+    render::{head, number, push},
+};
 
 /// All available metrics in the text format. Most are missing on systems without `/proc`.
 pub(crate) fn rendered() -> Vec<(&'static str, String)> {
@@ -30,6 +33,7 @@ pub(crate) fn rendered() -> Vec<(&'static str, String)> {
     add("process_start_time_seconds", "gauge", "Start time.", totals.and_then(|t| t.started));
     add("process_virtual_memory_bytes", "gauge", "Virtual memory.", totals.map(|t| t.virtual_bytes as f64));
     add("process_virtual_memory_max_bytes", "gauge", "Address space limit.", Some(limit(Resource::As)));
+    add(panics::METRIC, "counter", "Panics. Each one is a bug.", panics::count().map(|n| n as f64));
     parts
 }
 

@@ -6,7 +6,7 @@
 
 use std::{cell::RefCell, fmt, sync::Arc};
 
-use crate::{Metrics, log::Level};
+use crate::{Metrics, log::Level, panics};
 
 /// Receives lines of JSON, on the thread that logs them.
 pub type Sink = Arc<dyn Fn(&str) + Send + Sync>;
@@ -69,6 +69,7 @@ pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     move || {
         // The scope is never reset, so that values dropped when the thread exits still belong to it.
         CURRENT.set(scope);
+        panics::watch_thread();
         body()
     }
 }
@@ -76,7 +77,10 @@ pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
 /// Captures this thread's scope, and returns a function that sets it on any thread. For a runtime's thread pools.
 pub fn handed_on() -> impl Fn() + Send + Sync + 'static {
     let scope = Scope::current();
-    move || CURRENT.set(scope.clone())
+    move || {
+        CURRENT.set(scope.clone());
+        panics::watch_thread();
+    }
 }
 
 #[cfg(test)]

@@ -281,7 +281,8 @@ impl Metrics {
         self.flows.write(&mut page);
         self.write_caches(catalog, store, &mut page);
         // Only the process metrics are taken: the rest of the telemetry page describes an etcd member.
-        let is_of_process = |line: &&str| line.split(' ').take(3).any(|word| word.starts_with("process_"));
+        let is_name = |word: &str| word.starts_with("process_") || word == telemetry::panics::METRIC;
+        let is_of_process = |line: &&str| line.split(' ').take(3).any(is_name);
         page.extend(telemetry::page().split_inclusive('\n').filter(is_of_process));
         page
     }

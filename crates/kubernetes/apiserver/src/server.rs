@@ -330,7 +330,7 @@ fn begin(
 ) -> Result<Begun, StartError> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.thread_name("worker").thread_stack_size(STACK_BYTES).max_blocking_threads(WORKERS_MAX);
-    let runtime = runtime.enable_all().build()?;
+    let runtime = runtime.on_thread_start(telemetry::panics::watch_thread).enable_all().build()?;
     let (opened, wait) = mpsc::channel();
     let (stop, mut stopped) = oneshot::channel::<()>();
     // The future is created on the thread that runs it, and does not have to be `Send`.
@@ -382,6 +382,7 @@ fn begin(
     };
     let background =
         thread::Builder::new().name("apiserver".into()).stack_size(STACK_BYTES).spawn(move || {
+            telemetry::panics::watch_thread();
             runtime.block_on(work());
             runtime.shutdown_background();
         })?;

@@ -322,7 +322,7 @@ mod tests {
         }
 
         async fn run(self: Rc<Self>) {
-            panic!("a part of the test");
+            std::panic::resume_unwind(Box::new("a part of the test"));
         }
     }
 

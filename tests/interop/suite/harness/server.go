@@ -205,10 +205,26 @@ func spawn(bin Binary, opts Options, at ports) (*Server, error) {
 
 func (s *Server) reap() {
 	err := s.cmd.Wait()
+	// Many callers have no test at hand, and many expect the server to end. So a server's panic
+	// becomes one of the test program.
+	if report := panicIn(s.LogPath); report != "" && s.Bin.Label != "released" {
+		panic(fmt.Sprintf("%s has%s", s.Bin.Label, report))
+	}
 	s.mu.Lock()
 	s.exitErr = err
 	s.mu.Unlock()
 	close(s.done)
+}
+
+// panicIn returns the report of the first Rust panic in a log, or "" if there is none.
+func panicIn(path string) string {
+	// The log is gone if the test has removed its directory.
+	log, _ := os.ReadFile(path)
+	at := bytes.Index(log, []byte(" panicked at "))
+	if at < 0 {
+		return ""
+	}
+	return string(log[at:min(len(log), at+4096)])
 }
 
 // waitReady polls /health until it reports success, the process exits, or the timeout expires.
