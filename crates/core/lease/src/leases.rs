@@ -139,6 +139,7 @@ impl Leases {
         let lease = self.by_id.remove(&id).ok_or(LeaseError::NotFound(id))?;
         if let Some(primary) = &mut self.primary {
             primary.fresh.remove(&id);
+            primary.checkpoints_proposed.remove(&id);
             primary.timers.disarm(id);
         }
         let keys: Vec<Key> = lease.keys.iter().cloned().collect();
@@ -155,6 +156,9 @@ impl Leases {
     pub fn checkpoint(&mut self, id: LeaseId, remaining_secs: i64, persist: bool) -> Option<Write> {
         let lease = self.by_id.get_mut(&id)?;
         lease.remaining_secs = remaining_secs;
+        if let Some(primary) = &mut self.primary {
+            primary.checkpoints_proposed.remove(&id);
+        }
         persist.then(|| lease.row(id))
     }
 
@@ -251,9 +255,11 @@ impl Leases {
     }
 
     /// Whether a checkpoint of 0 must be logged before a renewal, so that no later leader uses the old checkpoint. This
-    /// is necessary even if checkpoints are disabled here, because another leader may have created one.
+    /// is necessary even if checkpoints are disabled here, because another leader may have created one. A checkpoint
+    /// counts from the moment it is proposed.
     pub fn has_checkpoint(&self, id: LeaseId) -> bool {
         self.by_id.get(&id).is_some_and(|lease| lease.remaining_secs > 0)
+            || self.primary.as_ref().is_some_and(|primary| primary.checkpoints_proposed.contains(&id))
     }
 }
 

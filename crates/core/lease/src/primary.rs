@@ -18,6 +18,10 @@ pub(crate) struct Primary {
     pub(crate) fresh: BTreeSet<LeaseId>,
     /// The total time passed to [`Leases::leave_out`]. The deadline clock lags by this much.
     left_out: Duration,
+    /// Until this time, the previous leader may still renew leases, because it may not know that it was replaced.
+    overlap_end: Moment,
+    /// Leases with a checkpoint that was proposed, but is not applied yet.
+    pub(crate) checkpoints_proposed: BTreeSet<LeaseId>,
 }
 
 impl Primary {
@@ -57,7 +61,7 @@ impl Leases {
         for (deadline, id) in spread(deadlines) {
             timers.arm(id, deadline, self.checkpoint_time(now, self.by_id[&id].span()));
         }
-        self.primary = Some(Primary { timers, ..Primary::default() });
+        self.primary = Some(Primary { timers, overlap_end: now + extend, ..Primary::default() });
     }
 
     /// Removes the deadlines after the leadership is lost.
@@ -73,7 +77,7 @@ impl Leases {
         let Some(primary) = &mut self.primary else { return };
         let (now, fresh) = (primary.own_time(now), std::mem::take(&mut primary.fresh));
         for id in fresh {
-            self.arm_one(id, now);
+            self.arm_one(id, now, now);
         }
     }
 
@@ -85,7 +89,8 @@ impl Leases {
         }
     }
 
-    /// Restarts the TTL of a lease and returns it in seconds. See [`Leases::has_checkpoint`].
+    /// Restarts the TTL of a lease and returns it in seconds. See [`Leases::has_checkpoint`]. The extra time of
+    /// [`Leases::promote`] is kept, because the previous leader may answer a later renewal of the same lease.
     ///
     /// # Errors
     /// Returns `NotPrimary` on a follower, `NotFound` (clients then receive TTL 0), and `Expired` if the lease has
@@ -94,11 +99,19 @@ impl Leases {
         let primary = self.primary.as_mut().ok_or(LeaseError::NotPrimary)?;
         let ttl_secs = self.by_id.get(&id).ok_or(LeaseError::NotFound(id))?.ttl_secs;
         let now = primary.own_time(now);
-        if primary.timers.deadline(id).is_some_and(|deadline| deadline <= now) {
+        let deadline = primary.timers.deadline(id);
+        if deadline.is_some_and(|deadline| deadline <= now) {
             return Err(LeaseError::Expired(id));
         }
         primary.fresh.remove(&id);
-        self.arm_one(id, now);
+        // The delay that spreads the deadlines is not kept, and a lease of this term has no extra time.
+        let kept = match deadline {
+            Some(deadline) if now < primary.overlap_end && !mutant::is_on(Mutant::RenewalShortens) => {
+                deadline.min(primary.overlap_end + secs(ttl_secs))
+            }
+            Some(_) | None => now,
+        };
+        self.arm_one(id, now, kept);
         Ok(ttl_secs)
     }
 
@@ -144,15 +157,18 @@ impl Leases {
         let now = primary.own_time(now);
         let by_id = &self.by_id;
         let interval = self.config.checkpoint_interval;
-        primary.timers.take_checkpoints(now, interval, limit, |id| by_id[&id].ttl_secs)
+        let due = primary.timers.take_checkpoints(now, interval, limit, |id| by_id[&id].ttl_secs);
+        primary.checkpoints_proposed.extend(due.iter().map(|checkpoint| checkpoint.id));
+        due
     }
 
-    /// Starts the full TTL of `id` at `now`, a moment on the deadline clock.
-    fn arm_one(&mut self, id: LeaseId, now: Moment) {
+    /// Starts the full TTL of `id` at `now`, but sets no deadline before `deadline_min`. Both are moments on the deadline
+    /// clock.
+    fn arm_one(&mut self, id: LeaseId, now: Moment, deadline_min: Moment) {
         let span = secs(self.by_id[&id].ttl_secs);
         let checkpoint = self.checkpoint_time(now, span);
         if let Some(primary) = &mut self.primary {
-            primary.timers.arm(id, now + span, checkpoint);
+            primary.timers.arm(id, deadline_min.max(now + span), checkpoint);
         }
     }
 

@@ -191,6 +191,36 @@ fn promotion_restarts_with_the_checkpoint_or_the_full_ttl() {
     assert_eq!(leases.time_to_live(LeaseId(2), at(900)).unwrap().remaining_secs, 1000);
 }
 
+/// The old leader may still answer a renewal after the new leader has answered one.
+#[test]
+fn a_renewal_keeps_the_extra_time_of_a_new_leader() {
+    let mut leases = primary();
+    let [old, new] = [1, 2].map(LeaseId);
+    leases.grant(old, 6).unwrap();
+    leases.promote(at(10), Duration::from_secs(4));
+    leases.grant(new, 6).unwrap();
+    leases.arm(at(10));
+    for (id, now, remaining_secs) in [(old, 11, 9), (new, 11, 6), (old, 15, 6)] {
+        assert_eq!(leases.renew(id, at(now)), Ok(6));
+        assert_eq!(leases.time_to_live(id, at(now)).unwrap().remaining_secs, remaining_secs, "{id} at {now}");
+    }
+}
+
+/// Otherwise the checkpoint would be applied after the renewal is answered, and the next leader would use it.
+#[test]
+fn a_checkpoint_counts_once_it_is_proposed() {
+    let mut leases = primary();
+    leases.grant(LeaseId(1), 1000).unwrap();
+    leases.arm(at(0));
+    assert!(!leases.has_checkpoint(LeaseId(1)));
+    assert_eq!(leases.checkpoints_due(at(300), 10).len(), 1);
+    assert!(leases.has_checkpoint(LeaseId(1)));
+    leases.checkpoint(LeaseId(1), 700, true);
+    assert!(leases.has_checkpoint(LeaseId(1)));
+    leases.checkpoint(LeaseId(1), 0, true);
+    assert!(!leases.has_checkpoint(LeaseId(1)));
+}
+
 #[test]
 fn list_is_by_remaining_time_on_the_leader_and_by_id_on_followers() {
     let mut leases = Leases::new(Config::default());
@@ -297,6 +327,8 @@ fn a_hundred_thousand_leases_are_promoted_renewed_and_expired() {
 struct Model {
     leases: Vec<ModelLease>,
     primary: bool,
+    /// A second after the last promotion, in nanoseconds.
+    overlap_end: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -413,6 +445,7 @@ fn step(op: Op, now: u64, leases: &mut Leases, model: &mut Model, rows: &mut BTr
         }
         Op::Renew(id) => {
             let primary = model.primary;
+            let overlap_end = model.overlap_end;
             let expect = match model.find(id) {
                 _ if !primary => Err(LeaseError::NotPrimary),
                 None => Err(LeaseError::NotFound(LeaseId(id))),
@@ -420,8 +453,10 @@ fn step(op: Op, now: u64, leases: &mut Leases, model: &mut Model, rows: &mut BTr
                     Err(LeaseError::Expired(LeaseId(id)))
                 }
                 Some(lease) => {
-                    lease.deadline = Some(now + lease.ttl as u64 * SEC);
-                    lease.retry = now + lease.ttl as u64 * SEC;
+                    let ttl = lease.ttl as u64 * SEC;
+                    let kept = lease.deadline.unwrap_or(0).min(overlap_end + ttl);
+                    lease.retry = kept.max(now + ttl);
+                    lease.deadline = Some(lease.retry);
                     Ok(lease.ttl)
                 }
             };
@@ -453,6 +488,7 @@ fn step(op: Op, now: u64, leases: &mut Leases, model: &mut Model, rows: &mut BTr
         Op::Promote => {
             leases.promote(Moment(now), Duration::from_secs(1));
             model.primary = true;
+            model.overlap_end = now + SEC;
             for lease in &mut model.leases {
                 let span = if lease.remaining > 0 { lease.remaining } else { lease.ttl };
                 lease.deadline = Some(now + (span as u64 + 1) * SEC);
