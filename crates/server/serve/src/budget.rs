@@ -3,6 +3,8 @@
 //! Each thread takes memory from the budget in slabs of 1 MiB, so that most calls do not write to memory that all
 //! threads share. A thread may therefore find the budget exhausted although other threads still have unused memory,
 //! less than two slabs each.
+//!
+//! A write that was executed can no longer be refused. Its reply may therefore overdraw the budget ([`Overdraft`]).
 
 use std::{
     cell::Cell,
@@ -15,17 +17,22 @@ use std::{
 
 /// Bytes that a thread takes from the common budget at once.
 const SLAB: usize = 1 << 20;
+/// All overdrafts together are at most the budget divided by this.
+const OVERDRAFT_DIVISOR: usize = 8;
 
 /// The common budget.
 #[derive(Debug)]
 pub struct Budget {
     free: AtomicUsize,
+    /// Bytes that are left for overdrafts.
+    overdraft_free: AtomicUsize,
 }
 
 impl Budget {
     /// A budget of this many bytes.
     pub fn new(bytes: usize) -> Arc<Budget> {
-        Arc::new(Budget { free: AtomicUsize::new(bytes) })
+        let overdraft_free = AtomicUsize::new(bytes / OVERDRAFT_DIVISOR);
+        Arc::new(Budget { free: AtomicUsize::new(bytes), overdraft_free })
     }
 
     fn take(&self, bytes: usize) -> bool {
@@ -74,6 +81,20 @@ impl Share {
         }
         *hold = self.hold(bytes);
         hold.is_some()
+    }
+
+    /// Raises `overdraft` to this many bytes, or creates it. Returns `false`, and changes nothing, when the
+    /// overdrafts have reached their limit.
+    #[cold]
+    pub fn overdraw(&self, overdraft: &mut Option<Box<Overdraft>>, bytes: usize) -> bool {
+        let missing = bytes.saturating_sub(overdraft.as_ref().map_or(0, |overdraft| overdraft.bytes));
+        let free = &self.common.overdraft_free;
+        if free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(missing)).is_err() {
+            return false;
+        }
+        let empty = || Box::new(Overdraft { common: Arc::clone(&self.common), bytes: 0 });
+        overdraft.get_or_insert_with(empty).bytes += missing;
+        true
     }
 
     #[inline]
@@ -153,9 +174,36 @@ impl Drop for Hold {
     }
 }
 
+/// Memory beyond the budget, for the reply to a write.
+#[derive(Debug)]
+pub struct Overdraft {
+    common: Arc<Budget>,
+    bytes: usize,
+}
+
+impl Drop for Overdraft {
+    fn drop(&mut self) {
+        self.common.overdraft_free.fetch_add(self.bytes, Relaxed);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overdrafts_are_limited_and_never_feed_the_budget() {
+        let share = Share::new(Budget::new(800));
+        let _all = share.hold(800).unwrap();
+        let mut first = None;
+        let mut second = None;
+        assert!(share.overdraw(&mut first, 40));
+        assert!(share.overdraw(&mut first, 60));
+        assert!(!share.overdraw(&mut second, 41));
+        drop(first);
+        assert!(share.hold(1).is_none());
+        assert!(share.overdraw(&mut second, 100));
+    }
 
     #[test]
     fn never_more_than_the_budget() {

@@ -36,6 +36,9 @@ static HEAD_GZIP: http2::Fields = &[CONTENT_TYPE, GZIP];
 static TAIL: http2::Fields = &[("grpc-status", "0")];
 const CONTENT_TYPE: (&str, &str) = ("content-type", PLAIN);
 const GZIP: (&str, &str) = ("grpc-encoding", "gzip");
+/// Follows [`Status::over_budget`]. Earlier releases sent that status for executed writes too, so our client
+/// repeats a write only if it sees this field.
+const NOT_EXECUTED: (&[u8], &[u8]) = (b"mainstay-fate", b"not-executed");
 
 /// Why a call ends before its handler has finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,6 +130,8 @@ impl Exchange {
         if let Some(cut) = &mut self.cut
             && let Poll::Ready(status) = cut.as_mut().poll(cx)
         {
+            // A finished future must not be polled again, but the handler may wait again.
+            *cut = Box::pin(std::future::ready(status.clone()));
             return Poll::Ready(End::Failed(status));
         }
         self.poll_deadline(cx, Duration::ZERO)
@@ -324,6 +329,9 @@ fn write_status(status: &Status, encoder: &mut Encoder, out: &mut Vec<u8>) {
     if !status.message.is_empty() {
         encoder.field(b"grpc-message", message::percent_encode(&status.message).as_bytes(), out);
     }
+    if *status == Status::over_budget() {
+        encoder.field(NOT_EXECUTED.0, NOT_EXECUTED.1, out);
+    }
 }
 
 /// See [`Exchange::wait`].
@@ -346,6 +354,23 @@ impl<F: Future> Future for Wait<'_, F> {
         match wait.future.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
             Poll::Pending => wait.exchange.poll_end(cx).map(Err),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::pending, pin::pin};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_wait_after_a_cut_ends_with_its_status() {
+        let mut exchange = Exchange::new(ReplyTarget::Local(Rc::default()), Encoding::Identity, None);
+        let status = || Status::new(Code::Unavailable, "stopped");
+        exchange.set_cut(Box::pin(async move { status() }));
+        for _ in 0..3 {
+            assert_eq!(exchange.wait(pin!(pending::<()>())).await, Err(End::Failed(status())));
         }
     }
 }

@@ -43,6 +43,7 @@ mod deadline;
 mod direct;
 mod driver;
 pub mod exchange;
+mod fate;
 mod frame_police;
 pub mod head;
 mod header_patience;
@@ -77,6 +78,7 @@ pub use config::{Address, Config, Keepalive, Limits, Listen, Listener, Notice, T
 pub use deadline::Deadline;
 pub use direct::DirectBody;
 pub use exchange::End;
+pub use fate::Fate;
 pub use frame_police::{CREDIT_MAX, CREDIT_SUSPECT};
 pub use listen::Bound;
 pub use local::Local;

@@ -272,6 +272,24 @@ impl Replies {
         if !self.thread.share.hold_in(&mut self.hold, PREFIX_LEN + message.len()) {
             return Err(Status::over_budget().into());
         }
+        self.send_reserved(message).await
+    }
+
+    /// Like [`Replies::send`], for the reply to a write that was executed, which must not be refused.
+    ///
+    /// # Errors
+    /// Returns why the call has ended; never a status that means "not executed".
+    pub async fn send_executed(&mut self, message: Bytes) -> Result<(), End> {
+        let share = &self.thread.share;
+        let bytes = PREFIX_LEN + message.len();
+        let mut overdraft = None;
+        if !share.hold_in(&mut self.hold, bytes) && !share.overdraw(&mut overdraft, bytes) {
+            return Err(Status::reply_lost().into());
+        }
+        self.send_reserved(message).await
+    }
+
+    async fn send_reserved(&mut self, message: Bytes) -> Result<(), End> {
         let prefix = message::prefix(message.len())?;
         if message.len() <= SMALL {
             let mut framed = BytesMut::with_capacity(PREFIX_LEN + message.len());

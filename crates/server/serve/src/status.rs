@@ -132,9 +132,17 @@ impl Status {
         Status::new(Code::DeadlineExceeded, "context deadline exceeded")
     }
 
-    /// The memory budget is exhausted. etcd has no such limit, but its clients know this text.
+    /// The memory budget is exhausted. etcd has no such limit, but its clients know this text. They take it to mean
+    /// that the request was not executed, so it must not be sent once a write is proposed.
     pub fn over_budget() -> Status {
         Status::new(Code::ResourceExhausted, "etcdserver: too many requests")
+    }
+
+    /// A write was executed, but its reply cannot be sent. Clients do not repeat a write after this code.
+    pub fn reply_lost() -> Status {
+        let text = "mainstay: the write was executed, but the server has no memory left for its reply, or the client \
+                    read it too slowly; read the current state before you repeat the write";
+        Status::new(Code::Unavailable, text)
     }
 
     /// The rest of a message did not arrive in time. etcd waits without a limit.
