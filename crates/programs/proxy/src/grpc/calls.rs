@@ -200,7 +200,7 @@ async fn unary(
     if let Some(remote) = &remote {
         log(path, remote, "response", &reply);
     }
-    call.replies.send(reply).await
+    if repeatable { call.replies.send(reply).await } else { call.replies.send_executed(reply).await }
 }
 
 async fn replies(proxy: &Proxy, caller: &Caller, path: &'static str, mut call: Call) -> Result<(), End> {

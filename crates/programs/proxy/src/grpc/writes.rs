@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
-use serve::{Code, Status};
+use serve::{Fate, Status};
 
 /// Time within which a write without a reply may still take effect.
 pub(crate) const DOUBT: Duration = Duration::from_secs(10);
@@ -50,10 +50,9 @@ impl Writes {
 
 /// Whether the result of a write is known. If not, the write may still take effect.
 pub(crate) fn is_certain<T>(reply: &Result<T, Status>) -> bool {
-    let uncertain = [Code::Unavailable, Code::DeadlineExceeded, Code::Canceled, Code::Unknown];
     match reply {
         Ok(_) => true,
-        Err(status) => !uncertain.contains(&status.code),
+        Err(status) => status.fate() != Fate::Unknown,
     }
 }
 
