@@ -209,7 +209,7 @@ impl Engine {
                         self.set_trouble(None);
                         return Ok(Opened { first, talk, in_doubt: notes.in_doubt });
                     }
-                    Err(failure) => failure,
+                    Err(failure) => failure.of_class(method.class),
                 };
                 (notes.asked, notes.sent) = (None, false);
                 tally.add(&failure);
@@ -222,7 +222,8 @@ impl Engine {
                     }
                     Next::Again if tally.may_ask_again() => left.insert(0, at),
                     Next::Fail | Next::LogIn | Next::Again => {
-                        return Err(Failed::Ended { failure, in_doubt: notes.in_doubt });
+                        let in_doubt = notes.in_doubt || failure.leaves_doubt(method.class);
+                        return Err(Failed::Ended { failure, in_doubt });
                     }
                     Next::Retry { reconnect, in_doubt } => {
                         if reconnect {
@@ -301,7 +302,7 @@ impl Engine {
         let shape = head.shape;
         let answer =
             async { first_reply(&mut Talk::open(connection.clone(), head, question).await?, shape).await };
-        match answer.await {
+        match answer.await.map_err(|failure| failure.of_class(Class::Read)) {
             Err(failure @ (Failure::NotSent(_) | Failure::Broken(_))) => {
                 Err(Failure::NotSent(failure.reason()))
             }

@@ -108,6 +108,7 @@ impl From<Failure> for Refusal {
             Failure::NotReady { code, message } | Failure::Refused { code, message } => {
                 Refusal::refused(code, message)
             }
+            Failure::Overloaded => Refusal::refused(RESOURCE_EXHAUSTED, failure.reason()),
             Failure::ReplyTooLarge { bytes, most } => {
                 let text = format!("grpc: received message larger than max ({bytes} vs. {most})");
                 Refusal::refused(RESOURCE_EXHAUSTED, text)

@@ -1,7 +1,10 @@
 //! Decides how to continue after a failed call.
 
+mod fate;
+
 use std::time::Duration;
 
+use self::fate::Fate;
 use super::health::is_inability;
 use crate::Error;
 
@@ -50,6 +53,9 @@ pub(crate) enum Failure {
     Broken(String),
     /// The server replied with an error.
     Refused { code: u32, message: String },
+    /// The server is out of memory, and does not say whether it has executed the request. Early releases of Mainstay
+    /// sent this error both before and after a write.
+    Overloaded,
     /// The reply exceeds the caller's limit.
     ReplyTooLarge { bytes: usize, most: usize },
 }
@@ -82,14 +88,43 @@ const NO_TOKEN: [&str; 3] = ["etcdserver: invalid auth token", OUTDATED, "etcdse
 pub(crate) const LEARNER: &str = "etcdserver: rpc not supported for learner";
 /// A member without a leader refuses requests with this message, before it proposes anything.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
-/// Other messages of members that have not started to execute the request.
-const NOT_BEGUN: [&str; 2] = ["etcdserver: too many requests", "raft proposal dropped"];
+/// The code and the message with which Mainstay reports a lack of memory. etcd sends this message with another code,
+/// and only before it proposes a write.
+pub(crate) const RESOURCE_EXHAUSTED: u32 = 8;
+pub(crate) const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
+/// Replaces that message for a write, because callers would take it to mean "not executed".
+const OVERLOADED: &str = "the server is out of memory, and its release does not say whether the write was executed; \
+                          read the current state before you repeat the write";
 
 impl Failure {
+    /// The failure as it must be reported for a request of this class.
+    pub(crate) fn of_class(self, class: Class) -> Failure {
+        match (self, class) {
+            (Failure::Overloaded, Class::Read) => {
+                Failure::Refused { code: RESOURCE_EXHAUSTED, message: TOO_MANY_REQUESTS.to_owned() }
+            }
+            (Failure::Overloaded, Class::Write | Class::Repeatable) => {
+                Failure::Refused { code: UNAVAILABLE, message: OVERLOADED.to_owned() }
+            }
+            (failure, _) => failure,
+        }
+    }
+
+    /// Whether a request of this class may have written something in the attempt that failed.
+    pub(crate) fn leaves_doubt(&self, class: Class) -> bool {
+        class != Class::Read
+            && match self {
+                Failure::NotSent(_) | Failure::NotReady { .. } => false,
+                Failure::Broken(_) | Failure::Overloaded | Failure::ReplyTooLarge { .. } => true,
+                Failure::Refused { code, message } => Fate::of(*code, message) == Fate::Unknown,
+            }
+    }
+
     pub(crate) fn reason(&self) -> String {
         match self {
             Failure::NotSent(reason) | Failure::Broken(reason) => reason.clone(),
             Failure::Refused { message, .. } | Failure::NotReady { message, .. } => message.clone(),
+            Failure::Overloaded => TOO_MANY_REQUESTS.to_owned(),
             Failure::ReplyTooLarge { bytes, .. } => format!("the reply has {bytes} bytes"),
         }
     }
@@ -100,6 +135,7 @@ impl Failure {
             Failure::NotSent(_) => return Next::Retry { reconnect: true, in_doubt: false },
             Failure::Broken(_) => return Next::Retry { reconnect: true, in_doubt: class != Class::Read },
             Failure::NotReady { .. } => return Next::Retry { reconnect: false, in_doubt: false },
+            Failure::Overloaded => return self.clone().of_class(class).next(class, asker, mode),
             Failure::ReplyTooLarge { .. } => return Next::Fail,
             Failure::Refused { code, message } => (*code, message.as_str()),
         };
@@ -109,7 +145,8 @@ impl Failure {
         if asker == Asker::Nameless && message == OUTDATED {
             return Next::Again;
         }
-        let not_begun = is_inability(self) || (mode == RetryMode::Persistent && NOT_BEGUN.contains(&message));
+        let not_begun = Fate::of(code, message) == Fate::NotExecuted
+            && (mode == RetryMode::Persistent || is_inability(self));
         let passing = match mode {
             RetryMode::Persistent => code == UNAVAILABLE || GIVEN_UP.contains(&code),
             RetryMode::Plain => code == UNAVAILABLE && class != Class::Write,
@@ -154,6 +191,7 @@ impl Failure {
                 return Error::TooLarge { reason: self.reason(), bytes: Some(bytes) };
             }
             Failure::NotReady { message, .. } => return Error::Unavailable { reason: message },
+            Failure::Overloaded => (RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS.to_owned()),
             Failure::Refused { code, message } => (code, message),
         };
         match message.as_str() {

@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 
-use crate::decide::retry::Failure;
+use crate::decide::retry::{Failure, RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS};
 
 /// The status codes that Go's library uses for HTTP errors without a gRPC status.
 const INTERNAL: u32 = 13;
@@ -11,6 +11,8 @@ const PERMISSION_DENIED: u32 = 7;
 const UNIMPLEMENTED: u32 = 12;
 const UNAVAILABLE: u32 = 14;
 const UNKNOWN: u32 = 2;
+/// The trailer with which Mainstay confirms that a request which it refused for lack of memory was not executed.
+const FATE: &str = "mainstay-fate";
 
 /// # Errors
 /// Returns the server's error, or `Broken` if there is no status.
@@ -21,7 +23,12 @@ pub(crate) fn end(trailers: &HeaderMap) -> Result<(), Failure> {
         None => Err(Failure::Broken("the answer ended too early".to_owned())),
         Some(code) => {
             let message = trailers.get("grpc-message").map_or(&b""[..], HeaderValue::as_bytes);
-            Err(Failure::Refused { code, message: unescaped(message) })
+            let message = unescaped(message);
+            let is_confirmed = trailers.get(FATE).is_some_and(|fate| fate == "not-executed");
+            if code == RESOURCE_EXHAUSTED && message == TOO_MANY_REQUESTS && !is_confirmed {
+                return Err(Failure::Overloaded);
+            }
+            Err(Failure::Refused { code, message })
         }
     }
 }
@@ -72,6 +79,19 @@ mod tests {
         {
             assert_eq!(unescaped(escaped.as_bytes()), text);
         }
+    }
+
+    #[test]
+    fn a_lack_of_memory_is_a_refusal_only_if_the_server_says_so() {
+        let refused = |code| Err(Failure::Refused { code, message: TOO_MANY_REQUESTS.to_owned() });
+        let mut trailers = HeaderMap::new();
+        trailers.insert("grpc-message", HeaderValue::from_static(TOO_MANY_REQUESTS));
+        trailers.insert("grpc-status", HeaderValue::from(UNKNOWN));
+        assert_eq!(end(&trailers), refused(UNKNOWN), "as etcd sends it");
+        trailers.insert("grpc-status", HeaderValue::from(RESOURCE_EXHAUSTED));
+        assert_eq!(end(&trailers), Err(Failure::Overloaded));
+        trailers.insert(FATE, HeaderValue::from_static("not-executed"));
+        assert_eq!(end(&trailers), refused(RESOURCE_EXHAUSTED));
     }
 
     #[test]

@@ -15,6 +15,9 @@ fn a_write_is_in_doubt_unless_it_was_certainly_not_executed() {
         (Failure::Broken("x".into()), retry(true, false), retry(true, true)),
         (refused(14, "etcdserver: no leader"), retry(false, false), retry(false, false)),
         (refused(2, "raft proposal dropped"), retry(false, false), retry(false, false)),
+        (refused(2, TOO_MANY_REQUESTS), retry(false, false), retry(false, false)),
+        (refused(8, TOO_MANY_REQUESTS), retry(false, false), retry(false, false)),
+        (Failure::Overloaded, retry(false, false), retry(false, true)),
         (refused(14, "etcdserver: request timed out"), retry(false, false), retry(false, true)),
         (refused(1, "context canceled"), retry(false, false), retry(false, true)),
         (refused(4, "context deadline exceeded"), retry(false, false), retry(false, true)),
@@ -32,6 +35,28 @@ fn a_write_is_in_doubt_unless_it_was_certainly_not_executed() {
     {
         assert_eq!(refused(3, OUTDATED).next(Class::Write, asker, RetryMode::Persistent), next);
     }
+}
+
+#[test]
+fn a_final_error_leaves_doubt_unless_it_proves_that_nothing_was_written() {
+    for (failure, in_doubt) in [
+        (refused(7, "etcdserver: permission denied"), false),
+        (refused(8, "etcdserver: mvcc: database space exceeded"), false),
+        (refused(8, "mainstay: the transaction was applied, but its reply is not sent"), true),
+        (refused(2, "storage: page 7 has a wrong checksum"), true),
+        (Failure::ReplyTooLarge { bytes: 2, most: 1 }, true),
+        // Through etcd's proxy, which changes the code.
+        (refused(2, "etcdserver: permission denied"), false),
+        (refused(2, "etcdserver: request timed out"), true),
+    ] {
+        assert_eq!(failure.leaves_doubt(Class::Write), in_doubt, "{failure:?}");
+        assert!(!failure.leaves_doubt(Class::Read));
+    }
+    // Tools and the proxy pass the code and the message on.
+    let Failure::Refused { code, message } = Failure::Overloaded.of_class(Class::Write) else {
+        panic!("no answer")
+    };
+    assert_eq!(Fate::of(code, &message), Fate::Unknown);
 }
 
 #[test]
