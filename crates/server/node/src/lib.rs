@@ -53,7 +53,7 @@ pub use mvcc::{KvHash, Totals};
 pub use peers::{Alone, PeerAddress, PeerInput, Peers, Turn};
 pub use received::check_received;
 pub use release::Release;
-pub use state::{Limits as WorkLimits, Rejection};
+pub use state::{Limits as WorkLimits, Rejection, is_read_only};
 
 /// The version of etcd whose API, protocols and file formats this implements.
 pub const SERVER_VERSION: &str = Release::V3_7.text();

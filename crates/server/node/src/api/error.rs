@@ -1,6 +1,7 @@
 //! Why a call failed. `rpc::errors` alone turns these into codes and texts.
 
 use state::Rejection;
+use types::mutant::{self, Mutant};
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +24,9 @@ pub enum Error {
     /// Like `SortTooLarge`, for a range in a transaction that has taken effect.
     #[error("the transaction was applied, but its reply is not sent: {}", Error::SortTooLarge)]
     AppliedButSortTooLarge,
+    /// The rows for the reply to an applied write were dropped, because the caller read them too slowly.
+    #[error("the write was applied, but its reply was read too slowly, and the rest of it is gone")]
+    AppliedButRowsGone,
     /// The puts of a transaction would rewrite too many bytes of existing values with `ignore_value`.
     #[error("the values kept with ignore_value exceed {bytes_max} bytes; split the transaction")]
     KeptValuesTooLarge {
@@ -94,4 +98,49 @@ pub enum Error {
     /// Data on the disk fails its checksum, or cannot be read. Details are in the log.
     #[error("storage: {0}")]
     Storage(String),
+}
+
+impl Error {
+    /// Whether a write that fails with this error has had no effect, and will have none.
+    pub fn has_no_effect(&self) -> bool {
+        match self {
+            Error::Rejected(_)
+            | Error::RequestTooLarge
+            | Error::TooManyRequests
+            | Error::SortTooLarge
+            | Error::KeptValuesTooLarge { .. }
+            | Error::ProposalDropped
+            | Error::NoLeader
+            | Error::Unproposed
+            | Error::InvalidToken
+            | Error::BadPeerUrls
+            | Error::NotEnoughStarted
+            | Error::Unhealthy
+            | Error::LearnerNotReady
+            | Error::NotLeader
+            | Error::BadLeaderTransferee
+            | Error::NotPrimary
+            | Error::Downgrade(_)
+            | Error::UnknownMethod => true,
+            Error::AppliedButSortTooLarge
+            | Error::AppliedButRowsGone
+            | Error::LeaderChanged
+            | Error::Timeout
+            | Error::TimeoutLeaderFailure
+            | Error::TimeoutConnectionLost
+            | Error::TimeoutWaitApplied
+            | Error::TimeoutLeaderTransfer
+            | Error::Stopped
+            | Error::Storage(_) => false,
+        }
+    }
+
+    /// The error for an applied write whose reply could not be read because of this error.
+    pub(crate) fn after_write(self) -> Error {
+        match self {
+            error if !error.has_no_effect() || mutant::is_on(Mutant::AppliedButRefused) => error,
+            Error::SortTooLarge => Error::AppliedButSortTooLarge,
+            _ => Error::AppliedButRowsGone,
+        }
+    }
 }

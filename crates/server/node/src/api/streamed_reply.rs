@@ -59,6 +59,8 @@ pub(crate) struct Outline {
     pub(crate) missing: Vec<MissingRows>,
     /// The range that supplies the remaining rows (`rest_bytes`) of all operations, in order.
     pub(crate) rest: Option<RangeId>,
+    /// Whether the request was applied as an entry of the log.
+    pub(crate) has_written: bool,
 }
 
 /// The rows of one operation.
@@ -81,6 +83,7 @@ pub struct StreamedReply {
     /// The parts that have not been sent yet.
     parts: VecDeque<Part>,
     rest: Option<RemainingRows>,
+    has_written: bool,
     port: Port,
 }
 
@@ -95,7 +98,8 @@ enum Part {
 }
 
 impl StreamedReply {
-    pub(super) fn new(port: &Port, Outline { reply, missing, rest }: Outline) -> Box<StreamedReply> {
+    pub(super) fn new(port: &Port, outline: Outline) -> Box<StreamedReply> {
+        let Outline { reply, missing, rest, has_written } = outline;
         let mut encoder =
             Encoder { parts: Vec::new(), missing: missing.into_iter().peekable(), operation: 0 };
         let len = match reply {
@@ -108,7 +112,14 @@ impl StreamedReply {
             Some(Part::Rows { .. }) | None => Bytes::new(),
         };
         let rest = rest.map(|id| RemainingRows::new(port, id));
-        Box::new(StreamedReply { head, len, parts: encoder.parts.into(), rest, port: port.clone() })
+        Box::new(StreamedReply {
+            head,
+            len,
+            parts: encoder.parts.into(),
+            rest,
+            has_written,
+            port: port.clone(),
+        })
     }
 
     /// Length of the encoded message in bytes; the total of all pieces.
@@ -124,8 +135,14 @@ impl StreamedReply {
     /// Like [`super::RangeReply::fill`].
     ///
     /// # Errors
-    /// `Storage` when a row cannot be read; `Compacted` if the caller has waited for too long.
+    /// `Storage` when a row cannot be read; `Compacted` if the caller has waited for too long, or
+    /// `AppliedButRowsGone` if the request was a write.
     pub async fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {
+        let filled = self.fill_parts(piece, full).await;
+        if self.has_written { filled.map_err(Error::after_write) } else { filled }
+    }
+
+    async fn fill_parts(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {
         let before = piece.len();
         while let Some(part) = self.parts.front_mut() {
             match part {

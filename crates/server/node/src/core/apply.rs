@@ -6,6 +6,7 @@ use state::{Applied, Effect, Rejection};
 use telemetry::{log, metrics};
 use types::{
     Moment,
+    mutant::{self, Mutant},
     raft::{Entry, EntryKind},
 };
 
@@ -20,7 +21,6 @@ use super::{
     raft::leads,
     replies, versions,
 };
-use crate::api::Error;
 
 /// The commit index that must be durable before these entries can be applied; 0 without a conf change.
 pub(super) fn needed_commit(work: &ApplyWork) -> u64 {
@@ -210,27 +210,23 @@ impl Core {
             }
         };
         self.membership.publisher.applied(request_id, &self.local);
-        let Some(waiter) = self.proposals.take_waiter(request_id) else { return };
-        let reply_to = waiter.reply_to;
-        if let Some(change) = waiter.change {
+        let Some(mut waiter) = self.proposals.take_waiter(request_id) else { return };
+        if let Some(change) = waiter.change.take() {
             let answer = member_changes::answer(*change, outcome, &self.state, &self.local);
-            return self.outbox.reply(reply_to, answer);
+            return waiter.executed().answer(answer, &mut self.outbox);
         }
         self.meters.answered(operation, nanos(waiter.since, self.local.now), outcome.is_ok());
-        let answer = match outcome {
-            Ok(reply) => Ok(replies::for_client(reply, token, &self.state, &self.local)),
-            Err(rejection) => Err(Error::from(rejection)),
-        };
+        let client = waiter.executed();
+        let answer = outcome.map(|reply| replies::for_client(reply, token, &self.state, &self.local));
         if wait_for_compaction {
-            let then = AfterCompaction::Answer(reply_to, Box::new(answer));
+            let then = AfterCompaction::Answer(client, Box::new(answer));
             return self.compaction.when_done(then, &self.state, self.local.now);
         }
         match answer {
             Ok(reply) if !unread.is_empty() => {
-                let answer = self.large_reads.complete(reply_to, Box::new(reply), unread, true, &self.local);
-                self.answer_read(answer);
+                client.answer_with_rows(reply, unread, &mut self.large_reads, &self.local, &mut self.outbox);
             }
-            _ => self.outbox.reply(reply_to, answer),
+            _ => client.answer(answer, &mut self.outbox),
         }
     }
 
@@ -280,9 +276,11 @@ impl Core {
         false
     }
 
-    /// Called when this leader's first entry of the term is committed.
+    /// Called when the first entry of a term is applied. A leader whose state lags applies such entries of earlier
+    /// terms too. It must not renew leases then, because the entries that follow may revoke them.
     fn new_term(&mut self) {
-        if leads(&self.raft) {
+        let is_own = self.state.term() == self.raft.current_term() || mutant::is_on(Mutant::LeasesStartEarly);
+        if leads(&self.raft) && is_own {
             log!(Info, "became leader", "member" => self.local.member_id.to_string());
             let extend = self.local.config.election_timeout();
             self.state.leases_mut().promote(self.local.now, extend);

@@ -17,9 +17,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// A vector with capacity for more reads than this is freed instead of reused.
 const SPARE_MAX: usize = 1024;
 
-/// A hash multiplier that spreads a seed over the high bits.
-const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
-
 /// A linearizable read that waits for its index.
 #[derive(Debug)]
 pub(super) struct PendingRead {
@@ -75,7 +72,7 @@ impl ReadBarrier {
             spare: Vec::new(),
             round: None,
             confirmed: VecDeque::new(),
-            names: RequestIds::new(member_id, seed.wrapping_mul(SPREAD) >> 24),
+            names: RequestIds::new(member_id, seed, 0),
             confirmed_at: None,
         }
     }

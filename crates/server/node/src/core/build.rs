@@ -6,7 +6,11 @@ use std::{
 };
 
 use state::State;
-use types::{ClusterId, MemberId, raft::HardState};
+use types::{
+    ClusterId, MemberId,
+    mutant::{self, Mutant},
+    raft::HardState,
+};
 use watch::Hub;
 
 use super::{
@@ -84,6 +88,7 @@ impl Core {
         let hub = Hub::new(limits, state.store().revision(), state.store().compacted());
         let auto = AutoCompactor::new(config.auto_compaction, now);
         let (backend, last_snapshot) = (parts.backend, parts.last_snapshot);
+        let id_seed = if mutant::is_on(Mutant::ProposalIdsAgain) { 0 } else { config.seed };
         let mut core = Core {
             outbox: Outbox::default(),
             journal: Journal::new(parts.log, parts.hard_state, raft.store().bytes()),
@@ -91,7 +96,7 @@ impl Core {
             peers: parts.peers,
             leadership: Leadership::new(&config, now),
             identities: Identities::new(Tokens::new(token_ttl, summary.holders().clone())),
-            proposals: Proposals::new(RequestIds::new(member_id.0, clock.unix_ms())),
+            proposals: Proposals::new(RequestIds::new(member_id.0, id_seed, clock.unix_ms())),
             barrier: ReadBarrier::new(member_id.0, config.seed),
             large_reads: LargeReads::new(parts.reader),
             apply_queue: ApplyQueue::default(),

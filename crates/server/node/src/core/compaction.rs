@@ -5,21 +5,16 @@ mod pace;
 use std::time::Duration;
 
 use mvcc::CompactStep;
-use state::State;
+use state::{Rejection, State};
 use telemetry::{log, metrics};
 use types::Moment;
 
 use self::pace::Pace;
 use super::{
     auto_compaction::AutoCompactor, defragment::Defragmentation, large_reads::LargeReads, local::Local,
-    outbox::Outbox, persist::Persist, ranges::Ranges,
+    outbox::Outbox, persist::Persist, proposals::Executed, ranges::Ranges,
 };
-use crate::{
-    api::{Error, call::Reply, port::ReplyTo},
-    file_size::FileSize,
-    input::Deletes,
-    reader_thread::ReadJob,
-};
+use crate::{api::call::Reply, file_size::FileSize, input::Deletes, reader_thread::ReadJob};
 
 /// Keys or rows that one step visits. Each takes about a microsecond.
 const STEP_ROWS_MAX: usize = 250;
@@ -71,7 +66,7 @@ struct FollowUp {
 #[derive(Debug)]
 pub(super) enum AfterCompaction {
     /// The answer to a `physical` request.
-    Answer(ReplyTo, Box<Result<Reply, Error>>),
+    Answer(Executed, Box<Result<Reply, Rejection>>),
     /// The first step of a defragmentation.
     Defragment,
 }
@@ -79,7 +74,7 @@ pub(super) enum AfterCompaction {
 impl AfterCompaction {
     fn run(self, persist: &Persist, outbox: &mut Outbox) {
         match self {
-            AfterCompaction::Answer(reply_to, answer) => outbox.reply(reply_to, *answer),
+            AfterCompaction::Answer(client, answer) => client.answer(*answer, outbox),
             AfterCompaction::Defragment => persist.defragment(),
         }
     }

@@ -23,6 +23,10 @@ pub struct RaftFigures {
     pub revision: i64,
     /// The store's compacted revision.
     pub compacted: i64,
+    /// The term of the last applied entry.
+    pub applied_term: u64,
+    /// Whether it has the deadlines of leases, so that it answers renewals.
+    pub renews_leases: bool,
 }
 
 impl Core {
@@ -37,6 +41,8 @@ impl Core {
             applied: self.state.applied(),
             revision: self.state.store().revision(),
             compacted: self.state.store().compacted(),
+            applied_term: self.state.term(),
+            renews_leases: self.state.leases().is_primary(),
         }
     }
 

@@ -150,7 +150,8 @@ impl LargeReads {
                 if unread.is_empty() {
                     return Some((reply_to, Ok(Reply::Txn(reply))));
                 }
-                self.complete(reply_to, Box::new(Reply::Txn(reply)), unread, false, local)
+                let reply = self.complete(reply_to, Box::new(Reply::Txn(reply)), unread, false, local)?;
+                Some((reply_to, Ok(reply)))
             }
             Ok(ReadOnly::Comparing(txn)) => self.queue(reply_to, Work::Compare(txn), None),
             Err(failure) => Some((reply_to, Err(failure.into()))),
@@ -165,11 +166,12 @@ impl LargeReads {
         unread: Unread,
         has_written: bool,
         local: &Local,
-    ) -> Option<Answer> {
+    ) -> Option<Reply> {
         if unread.is_listed() {
-            return self.send_listed(reply_to, reply, unread, None, local);
+            return self.send_listed(reply_to, reply, unread, has_written, None, local);
         }
-        self.queue(reply_to, Work::Unread { reply, unread, has_written }, None)
+        self.queue(reply_to, Work::Unread { reply, unread, has_written }, None);
+        None
     }
 
     /// Queues the next step of a read. There is no answer yet.
@@ -219,8 +221,11 @@ impl LargeReads {
             }
             Work::Unread { unread, .. } => {
                 last!(with_state(&old, current, |state| state.list_unread(unread, finished)));
-                let Work::Unread { reply, unread, .. } = work else { unreachable!("it was just matched") };
-                self.send_listed(reply_to, reply, unread, old, local)
+                let Work::Unread { reply, unread, has_written } = work else {
+                    unreachable!("it was just matched")
+                };
+                let reply = self.send_listed(reply_to, reply, unread, has_written, old, local)?;
+                Some((reply_to, Ok(reply)))
             }
         }
     }
@@ -274,9 +279,10 @@ impl LargeReads {
         reply_to: ReplyTo,
         reply: Box<Reply>,
         unread: Unread,
+        has_written: bool,
         old: Option<OldState>,
         local: &Local,
-    ) -> Option<Answer> {
+    ) -> Option<Reply> {
         if unread.is_small() {
             self.thread.send(ReadJob::Fill { reply_to, reply, unread });
             return None;
@@ -289,7 +295,7 @@ impl LargeReads {
         };
         let missing = unread.into_answers().map(split).collect();
         let rest = (!rests.is_empty()).then(|| self.ranges.keep(rests, None, old, local.now));
-        Some((reply_to, Ok(Reply::Outline(Box::new(Outline { reply: *reply, missing, rest })))))
+        Some(Reply::Outline(Box::new(Outline { reply: *reply, missing, rest, has_written })))
     }
 
     /// Plans a hash. Its steps visit keys that were superseded since the last compaction; the reader thread
@@ -329,9 +335,7 @@ impl LargeReads {
 
 impl Work {
     fn error(&self, failure: Failure) -> Error {
-        match (self, failure) {
-            (Work::Unread { has_written: true, .. }, Failure::OverBudget) => Error::AppliedButSortTooLarge,
-            (_, failure) => failure.into(),
-        }
+        let error = Error::from(failure);
+        if matches!(self, Work::Unread { has_written: true, .. }) { error.after_write() } else { error }
     }
 }

@@ -153,7 +153,7 @@ pub(super) fn answer(
     outcome: Result<state::Reply, Rejection>,
     state: &State,
     local: &Local,
-) -> Result<Reply, Error> {
+) -> Result<Reply, Rejection> {
     let (kind, id) = raft_change(&change);
     log!(Info, "applied a configuration change through raft",
         "local-member-id" => local.member_id.to_string(),

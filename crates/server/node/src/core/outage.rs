@@ -9,6 +9,7 @@ use super::{
     Core,
     events::{self, Observation},
     local::Local,
+    proposals::Doubt,
     stall,
 };
 use crate::api::{Error, Outage};
@@ -47,7 +48,7 @@ impl Core {
         }
         match outage {
             None => {}
-            Some(Outage::NoLeader) => self.refuse_calls(&Error::NoLeader),
+            Some(Outage::NoLeader) => self.refuse_calls(&Error::NoLeader, Doubt::ConnectionLost),
             Some(Outage::StalledDisk) => {
                 // Calls are served from memory as long as possible. Refusing them only helps if another member's disk
                 // is faster.
@@ -57,15 +58,16 @@ impl Core {
                 self.leadership.is_left_behind |=
                     is_outvoted && oldest.is_some_and(|since| now.since(since) >= patience());
                 if self.leadership.is_left_behind {
-                    self.refuse_calls(&Error::Timeout);
+                    self.refuse_calls(&Error::Timeout, Doubt::Timeout);
                 }
             }
         }
     }
 
-    /// Refuses the waiting calls that need the other members. Calls that have had no effect get `error`.
-    fn refuse_calls(&mut self, error: &Error) {
-        self.proposals.refuse_all(error, &mut self.outbox);
+    /// Refuses the waiting calls that need the other members. Calls that have had no effect get `error`, proposals
+    /// that may still take effect get `doubt`.
+    fn refuse_calls(&mut self, error: &Error, doubt: Doubt) {
+        self.proposals.refuse_all(error, doubt, &mut self.outbox);
         for reply_to in self.barrier.drain() {
             metrics().server_read_indexes_failed_total.inc();
             self.outbox.reply(reply_to, Err(error.clone()));

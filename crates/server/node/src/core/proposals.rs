@@ -2,6 +2,7 @@
 
 mod fate;
 mod late;
+mod waiter;
 
 use std::collections::VecDeque;
 
@@ -15,7 +16,8 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use self::fate::{Fates, Stage};
+pub(super) use self::waiter::{Doubt, Executed};
+use self::{fate::Fates, waiter::Waiter};
 use super::{
     Raft,
     change_queue::ChangeQueue,
@@ -31,17 +33,6 @@ use crate::{
     api::{Error, port::ReplyTo, write::Draft},
     space::{Gauge, Level},
 };
-
-/// A client that waits for its proposal.
-#[derive(Debug)]
-pub(super) struct Waiter {
-    pub(super) reply_to: ReplyTo,
-    /// When the request arrived.
-    pub(super) since: Moment,
-    /// The requested change of membership, because the answer cannot be derived from the entry alone.
-    pub(super) change: Option<Box<Change>>,
-    stage: Stage,
-}
 
 /// A proposal that raft does not have yet.
 #[derive(Debug)]
@@ -159,9 +150,12 @@ impl Proposals {
         // The queue needs a limit of its own: a client that disconnects releases its share of the memory
         // budget, but its proposal remains here.
         if room.unlogged_bytes.is_none_or(|most| self.gathered_bytes > most) {
+            if mutant::is_on(Mutant::OverloadedButProposed) {
+                self.gather(id, data, Origin::Client);
+            }
             return Err(Refusal::Other(Error::TooManyRequests));
         }
-        self.keep(id, Waiter { reply_to, since: local.now, change: None, stage: Stage::Queued });
+        self.keep(id, Waiter::new(reply_to, local.now, None));
         self.gather(id, data, Origin::Client);
         Ok(())
     }
@@ -173,8 +167,7 @@ impl Proposals {
         let Ok(conf_change) = consensus::ConfChange::decode(&wire) else {
             unreachable!("an encoded operation can be decoded")
         };
-        let change = Some(Box::new(change));
-        self.keep(id, Waiter { reply_to, since: local.now, change, stage: Stage::Queued });
+        self.keep(id, Waiter::new(reply_to, local.now, Some(Box::new(change))));
         self.changes.push_own(conf_change, id, committed, local.now);
     }
 
@@ -267,13 +260,12 @@ impl Proposals {
     ) -> Result<(), String> {
         match result {
             Ok(()) => Ok(()),
-            Err(consensus::Error::ProposalDropped) => {
+            Err(verdict @ consensus::Error::ProposalDropped) => {
                 // An alarm may have been dropped with them.
                 self.quota.forget_alarm();
                 for id in ids {
                     if let Some(waiter) = self.take_waiter(*id) {
-                        telemetry::metrics().server_proposals_failed_total.inc();
-                        outbox.reply(waiter.reply_to, Err(Error::ProposalDropped));
+                        waiter.dropped(&verdict, outbox);
                     }
                 }
                 Ok(())

@@ -1,7 +1,10 @@
-//! Ids of proposals: unique in the cluster and across restarts (contract/internal_messages.tsv, RequestHeader.ID).
+//! Ids of proposals, leases and read rounds (contract/internal_messages.tsv, RequestHeader.ID).
+//!
+//! Answers are matched by id alone, and an entry or an answer from before a restart may arrive after it. etcd counts
+//! from the time of the start, which repeats if the clock is set back. Here each start counts from a random one of
+//! 2^48 values, so an id equals a given earlier one with a probability of 2^-48 on average, whatever the clock shows.
 
-/// 16 bits of the member id, 40 bits of the start time in milliseconds, 8 bits of a counter. The counter overflows
-/// into the time, so 256 ids per millisecond are available indefinitely.
+/// 16 bits of the member id, and 48 bits of a counter.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestIds {
     prefix: u64,
@@ -11,13 +14,17 @@ pub(super) struct RequestIds {
 const SUFFIX_BITS: u32 = 48;
 const COUNTER_BITS: u32 = 8;
 const SUFFIX_MASK: u64 = (1 << SUFFIX_BITS) - 1;
+/// A hash multiplier that spreads a seed over the high bits.
+const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl RequestIds {
-    /// `unix_ms` is the wall clock at start.
-    pub(super) fn new(member_id: u64, unix_ms: u64) -> RequestIds {
+    /// `seed` should differ for each start of the member. If it does not, `unix_ms`, the wall clock at the start, keeps
+    /// the ids apart as in etcd.
+    pub(super) fn new(member_id: u64, seed: u64, unix_ms: u64) -> RequestIds {
+        let random = seed.wrapping_mul(SPREAD) >> (u64::BITS - SUFFIX_BITS);
         RequestIds {
             prefix: (member_id & 0xffff) << SUFFIX_BITS,
-            suffix: (unix_ms << COUNTER_BITS) & SUFFIX_MASK,
+            suffix: random.wrapping_add(unix_ms << COUNTER_BITS) & SUFFIX_MASK,
         }
     }
 
@@ -49,7 +56,7 @@ mod tests {
 
     #[test]
     fn ids_are_unique_and_carry_member_and_time() {
-        let mut ids = RequestIds::new(0xabcd_1234, 0x12_3456_789a);
+        let mut ids = RequestIds::new(0xabcd_1234, 0, 0x12_3456_789a);
         let first = ids.next();
         assert_eq!(first, (0x1234 << 48) | (0x12_3456_789a << 8) | 1);
         let mut last = first;
@@ -58,6 +65,13 @@ mod tests {
             assert!(id > last);
             last = id;
         }
+    }
+
+    #[test]
+    fn starts_at_the_same_time_have_ids_far_apart() {
+        let mut firsts: Vec<u64> = (0..100).map(|seed| RequestIds::new(1, seed, 1_000_000).next()).collect();
+        firsts.sort_unstable();
+        assert!(firsts.windows(2).all(|pair| pair[1] - pair[0] > 1 << 32), "{firsts:x?}");
     }
 
     #[test]

@@ -8,8 +8,9 @@ use crate::{api::Error, inbox::Inbox, input::Input};
 impl Core {
     /// Refuses all waiting calls, because the member is stopping.
     pub(crate) fn refuse_waiting(&mut self) {
-        let waiting = self.proposals.drain().into_iter().chain(self.apply_queue.drain());
-        let waiting = waiting.chain(self.identities.drain()).chain(self.barrier.drain());
+        self.proposals.stop(&mut self.outbox);
+        let waiting =
+            self.apply_queue.drain().into_iter().chain(self.identities.drain()).chain(self.barrier.drain());
         for reply_to in waiting.chain(self.leadership.transfers.drain()) {
             self.outbox.reply(reply_to, Err(Error::Stopped));
         }

@@ -2,13 +2,15 @@
 
 use std::pin::{Pin, pin};
 
-use consensus::Message;
-use node::{Caller, ClusterRejection, Error, PeerInput, Port, Rejection, stepping::Part};
+use consensus::{Message, MessageKind};
+use node::{Answered, Caller, ClusterRejection, Error, PeerInput, Port, Rejection, stepping::Part};
+use prost::Message as _;
 use proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MemberPromoteRequest,
-    PutRequest, RangeRequest, RequestOp, TxnRequest, compare::CompareTarget, request_op::Request,
-    response_op::Response,
+    Compare, DeleteRangeRequest, InternalRaftRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, MemberPromoteRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    compare::CompareTarget, request_op::Request, response_op::Response,
 };
+use types::raft::Entry;
 
 use crate::stepping::{World, answer, poll};
 
@@ -262,4 +264,70 @@ fn a_large_read_ends_when_its_caller_is_gone() {
     poll(&port, &mut pin!(std::future::pending::<()>()));
     (0..3).for_each(|_| step(&mut world));
     assert!(!is_busy(&world));
+}
+
+/// Regression test: the first entry of an earlier term started the leases of a new leader, which then renewed a lease
+/// whose revocation was next in its log.
+#[test]
+fn a_new_leader_renews_no_lease_before_it_has_applied_the_earlier_terms() {
+    let (mut world, _) = with_many_keys();
+    let port = world.member.handle().port();
+    world.grant(&port, 60);
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let requests = [
+        InternalRaftRequest::default(),
+        InternalRaftRequest { delete_range: Some(deletion), ..Default::default() },
+        InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id: 7 }), ..Default::default() },
+    ];
+    let before = world.member.figures().unwrap();
+    let term = before.term + 1;
+    let entry = |(index, request): (u64, InternalRaftRequest)| Entry {
+        index,
+        term,
+        data: request.encode_to_vec().into(),
+        ..Entry::default()
+    };
+    // Another leader sends these entries, and is lost before it says that they are committed.
+    let append = Message {
+        kind: MessageKind::Append,
+        from: world.peers.0.lock().unwrap().1[0].id.0,
+        to: world.own(),
+        term,
+        index: before.last_index,
+        log_term: before.term,
+        commit: before.commit,
+        entries: (before.last_index + 1..).zip(requests).map(entry).collect(),
+        ..Message::default()
+    };
+    world.member.handle().peer_input(PeerInput::Messages(vec![append]));
+    world.step();
+    let mut renewals = Vec::new();
+    for _ in 0..200 {
+        renewals.push(Box::pin(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 })));
+        let _ = poll(&port, &mut pin!(std::future::pending::<()>()));
+        world.wait(if world.leads() { 1 } else { 50 });
+        world.step();
+    }
+    world.settle();
+    let answers: Vec<_> = renewals.iter_mut().map(|renewal| poll(&port, &mut renewal.as_mut())).collect();
+    let ttls: Vec<i64> = answers.into_iter().flatten().flatten().map(|reply| reply.ttl).collect();
+    assert!(!ttls.is_empty() && ttls.iter().all(|ttl| *ttl == 0), "{ttls:?}");
+}
+
+/// Regression test: such a deletion failed with "compacted", like a range that is read too slowly.
+#[test]
+fn a_deletion_whose_reply_is_read_too_slowly_is_not_refused() {
+    let (mut world, _) = with_many_keys();
+    let port = world.member.handle().port();
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
+    let answer =
+        finish(&mut world, &port, &mut pin!(port.delete_range_streamed(Caller::default(), deletion)));
+    let answer = answer.unwrap();
+    assert!(matches!(answer, Answered::Streamed(_)));
+    for _ in 0..130 {
+        world.wait(500);
+        world.settle();
+    }
+    let rest = finish(&mut world, &port, &mut pin!(answer.collect()));
+    assert_eq!(rest.map(|reply| reply.deleted), Err(Error::AppliedButRowsGone));
 }

@@ -15,20 +15,11 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use super::{Origin, Proposals, Waiter};
+use super::{Doubt, Origin, Proposals, Waiter};
 use crate::{
     api::Error,
     core::{local::Local, outbox::Outbox, request_id::RequestIds},
 };
-
-/// The stage of a waiting client's proposal.
-#[derive(Debug)]
-pub(super) enum Stage {
-    /// Raft does not have it, and no earlier attempt can take effect.
-    Queued,
-    /// Raft got it in this term. `copy` is kept if it may be proposed again.
-    Sent { term: u64, copy: Option<Bytes> },
-}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -45,18 +36,14 @@ impl Proposals {
     pub(in crate::core) fn sent(&mut self, id: u64, term: u64, copy: Option<Bytes>) {
         let place = RequestIds::distance(self.first_id, id);
         if let Some(Some(waiter)) = place.and_then(|place| self.waiters.get_mut(place)) {
-            waiter.stage = Stage::Sent { term, copy };
+            waiter.send(term, copy);
         }
     }
 
     /// A snapshot replaces entries that this member has not applied. Any proposal may be among them.
     pub(in crate::core) fn entries_skipped(&mut self) {
-        for waiter in self.waiters.iter_mut().flatten() {
-            if let Stage::Sent { copy, .. } = &mut waiter.stage
-                && !mutant::is_on(Mutant::RepeatedAfterSnapshot)
-            {
-                *copy = None;
-            }
+        if !mutant::is_on(Mutant::RepeatedAfterSnapshot) {
+            self.waiters.iter_mut().flatten().for_each(Waiter::forget_copy);
         }
     }
 
@@ -69,12 +56,10 @@ impl Proposals {
         let newer = std::mem::take(&mut self.gathered);
         let mut id = self.first_id;
         for place in 0..self.waiters.len() {
-            if let Some(Waiter { stage, .. }) = &mut self.waiters[place]
-                && let Stage::Sent { term, copy } = stage
-                && *term < applied_term
+            if let Some(waiter) = &mut self.waiters[place]
+                && waiter.was_sent_before(applied_term)
             {
-                if let Some(data) = copy.take() {
-                    *stage = Stage::Queued;
+                if let Some(data) = waiter.take_lost(applied_term) {
                     self.gather(id, data, Origin::Client);
                 } else {
                     self.fates.give_up_at = Some(local.now + local.config.tick);
@@ -89,36 +74,28 @@ impl Proposals {
     pub(in crate::core) fn give_up_doubtful(&mut self, now: Moment, outbox: &mut Outbox) {
         if self.fates.give_up_at.take_if(|at| *at <= now).is_some() {
             let applied_term = self.fates.applied_term;
-            self.refuse(outbox, |stage| match stage {
-                Stage::Sent { term, .. } if *term < applied_term => Some(Error::TimeoutLeaderFailure),
-                Stage::Sent { .. } | Stage::Queued => None,
-            });
+            for waiter in self.take_waiters(|waiter| waiter.was_sent_before(applied_term)) {
+                metrics().server_proposals_failed_total.inc();
+                waiter.doubt(Doubt::LeaderFailure, outbox);
+            }
         }
     }
 
-    /// Answers all clients, because this member cannot serve. Clients whose proposals cannot take effect get `error`.
-    pub(in crate::core) fn refuse_all(&mut self, error: &Error, outbox: &mut Outbox) {
+    /// Answers all clients, because this member cannot serve. Clients whose proposals cannot take effect get `refusal`.
+    pub(in crate::core) fn refuse_all(&mut self, refusal: &Error, doubt: Doubt, outbox: &mut Outbox) {
         if self.waiting == 0 {
             return;
         }
-        self.refuse(outbox, |stage| match (stage, error) {
-            (Stage::Sent { .. }, Error::NoLeader) if !mutant::is_on(Mutant::RefusedButProposed) => {
-                Some(Error::TimeoutConnectionLost)
-            }
-            _ => Some(error.clone()),
-        });
+        for waiter in self.take_waiters(|_| true) {
+            waiter.fail(refusal.clone(), doubt, outbox);
+        }
         self.drop_abandoned();
     }
 
-    fn refuse(&mut self, outbox: &mut Outbox, error_of: impl Fn(&Stage) -> Option<Error>) {
+    fn take_waiters(&mut self, is_wanted: impl Fn(&Waiter) -> bool) -> Vec<Waiter> {
         let ids = std::iter::successors(Some(self.first_id), |id| Some(RequestIds::after(*id)));
-        let refusal = |(id, waiter): (u64, &Option<Waiter>)| Some((id, error_of(&waiter.as_ref()?.stage)?));
-        let refusals: Vec<_> = ids.zip(&self.waiters).filter_map(refusal).collect();
-        for (id, error) in refusals {
-            if let Some(waiter) = self.take_waiter(id) {
-                metrics().server_proposals_failed_total.inc();
-                outbox.reply(waiter.reply_to, Err(error));
-            }
-        }
+        let wanted = ids.zip(&self.waiters).filter(|(_, waiter)| waiter.as_ref().is_some_and(&is_wanted));
+        let wanted: Vec<u64> = wanted.map(|(id, _)| id).collect();
+        wanted.into_iter().filter_map(|id| self.take_waiter(id)).collect()
     }
 }

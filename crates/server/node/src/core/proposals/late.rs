@@ -2,9 +2,9 @@
 
 use types::{MemberId, Moment};
 
-use super::{Origin, Proposals, Stage};
+use super::{Doubt, Origin, Proposals};
 use crate::{
-    api::{Error, port::ReplyTo},
+    api::Error,
     core::{Raft, contact::Contact, outbox::Outbox},
 };
 
@@ -12,10 +12,12 @@ use crate::{
 const WAITERS_KEPT: usize = 4096;
 
 impl Proposals {
-    /// Removes and returns all waiting clients.
-    pub(in crate::core) fn drain(&mut self) -> Vec<ReplyTo> {
+    /// Answers all waiting clients, because the member is stopping.
+    pub(in crate::core) fn stop(&mut self, outbox: &mut Outbox) {
         self.waiting = 0;
-        self.waiters.drain(..).flatten().map(|waiter| waiter.reply_to).collect()
+        for waiter in self.waiters.drain(..).flatten() {
+            waiter.doubt(Doubt::Stopped, outbox);
+        }
     }
 
     /// Raft has learned of a new leader.
@@ -34,11 +36,9 @@ impl Proposals {
         {
             let id = self.first_id;
             let Some(waiter) = self.take_waiter(id) else { break };
-            telemetry::metrics().server_proposals_failed_total.inc();
-            let unproposed = matches!(waiter.stage, Stage::Queued) && waiter.change.is_none();
-            let error =
-                if unproposed { Error::Unproposed } else { self.why_late(waiter.since, raft, contact) };
-            outbox.reply(waiter.reply_to, Err(error));
+            let doubt = self.why_late(waiter.since, raft, contact);
+            let refusal = if waiter.change.is_none() { Error::Unproposed } else { doubt.into() };
+            waiter.fail(refusal, doubt, outbox);
         }
         if self.waiting < waiting {
             self.drop_abandoned();
@@ -60,15 +60,15 @@ impl Proposals {
     }
 
     /// Why a proposal made at `since` was not applied in time (contract/errors.tsv, ErrGRPCTimeout*).
-    fn why_late(&self, since: Moment, raft: &Raft, contact: Contact<'_>) -> Error {
+    fn why_late(&self, since: Moment, raft: &Raft, contact: Contact<'_>) -> Doubt {
         let leader = MemberId(raft.leader());
         let known = self.leader_known_since;
         if since < known && known < since + 2 * contact.local.config.election_timeout() {
-            Error::TimeoutLeaderFailure
+            Doubt::LeaderFailure
         } else if leader == MemberId(0) || contact.is_kept_with(leader, since) {
-            Error::Timeout
+            Doubt::Timeout
         } else {
-            Error::TimeoutConnectionLost
+            Doubt::ConnectionLost
         }
     }
 }
