@@ -1,5 +1,6 @@
 //! Runs one call, from the request's headers to its final status.
 
+mod fate;
 mod open;
 mod reply;
 mod request;
@@ -9,12 +10,13 @@ use std::{rc::Rc, time::Duration};
 
 use node::Caller;
 use serve::{
-    budget::Hold,
+    budget::{Hold, Overdraft},
     exchange::{End, Exchange},
 };
 use tokio::time::Instant;
 
 pub(crate) use self::{
+    fate::{Failure, Unproposed},
     open::Opening,
     request::{Form, decode_next},
 };
@@ -31,6 +33,8 @@ use crate::{
 
 /// Memory of an open call besides its token and its messages, in bytes: its state here and in the core.
 const CALL_BYTES: usize = 2 << 10;
+/// A reply up to this size fits into the memory that the call had in the core.
+const SHORT_REPLY_BYTES: usize = 256;
 
 /// A call in progress.
 pub(crate) struct Call {
@@ -47,6 +51,10 @@ pub(crate) struct Call {
     hold: Option<Hold>,
     /// The part of `hold` for the call itself, in bytes.
     cost: usize,
+    /// Memory for the reply to a write, if the budget had too little.
+    overdraft: Option<Box<Overdraft>>,
+    /// Whether the request may change anything.
+    pub(crate) writes: bool,
     needs_leader: bool,
     /// The interval at which a watch stream receives its events.
     pub(crate) gather: Option<Duration>,
@@ -161,6 +169,21 @@ impl Call {
         let bytes = self.cost + bytes;
         let held = self.hold.as_mut().is_some_and(|hold| hold.bytes() >= bytes || hold.resize(bytes));
         if held { Ok(()) } else { Err(Status::over_budget()) }
+    }
+
+    /// Like [`Call::hold_bytes`], for a reply. The reply to a write may overdraw the budget.
+    ///
+    /// # Errors
+    /// Fails if the budget is exhausted.
+    #[inline]
+    fn hold_reply(&mut self, bytes: usize) -> Result<(), Status> {
+        self.hold_bytes(bytes).or_else(|refusal| if self.overdraw(bytes) { Ok(()) } else { Err(refusal) })
+    }
+
+    #[cold]
+    fn overdraw(&mut self, bytes: usize) -> bool {
+        self.writes
+            && (bytes <= SHORT_REPLY_BYTES || self.thread.net.share.overdraw(&mut self.overdraft, bytes))
     }
 
     /// Counts the end of a call if its handler has begun. Does nothing the second time (upstream:

@@ -26,6 +26,9 @@ macro_rules! reasons {
             /// The request exceeds a limit that etcd does not have: code ResourceExhausted.
             #[error("mainstay: {0}")]
             OverLimit(String),
+            /// The write has taken effect, or may have, in a case that etcd does not have: code Unavailable.
+            #[error("mainstay: {0}")]
+            InDoubt(String),
             /// An error that clients cannot identify: code Unknown with this text.
             #[error("{0}")]
             Other(String),
@@ -38,6 +41,7 @@ macro_rules! reasons {
                     $(Reason::$variant => Status { code: Code::$code, message: Cow::Borrowed($text) },)*
                     Reason::Unsupported(_) => Status::new(Code::Unimplemented, self.to_string()),
                     Reason::OverLimit(_) => Status::new(Code::ResourceExhausted, self.to_string()),
+                    Reason::InDoubt(_) => Status::new(Code::Unavailable, self.to_string()),
                     Reason::Other(text) => Status::new(Code::Unknown, text.clone()),
                 }
             }
@@ -147,6 +151,7 @@ impl Reason {
             | Reason::PermissionNotGiven
             | Reason::TimeoutWaitApplied
             | Reason::Unsupported(_)
+            | Reason::InDoubt(_)
             | Reason::Other(_) => self,
             known => Reason::Other(known.to_string()),
         }

@@ -1,9 +1,10 @@
 //! Forwards requests that only the leader can answer (upstream: server/etcdserver/v3_server.go).
 
-use std::{future::Future, pin::Pin, sync::Arc, time::Duration};
+use std::{cell::Cell, future::Future, pin::Pin, sync::Arc, time::Duration};
 
 use node::{Error, Outage};
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
+use serve::Fate;
 use tokio::time::{sleep, timeout};
 use types::MemberId;
 
@@ -49,7 +50,8 @@ pub(crate) struct Forward {
 pub(crate) enum Repeat {
     /// Nothing changes. An attempt is therefore abandoned when the member that was asked loses leadership.
     Harmless,
-    /// The result may differ. An attempt is therefore never abandoned early.
+    /// The result may differ. An attempt is therefore never abandoned early, and after an attempt without an answer,
+    /// no error may say that the request has had no effect.
     Harmful,
 }
 
@@ -62,6 +64,7 @@ impl Forward {
         own: impl AsyncFn() -> Result<T, Error>,
         ask: impl Fn(&dyn AskLeader, MemberId) -> Asked<T>,
     ) -> Result<T, Reason> {
+        let is_unanswered = Cell::new(false);
         let attempts = async {
             loop {
                 match summary.leader() {
@@ -69,11 +72,16 @@ impl Forward {
                         return Err(Reason::NoLeader);
                     }
                     None => {}
-                    Some(leader) if leader == self.member_id => match own().await {
-                        Err(Error::NotPrimary | Error::NotLeader) => {}
-                        answer => return Ok(answer?),
-                    },
+                    Some(leader) if leader == self.member_id => {
+                        let before = is_unanswered.replace(true);
+                        let answer = own().await;
+                        is_unanswered.set(before);
+                        if !matches!(answer, Err(Error::NotPrimary | Error::NotLeader)) {
+                            return Ok(answer?);
+                        }
+                    }
                     Some(leader) => {
+                        let before = is_unanswered.replace(true);
                         let lost = async {
                             while repeat == Repeat::Harmful || summary.leader() == Some(leader) {
                                 sleep(LOOK).await;
@@ -81,6 +89,7 @@ impl Forward {
                         };
                         tokio::select! {
                             answer = ask(&*self.ask, leader) => if let Some(answer) = answer {
+                                is_unanswered.set(before);
                                 return answer;
                             },
                             () = lost => {}
@@ -90,11 +99,19 @@ impl Forward {
                 sleep(PAUSE).await;
             }
         };
-        match timeout(self.patience, attempts).await {
+        let answer = match timeout(self.patience, attempts).await {
             Ok(answer) => answer,
             Err(_) if summary.leader().is_none() => Err(Reason::NoLeader),
             Err(_) => Err(Reason::Timeout),
-        }
+        };
+        let is_in_doubt = repeat == Repeat::Harmful && is_unanswered.get();
+        answer.map_err(|reason| {
+            if is_in_doubt && reason.status().fate() != Fate::Unknown {
+                Reason::TimeoutConnectionLost
+            } else {
+                reason
+            }
+        })
     }
 }
 

@@ -88,7 +88,7 @@ pub(crate) async fn serve_as(
             let share = Rc::clone(&thread.net.share);
             let reply = types_of(method).1;
             match method.kind() {
-                Kind::Unary => answer::unary(running, reply, share).await,
+                Kind::Unary => answer::unary(running, reply, share, method.writes()).await,
                 Kind::ServerStream | Kind::BidiStream => {
                     let mut response = answer::stream(running, reply, share).await;
                     if method == Method::Snapshot {

@@ -159,6 +159,68 @@ macro_rules! methods {
 
 for_methods!(methods);
 
+impl Method {
+    /// Whether a call may change anything that its caller could observe. A login only creates a token, and a renewal
+    /// may be repeated at any time.
+    pub(crate) fn writes(self) -> bool {
+        use Method as M;
+        match self {
+            M::Put
+            | M::DeleteRange
+            | M::Txn
+            | M::Compact
+            | M::LeaseGrant
+            | M::LeaseRevoke
+            | M::MemberAdd
+            | M::MemberRemove
+            | M::MemberUpdate
+            | M::MemberPromote
+            | M::Alarm
+            | M::Defragment
+            | M::MoveLeader
+            | M::Downgrade
+            | M::AuthEnable
+            | M::AuthDisable
+            | M::UserAdd
+            | M::UserDelete
+            | M::UserChangePassword
+            | M::UserGrantRole
+            | M::UserRevokeRole
+            | M::RoleAdd
+            | M::RoleDelete
+            | M::RoleGrantPermission
+            | M::RoleRevokePermission
+            | M::Lock
+            | M::Unlock
+            | M::Campaign
+            | M::Proclaim
+            | M::Resign => true,
+            M::Range
+            | M::RangeStream
+            | M::Watch
+            | M::LeaseKeepAlive
+            | M::LeaseTimeToLive
+            | M::LeaseLeases
+            | M::MemberList
+            | M::Status
+            | M::Hash
+            | M::HashKv
+            | M::Snapshot
+            | M::AuthStatus
+            | M::Authenticate
+            | M::UserGet
+            | M::UserList
+            | M::RoleGet
+            | M::RoleList
+            | M::Leader
+            | M::Observe
+            | M::HealthCheck
+            | M::HealthWatch
+            | M::HealthList => false,
+        }
+    }
+}
+
 fn unknown(path: &str) -> Status {
     let Some((service, method)) = path.strip_prefix('/').and_then(|rest| rest.rsplit_once('/')) else {
         return Status::malformed_method(path);

@@ -8,7 +8,7 @@ use prost::{Message, Name};
 use proto::{EncodedPut, etcdserverpb::PutResponse};
 
 use crate::{
-    call::{Call, Form},
+    call::{Call, Failure, Form, Unproposed},
     errors::{Reason, Status},
     method::{Method, for_methods},
     port::Port,
@@ -18,6 +18,7 @@ use serve::{exchange::End, message};
 
 mod auth;
 mod claim;
+mod effects;
 mod election;
 mod follow;
 mod health;
@@ -43,12 +44,14 @@ pub(crate) async fn run(call: &mut Call) {
 /// Returns the status of a failed call.
 async fn dispatch(call: &mut Call) -> Result<(), End> {
     match call.method {
-        Method::Put => put(call).await,
+        Method::Put => put(call).await.map_err(|failure| call.end_of(failure)),
         Method::Range => range::range(call).await,
         Method::Txn => {
             let ops_max = call.thread.common.limits.txn_ops_max;
             let check = |request: &_| validate::txn(request, ops_max);
-            streamed(call, Form::txn(), check, Port::txn_streamed).await
+            let writes = |request: &_| !node::is_read_only(request);
+            let result = streamed(call, Form::txn(), check, writes, Port::txn_streamed).await;
+            result.map_err(|failure| call.end_of(failure))
         }
         // Boxed, because the futures of rare calls would otherwise enlarge the future of every frequent call.
         _ => Box::pin(dispatch_rare(call)).await,
@@ -108,13 +111,21 @@ async fn unary<Q: Message + Name + Default, P: Message, E: Into<Reason>>(
     check: impl FnOnce(&Q) -> Result<(), Reason>,
     run: impl AsyncFnOnce(&Port, Caller, Q) -> Result<P, E>,
 ) -> Result<(), End> {
-    let request = call.unary_request().await?;
-    call.admit(call.method == Method::Status)?;
-    let request = checked(request, check)?;
-    let caller = call.take_caller();
-    let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
-    let Some(framed) = call.answer(message::append, &answer.map_err(Into::into)?)? else { return Ok(()) };
-    Box::pin(call.send_framed(framed)).await
+    let result: Result<(), Failure> = async {
+        let unproposed = Unproposed::new();
+        let request = call.unary_request().await.map_err(|end| unproposed.refuse(end))?;
+        call.admit(call.method == Method::Status).map_err(|reason| unproposed.refuse(reason))?;
+        let request = checked(request, check).map_err(|reason| unproposed.refuse(reason))?;
+        let caller = call.take_caller();
+        let proposed = unproposed.propose();
+        let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
+        let reply = answer.map_err(|error| proposed.verdict(error))?;
+        let Some(framed) = call.answer(message::append, &reply)? else { return Ok(()) };
+        drop(reply);
+        Ok(Box::pin(call.send_framed(framed)).await?)
+    }
+    .await;
+    result.map_err(|failure| call.end_of(failure))
 }
 
 /// Like [`unary`], for a reply that may be too large for memory.
@@ -122,24 +133,33 @@ async fn streamed<Q: Message + Name + Default, P: Message>(
     call: &mut Call,
     form: Form<Q>,
     check: impl FnOnce(&Q) -> Result<(), Reason>,
+    writes: impl FnOnce(&Q) -> bool,
     run: impl AsyncFnOnce(&Port, Caller, Q) -> Result<Answered<P>, node::Error>,
-) -> Result<(), End> {
-    let request = call.unary_request_as(form).await?;
-    call.admit(false)?;
-    let request = checked(request, check)?;
+) -> Result<(), Failure> {
+    let unproposed = Unproposed::new();
+    let request = call.unary_request_as(form).await.map_err(|end| unproposed.refuse(end))?;
+    let check = |request: &Q| {
+        call.admit(false)?;
+        call.writes = writes(request);
+        check(request)
+    };
+    let request = checked(request, check).map_err(|reason| unproposed.refuse(reason))?;
     let caller = call.take_caller();
+    let proposed = unproposed.propose();
     let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
-    let framed = match answer.map_err(Reason::from)? {
+    let framed = match answer.map_err(|error| proposed.verdict(error))? {
         Answered::Whole(reply) => call.answer(message::append, &reply)?,
-        Answered::Streamed(body) => return Box::pin(call.send_body(body)).await,
+        Answered::Streamed(body) => return Ok(Box::pin(call.send_body(body)).await?),
     };
     let Some(framed) = framed else { return Ok(()) };
-    Box::pin(call.send_framed(framed)).await
+    Ok(Box::pin(call.send_framed(framed)).await?)
 }
 
 /// KV.DeleteRange.
 async fn delete_range(call: &mut Call) -> Result<(), End> {
-    streamed(call, Form::decoded(), validate::delete_range, Port::delete_range_streamed).await
+    let result =
+        streamed(call, Form::decoded(), validate::delete_range, |_| true, Port::delete_range_streamed).await;
+    result.map_err(|failure| call.end_of(failure))
 }
 
 /// Returns a request if it is valid. Handlers do not inspect their requests themselves, because a borrowed value would
@@ -150,13 +170,16 @@ fn checked<Q>(request: Q, check: impl FnOnce(&Q) -> Result<(), Reason>) -> Resul
 }
 
 /// KV.Put.
-async fn put(call: &mut Call) -> Result<(), End> {
-    let put = call.unary_request_as(Form::encoded_put()).await?;
-    let answer = propose(call, put)?;
+async fn put(call: &mut Call) -> Result<(), Failure> {
+    let unproposed = Unproposed::new();
+    let put = call.unary_request_as(Form::encoded_put()).await.map_err(|end| unproposed.refuse(end))?;
+    let answer = propose(call, put).map_err(|reason| unproposed.refuse(reason))?;
+    let proposed = unproposed.propose();
     let answer = call.exchange.wait(pin!(answer)).await?;
-    let Some(framed) = call.answer(append_put, &answer.map_err(Reason::from)?)? else { return Ok(()) };
+    let framed = call.answer(append_put, &answer.map_err(|error| proposed.verdict(error))?)?;
+    let Some(framed) = framed else { return Ok(()) };
     // Boxed, because this future would otherwise enlarge the future of every call.
-    Box::pin(call.send_framed(framed)).await
+    Ok(Box::pin(call.send_framed(framed)).await?)
 }
 
 /// Sends a put to the member. The message is neither decoded nor shared: it is copied into the raft entry, and then

@@ -6,6 +6,7 @@ mod bench;
 mod client;
 mod counts;
 mod fake;
+mod fates;
 mod floods;
 mod flow;
 mod forwarding;

@@ -173,6 +173,8 @@ impl Call {
             trail,
             hold,
             cost,
+            overdraft: None,
+            writes: method.writes(),
             needs_leader: head.needs_leader,
             api_version: *api_version,
             gather: head.gather,

@@ -58,7 +58,7 @@ impl Call {
         let (len, encoding) = (reply.encoded_len(), self.exchange.encoding());
         let at_once = !message::is_compressed(len, encoding) && self.takes_answer(PREFIX_LEN + len);
         if at_once {
-            self.hold_bytes(PREFIX_LEN + len)?;
+            self.hold_reply(PREFIX_LEN + len)?;
         }
         let late = self.late();
         let (trail, remote) = (self.trail.as_deref(), &self.remote);
@@ -76,7 +76,7 @@ impl Call {
         }
         let framed = message::frame(reply, encoding, look)?;
         self.count_sent(framed.len() - PREFIX_LEN);
-        self.hold_bytes(framed.len())?;
+        self.hold_reply(framed.len())?;
         Ok(Some(framed))
     }
 
@@ -123,7 +123,7 @@ impl Call {
             trail.answered(&framed[PREFIX_LEN..]);
         }
         self.count_sent(len);
-        self.hold_bytes(framed.len())?;
+        self.hold_reply(framed.len())?;
         self.exchange.answer(framed.len(), |out| out.extend_from_slice(&framed))?;
         self.thread.spare.set(framed);
         Ok(None)
@@ -164,14 +164,14 @@ impl Call {
         }
         self.count_sent(total);
         if left == 0 {
-            self.hold_bytes(first.len())?;
+            self.hold_reply(first.len())?;
             // Released before the client has read the reply, which may take long.
             drop(body);
             return self.send_in_time(first.into(), true).await;
         }
         // Up to three pieces are in memory: one here, one on its way to the client, and one that is being
         // read from the store.
-        self.hold_bytes(3 * PIECE)?;
+        self.hold_reply(3 * PIECE)?;
         self.send_in_time(first.into(), false).await?;
         let mut left_at_yield = left;
         while left > 0 {

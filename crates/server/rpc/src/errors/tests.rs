@@ -1,5 +1,7 @@
 use std::collections::BTreeMap;
 
+use serve::Fate;
+
 use super::{Code, Reason, Status};
 
 /// For each row that can end a call: symbol → (gRPC code, text).
@@ -47,4 +49,53 @@ fn codes_are_numbered() {
 fn unnamed_reasons_are_unknown() {
     let status = Reason::Other("storage: page 7".into()).status();
     assert_eq!(status, Status::new(Code::Unknown, "storage: page 7"));
+}
+
+#[test]
+fn no_error_of_a_write_that_may_take_effect_says_otherwise() {
+    use node::Error;
+    for error in [
+        Error::AppliedButSortTooLarge,
+        Error::AppliedButRowsGone,
+        Error::LeaderChanged,
+        Error::Timeout,
+        Error::TimeoutLeaderFailure,
+        Error::TimeoutConnectionLost,
+        Error::TimeoutWaitApplied,
+        Error::TimeoutLeaderTransfer,
+        Error::Stopped,
+        Error::Storage("page 7".into()),
+    ] {
+        assert!(!error.has_no_effect(), "{error}");
+        let reason = Reason::from(error);
+        for status in [reason.status(), reason.through_client().status()] {
+            assert_eq!(status.fate(), Fate::Unknown, "{status:?}");
+        }
+    }
+    for error in [Error::TooManyRequests, Error::ProposalDropped, Error::NoLeader] {
+        assert_eq!(Reason::from(error).status().fate(), Fate::NotExecuted);
+    }
+    for error in [Error::SortTooLarge, Error::KeptValuesTooLarge { bytes_max: 1 }, Error::InvalidToken] {
+        assert_eq!(Reason::from(error).status().fate(), Fate::Rejected);
+    }
+}
+
+#[test]
+fn the_manual_lists_the_fates_of_the_contract() {
+    let contract = include_str!("../../../../../contract/fates.tsv");
+    let mut listed = Vec::new();
+    for row in contract.lines().skip(1) {
+        let [kind, value, fate] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
+        let shown = if kind == "code" { Code::ALL[value.parse::<usize>().unwrap()].name() } else { value };
+        listed.push((fate, shown));
+    }
+    let mut shown = Vec::new();
+    for line in include_str!("../../../../../docs/clients.md").lines() {
+        if let ["", fate @ (" not executed " | " unknown " | " rejected "), errors, _, ""] =
+            line.split('|').collect::<Vec<_>>()[..]
+        {
+            shown.extend(errors.split('`').skip(1).step_by(2).map(|error| (fate.trim(), error)));
+        }
+    }
+    assert_eq!(shown, listed);
 }

@@ -20,7 +20,7 @@ use super::{InTime, errors};
 use crate::errors::{Code, Status};
 use serve::{
     Running, Streamed,
-    budget::{Hold, Share},
+    budget::{Hold, Overdraft, Share},
     message::PREFIX_LEN,
 };
 
@@ -28,9 +28,15 @@ use serve::{
 /// call fails, the client gets the error.
 const SMALL: usize = 32 << 10;
 
-/// The answer to a call with one reply.
-pub(super) async fn unary(running: Running, reply: Type, share: Rc<Share>) -> Response<Streamed> {
+/// The answer to a call with one reply. If the call `writes`, a reply means that it can no longer be refused.
+pub(super) async fn unary(
+    running: Running,
+    reply: Type,
+    share: Rc<Share>,
+    writes: bool,
+) -> Response<Streamed> {
     let mut flow = Flow::new(running, reply, Style::Message, share);
+    flow.writes = writes;
     let end = loop {
         if flow.ready.len() >= SMALL {
             break None;
@@ -117,6 +123,9 @@ struct Flow {
     share: Rc<Share>,
     /// Memory reserved for `ready` and for the writer's buffer.
     hold: Option<Hold>,
+    /// Whether the reply is that of a write, which may overdraw the budget.
+    writes: bool,
+    overdraft: Option<Box<Overdraft>>,
     over: bool,
 }
 
@@ -133,6 +142,8 @@ impl Flow {
             messages: 0,
             share,
             hold: None,
+            writes: false,
+            overdraft: None,
             over: false,
         }
     }
@@ -148,7 +159,8 @@ impl Flow {
             };
         }
         if !self.hold(JSON_FACTOR * part.len()) {
-            return Poll::Ready(Err(Some(Status::over_budget())));
+            let status = if self.writes { Status::reply_lost() } else { Status::over_budget() };
+            return Poll::Ready(Err(Some(status)));
         }
         let translated = self.translate(part);
         self.hold(0);
@@ -207,6 +219,7 @@ impl Flow {
         let held = self.writer.as_ref().map_or(0, |(writer, _)| writer.held());
         let bytes = self.ready.capacity() + held + more;
         self.share.hold_in(&mut self.hold, bytes)
+            || (self.writes && self.share.overdraw(&mut self.overdraft, bytes))
     }
 
     /// Whether the buffered bytes should be sent now.
@@ -263,6 +276,18 @@ mod tests {
         use prost::Message;
         let reply = proto::etcdserverpb::WatchResponse { watch_id, ..Default::default() }.encode_to_vec();
         [&[0][..], &(reply.len() as u32).to_be_bytes(), &reply].concat()
+    }
+
+    #[tokio::test]
+    async fn a_lack_of_memory_for_json_refuses_only_reads() {
+        for (writes, http) in [(false, 429), (true, 503)] {
+            let replies = Rc::new(ReplyBuffer::default());
+            replies.put(framed(0).into());
+            replies.end(Some(Status::OK));
+            let running = Running::new(Box::pin(async {}), replies);
+            let (_, reply) = proto::json::method("/etcdserverpb.KV/Put").unwrap();
+            assert_eq!(unary(running, reply, Share::new(Budget::new(0)), writes).await.status(), http);
+        }
     }
 
     /// Each reply is sent as one chunk, however its parts arrive.

@@ -13,7 +13,10 @@ use std::{
 use bytes::Bytes;
 use proto::etcdserverpb::{TxnRequest, TxnResponse};
 
-use super::inner::{Inner, REQUEST_COPIES, claimed_at};
+use super::{
+    effects::Effects,
+    inner::{Inner, REQUEST_COPIES, claimed_at},
+};
 use crate::errors::Reason;
 
 impl Inner {
@@ -83,9 +86,9 @@ impl Claim {
     /// Removes the key, if possible.
     pub(super) async fn give_up(mut self) {
         self.kept = true;
-        // An error here does not help the caller, who gets the original error. The lease will remove the key
-        // in any case.
-        let _ = self.inner.remove(self.key.clone(), self.revision).await;
+        // If this fails, the caller is told that the key may exist. The lease will remove it.
+        let is_gone = self.inner.remove(self.key.clone(), self.revision).await.is_ok();
+        self.inner.effects.set(if is_gone { Effects::Harmless } else { Effects::Key });
     }
 }
 

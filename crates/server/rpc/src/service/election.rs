@@ -19,7 +19,7 @@ use super::{
     inner::{self, Inner, Prefix},
 };
 use crate::{call::Call, errors::Reason};
-use serve::exchange::End;
+use serve::{Fate, exchange::End};
 
 /// Number of copies of each watch frame in memory: the frame itself, and the message to the observer.
 const FRAME_COPIES: usize = 2;
@@ -46,8 +46,14 @@ pub(super) async fn campaign(call: &mut Call) -> Result<(), End> {
         }
         let claim = Claim::new(&inner, key.clone(), rev);
         let won = inner.wait_for_older(&prefix, rev).await;
-        // From now on, the key exists as long as its lease.
-        claim.keep();
+        match &won {
+            // A candidate that is refused must not become the leader.
+            Err(reason) if reply.succeeded && reason.status().fate() != Fate::Unknown => {
+                claim.give_up().await;
+            }
+            // From now on, the key exists as long as its lease.
+            Ok(()) | Err(_) => claim.keep(),
+        }
         won?;
         Ok(CampaignResponse { header: reply.header, leader: Some(LeaderKey { name, key, rev, lease }) })
     })

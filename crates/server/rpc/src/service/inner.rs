@@ -5,7 +5,7 @@
 //! `name "/"`, the key with the smallest create revision holds the lock or is the leader. Every other key waits for its
 //! predecessor to be deleted.
 
-use std::{pin::pin, rc::Rc};
+use std::{cell::Cell, pin::pin, rc::Rc};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use node::Caller;
@@ -21,8 +21,16 @@ use proto::{
     mvccpb::KeyValue,
 };
 
-use super::follow::{News, Watching};
-use crate::{call::Call, errors::Reason, thread::Thread, validate};
+use super::{
+    effects::Effects,
+    follow::{News, Watching},
+};
+use crate::{
+    call::{Call, Failure, Unproposed},
+    errors::Reason,
+    thread::Thread,
+    validate,
+};
 use serve::exchange::End;
 
 /// TTL of the lease that is granted when a request has none, in seconds. It is never renewed.
@@ -44,12 +52,22 @@ pub(super) async fn unary<Q: Message + Name + Default, P: Message>(
     call: &mut Call,
     run: impl AsyncFnOnce(Inner, Q) -> Result<P, Reason>,
 ) -> Result<(), End> {
-    let request: Q = call.unary_request().await?;
-    call.admit(false)?;
-    call.hold_bytes(WAITING_BYTES + REQUEST_COPIES * request.encoded_len())?;
-    let inner = Inner::of(call);
-    let reply = call.exchange.wait(pin!(run(inner, request))).await?.map_err(Reason::through_client)?;
-    call.send(&reply).await
+    let result: Result<(), Failure> = async {
+        let unproposed = Unproposed::new();
+        let request: Q = call.unary_request().await.map_err(|end| unproposed.refuse(end))?;
+        call.admit(false).map_err(|reason| unproposed.refuse(reason))?;
+        let bytes = WAITING_BYTES + REQUEST_COPIES * request.encoded_len();
+        call.hold_bytes(bytes).map_err(|status| unproposed.refuse(status))?;
+        let inner = Inner::of(call);
+        let effects = Rc::clone(&inner.effects);
+        let proposed = unproposed.propose();
+        let answer = call.exchange.wait(pin!(run(inner, request))).await?;
+        let reply =
+            answer.map_err(|reason| proposed.verdict(effects.get().error(reason).through_client()))?;
+        Ok(call.send(&reply).await?)
+    }
+    .await;
+    result.map_err(|failure| call.end_of(failure))
 }
 
 /// Like [`unary`], for a method that may wait indefinitely. A stopping server does not wait for it.
@@ -66,11 +84,13 @@ pub(super) async fn waiting<Q: Message + Name + Default, P: Message>(
 pub(super) struct Inner {
     pub(super) thread: Rc<Thread>,
     caller: Caller,
+    /// What the call has written so far. Each method that writes raises it.
+    pub(super) effects: Rc<Cell<Effects>>,
 }
 
 impl Inner {
     pub(super) fn of(call: &mut Call) -> Inner {
-        Inner { thread: Rc::clone(&call.thread), caller: call.take_caller() }
+        Inner { thread: Rc::clone(&call.thread), caller: call.take_caller(), effects: Rc::default() }
     }
 
     /// The same caller, identified by the user name instead of the token, which may expire. Must only be used
@@ -86,7 +106,7 @@ impl Inner {
             Some(user) => Caller { common_name: Some(user), ..Caller::default() },
             None => self.caller.clone(),
         };
-        Inner { thread: Rc::clone(&self.thread), caller }
+        Inner { thread: Rc::clone(&self.thread), caller, effects: Rc::clone(&self.effects) }
     }
 
     /// The lease in the request, or a new one.
@@ -95,12 +115,19 @@ impl Inner {
             return Ok(brought);
         }
         let request = pb::LeaseGrantRequest { ttl: LEASE_TTL_SECS, id: 0 };
-        Ok(self.thread.member.port.lease_grant(self.caller.clone(), request).await?.id)
+        let granted = self.thread.member.port.lease_grant(self.caller.clone(), request).await?;
+        self.effects.set(Effects::Harmless);
+        Ok(granted.id)
     }
 
+    /// Runs a transaction that writes only if its compares succeed.
     pub(super) async fn txn(&self, request: TxnRequest) -> Result<pb::TxnResponse, Reason> {
         validate::txn(&request, self.thread.common.limits.txn_ops_max)?;
-        Ok(self.thread.member.port.txn(self.caller.clone(), request).await?)
+        let reply = self.thread.member.port.txn(self.caller.clone(), request).await?;
+        if reply.succeeded {
+            self.effects.set(Effects::Key);
+        }
+        Ok(reply)
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<pb::DeleteRangeResponse, Reason> {

@@ -8,6 +8,7 @@ use proto::{
 
 use super::{
     claim::Claim,
+    effects::Effects,
     inner::{self, Inner, Prefix},
 };
 use crate::{call::Call, errors::Reason};
@@ -53,7 +54,11 @@ async fn acquire(
             claim.keep();
             // The key may have been deleted meanwhile. A new key with the same name is not the oldest.
             let held = now.kvs.first().is_some_and(|row| row.create_revision == revision);
-            if held { Ok(now.header) } else { Err(Reason::SessionExpired) }
+            if held {
+                return Ok(now.header);
+            }
+            inner.effects.set(Effects::Harmless);
+            Err(Reason::SessionExpired)
         }
         Err(reason) => {
             claim.give_up().await;

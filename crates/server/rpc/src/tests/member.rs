@@ -17,32 +17,40 @@ pub(super) struct Running {
     _dir: tempfile::TempDir,
 }
 
-fn front(member: &node::RunningMember) -> Server {
+fn front(member: &node::RunningMember, setup: super::Setup) -> Server {
     let handle = member.handle();
-    let super::Setup { listen, config } = config();
+    let super::Setup { listen, config } = setup;
     serve(config, open(&listen).unwrap(), move || MemberClient::new(&handle)).unwrap()
 }
 
 impl Running {
     pub(super) fn start() -> Running {
+        Running::start_with(config())
+    }
+
+    pub(super) fn start_with(setup: super::Setup) -> Running {
         let dir = tempfile::tempdir().unwrap();
         let mut settings = node::Config::new("m1", dir.path());
         settings.tick = Duration::from_millis(5);
         let member = node::start(settings, Arc::new(vfs::RealDisk)).unwrap();
         assert!(member.wait_published(Duration::from_secs(10)));
-        let server = front(&member);
+        let server = front(&member, setup);
         Running { server, member, _dir: dir }
     }
 
     /// Stops the server, and starts another one for the same member.
     pub(super) async fn serve_again(&mut self) {
-        let old = std::mem::replace(&mut self.server, front(&self.member));
+        let old = std::mem::replace(&mut self.server, front(&self.member, config()));
         tokio::task::spawn_blocking(move || old.shutdown(Duration::from_secs(5))).await.unwrap();
     }
 
-    pub(super) async fn client(&self) -> Client {
+    pub(super) fn port(&self) -> u16 {
         let Bound::Tcp(address) = self.server.addresses()[0] else { panic!("a TCP listener") };
-        Client::tcp(address.port(), h2::client::Builder::new()).await
+        address.port()
+    }
+
+    pub(super) async fn client(&self) -> Client {
+        Client::tcp(self.port(), h2::client::Builder::new()).await
     }
 
     pub(super) async fn stop(self) {
