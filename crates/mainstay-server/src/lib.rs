@@ -36,6 +36,7 @@ mod life;
 mod lookout;
 mod maintenance;
 mod member;
+mod memory;
 mod network;
 mod others;
 mod pause;

@@ -124,7 +124,7 @@ fn node(settings: &Settings) -> node::Config {
         backend_busy_interval: storage.backend_busy_interval,
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
-        work_limits: work_limits(os::memory::limit()),
+        work_limits: work_limits(crate::memory::limit()),
         compaction_batch_limit: size(compaction.batch_limit),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
@@ -208,7 +208,7 @@ fn network(settings: &Settings) -> Network {
             txn_ops_max: size(settings.limits.txn_ops_max),
             streams_max: settings.limits.streams_max,
             connections_max: connections_max(),
-            bytes_in_flight_max: bytes_in_flight_max(os::memory::limit()),
+            bytes_in_flight_max: bytes_in_flight_max(crate::memory::limit()),
             peer_write_timeout: settings.raft.write_timeout,
             ..rpc::Limits::default()
         },
