@@ -4,7 +4,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use types::raft::{Entry, EntryKind};
 
 use crate::{
-    check::{Checked, fates::Fate, violation},
+    check::{Checked, fates::WriteId, violation},
     world::World,
 };
 
@@ -41,6 +41,11 @@ impl World {
                 figures.revision, figures.compacted, figures.applied
             ));
         }
+        if figures.renews_leases && figures.leader == id && figures.applied_term != figures.term {
+            return violation(format!(
+                "{id:x} renews leases before it has applied the entries of earlier terms"
+            ));
+        }
         self.raft.stands(id, figures)
     }
 
@@ -57,12 +62,12 @@ impl World {
         };
         let id = request.header.as_ref().map_or(0, |header| header.id);
         self.raft.proposal(id, entry.index)?;
-        if let Some(put) = &request.put {
-            self.fates.learn(put, Fate::Applied)?;
-        }
+        let put = request.put.as_ref().and_then(WriteId::of_put);
+        let write = put.or_else(|| request.txn.as_ref().and_then(WriteId::of_txn));
+        let revision = self.history.model.revision;
         for lease in self.history.model.take(entry.index, Some(request)) {
             self.leases.revoked(lease, self.now)?;
         }
-        Ok(())
+        write.map_or(Ok(()), |write| self.fates.applied(write, self.history.model.revision > revision))
     }
 }

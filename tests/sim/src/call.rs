@@ -1,8 +1,14 @@
 //! Calls of clients: requests, answers, and how both pass through a member's port.
 
-use std::{future::Future, pin::Pin};
+use std::{
+    cell::Cell,
+    future::{Future, poll_fn},
+    pin::Pin,
+    rc::Rc,
+    task::Poll,
+};
 
-use node::{AuthCall, AuthReply, Caller, Claims, Error, Port, Subject};
+use node::{Answered, AuthCall, AuthReply, Caller, Claims, Error, Port, Subject};
 use prost::Message;
 use proto::etcdserverpb::{
     self as pb, ResponseOp, alarm_request::AlarmAction, request_op::Request as OpRequest,
@@ -87,15 +93,39 @@ pub(crate) type Outcome = Result<Answer, Error>;
 /// A call in progress.
 pub(crate) type Pending = Pin<Box<dyn Future<Output = Outcome>>>;
 
+/// A client that does not read the rows of a large reply before a certain time.
+#[derive(Clone, Debug)]
+pub(crate) struct SlowReader {
+    pub(crate) reads_at: u64,
+    /// Set at that time. The call must then be polled.
+    pub(crate) reads: Rc<Cell<bool>>,
+}
+
+async fn wait_for(reader: Option<SlowReader>) {
+    let reads = || reader.as_ref().is_none_or(|reader| reader.reads.get());
+    poll_fn(|_| if reads() { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+async fn collect<P: Message + Default>(reply: Answered<P>, reader: Option<SlowReader>) -> Result<P, Error> {
+    if matches!(reply, Answered::Streamed(_)) {
+        wait_for(reader).await;
+    }
+    reply.collect().await
+}
+
 /// Calls a member.
-pub(crate) fn call(port: Port, who: &Who, ask: Ask) -> Pending {
+pub(crate) fn call(port: Port, who: &Who, ask: Ask, reader: Option<SlowReader>) -> Pending {
     let caller = who.caller();
     Box::pin(async move {
         Ok(match ask {
             Ask::Put(request) => Answer::Put(port.put(caller, request).await?),
-            Ask::Delete(request) => Answer::Delete(port.delete_range(caller, request).await?),
-            Ask::Txn(request) => Answer::Txn(port.txn(caller, request).await?),
-            Ask::Range(request) => Answer::Range(range(&port, caller, request).await?),
+            Ask::Delete(request) => {
+                Answer::Delete(collect(port.delete_range_streamed(caller, request).await?, reader).await?)
+            }
+            Ask::Txn(request) => {
+                Answer::Txn(collect(port.txn_streamed(caller, request).await?, reader).await?)
+            }
+            Ask::Range(request) => Answer::Range(range(&port, caller, request, reader).await?),
             Ask::Compact(request) => Answer::Compact(port.compact(caller, request).await?),
             Ask::Grant(request) => Answer::Grant(port.lease_grant(caller, request).await?),
             Ask::Revoke(request) => Answer::Revoke(port.lease_revoke(caller, request).await?),
@@ -116,8 +146,16 @@ pub(crate) fn call(port: Port, who: &Who, ask: Ask) -> Pending {
 /// Size of the pieces of a large answer, in bytes.
 const PIECE_BYTES: usize = 64 << 10;
 
-async fn range(port: &Port, caller: Caller, request: pb::RangeRequest) -> Result<pb::RangeResponse, Error> {
+async fn range(
+    port: &Port,
+    caller: Caller,
+    request: pb::RangeRequest,
+    reader: Option<SlowReader>,
+) -> Result<pb::RangeResponse, Error> {
     let mut reply = port.range(caller, request).await?;
+    if !reply.is_complete() {
+        wait_for(reader).await;
+    }
     let mut bytes = Vec::with_capacity(reply.encoded_len());
     while let Some(piece) = reply.next_piece(PIECE_BYTES).await? {
         bytes.extend_from_slice(&piece);
@@ -224,6 +262,11 @@ impl Ask {
             Ask::Members(_) | Ask::Add(_) | Ask::Promote(_) | Ask::Remove(_) => true,
             _ => false,
         }
+    }
+
+    /// Whether it only reads keys.
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self, Ask::Range(_)) || matches!(self, Ask::Txn(txn) if node::is_read_only(txn))
     }
 
     /// The name of its kind, for counters.

@@ -1,10 +1,12 @@
 //! Clients: which of them calls which member, and what happens with the answers.
 
+use std::rc::Rc;
+
 use crate::{
     backups::BACKUP,
     caches::CACHES,
-    call::{Answer, Ask, Outcome, Who, call},
-    check::fates::Fate,
+    call::{Answer, Ask, Outcome, SlowReader, Who, call},
+    check::fates::WriteId,
     load::Seen,
     lockers::LOCKERS,
     machine::{Life, OpenCall},
@@ -21,6 +23,8 @@ const BURST: u64 = 12;
 const BURST_EVERY: u64 = 100;
 /// Longest mean pause while a member restarts repeatedly.
 const HURRY: u64 = 200 * MILLIS;
+/// A member drops the rows of a reply after a minute without a read. This allows for the fastest clock.
+const READ_PAUSE_TOLERATED: u64 = 55 * SECOND;
 
 impl World {
     /// Schedules the first call of each client and the first stream of each watcher.
@@ -79,10 +83,12 @@ impl World {
             self.move_watcher();
         }
         if let Ask::KeepAlive(_) | Ask::MoveLeader(_) = &ask
-            && let Some(leader) = self.leader()
+            && let leaders = self.leaders()
+            && !leaders.is_empty()
         {
-            // Only a leader answers these calls. Followers forward them, but that code is outside of the core.
-            place = leader;
+            // Only a leader answers these calls. Followers forward them, but that code is outside of the core. Behind
+            // a balancer, a client reaches the old and the new leader in any order.
+            place = *self.load.random.pick(&leaders);
         }
         if let Ask::Revoke(request) = &ask {
             self.leases.revoke_asked(request.id);
@@ -92,10 +98,18 @@ impl World {
 
     /// A member that considers itself the leader.
     pub(crate) fn leader(&self) -> Option<usize> {
-        self.machines.iter().position(|machine| {
-            let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
-            figures.is_some_and(|figures| figures.leader == machine.id.0)
-        })
+        (0..self.machines.len()).find(|place| self.believes_to_lead(*place))
+    }
+
+    /// All members that consider themselves the leader.
+    pub(crate) fn leaders(&self) -> Vec<usize> {
+        (0..self.machines.len()).filter(|place| self.believes_to_lead(*place)).collect()
+    }
+
+    fn believes_to_lead(&self, place: usize) -> bool {
+        let machine = &self.machines[place];
+        let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
+        figures.is_some_and(|figures| figures.leader == machine.id.0)
     }
 
     /// A member that is more likely than others to return outdated data: one that still considers itself the
@@ -146,9 +160,36 @@ impl World {
         };
         let applied = self.raft.applied_by(self.machines[place].id.0);
         let called = self.history.called(&ask, self.now, applied);
+        let reader = self.slow_reader(client, place, &ask);
         let Some(life) = &mut self.machines[place].life else { return };
-        let pending = call(life.port.clone(), &who, ask.clone());
-        life.calls.push(OpenCall { client, who, ask, called, pending });
+        let pending = call(life.port.clone(), &who, ask.clone(), reader.clone());
+        life.calls.push(OpenCall { client, who, ask, called, pending, reader });
+        life.wake();
+        self.poll(place);
+        self.touch(place);
+    }
+
+    /// Decides whether a client reads the reply to this call late, and when.
+    fn slow_reader(&mut self, client: usize, place: usize, ask: &Ask) -> Option<SlowReader> {
+        let has_rows = matches!(ask, Ask::Range(_) | Ask::Txn(_) | Ask::Delete(_));
+        if !(self.options.slow_readers
+            && client < self.options.clients
+            && has_rows
+            && self.load.random.one_in(10))
+        {
+            return None;
+        }
+        let reads_at = self.now + *self.load.random.pick(&[SECOND, 10 * SECOND, 70 * SECOND]);
+        self.heap.plan(reads_at, Event::Readers { place });
+        Some(SlowReader { reads_at, reads: Rc::default() })
+    }
+
+    /// Lets the slow clients of a member read, if their time has come or the run is ending.
+    pub(crate) fn release_readers(&mut self, place: usize) {
+        let Some(life) = &self.machines[place].life else { return };
+        for reader in life.calls.iter().filter_map(|open| open.reader.as_ref()) {
+            reader.reads.set(self.settling || reader.reads_at <= self.now);
+        }
         life.wake();
         self.poll(place);
         self.touch(place);
@@ -166,7 +207,7 @@ impl World {
     }
 
     fn answered(&mut self, place: usize, open: OpenCall, outcome: Outcome) {
-        let OpenCall { client, who, ask, mut called, .. } = open;
+        let OpenCall { client, who, ask, mut called, reader, .. } = open;
         let shown = outcome.as_ref().map_or(-1, Answer::revision);
         self.trace.note(self.now, "answer", &[place as u64, client as u64, shown as u64]);
         self.count(if outcome.is_ok() { ask.name() } else { "call failed" });
@@ -185,6 +226,12 @@ impl World {
             && self.was_full(called.at)
         {
             self.count("refused for lack of space");
+        } else if let Err(node::Error::Rejected(node::Rejection::Compacted)) = &outcome
+            && ask.is_read()
+            && reader.is_some()
+            && self.now - called.at >= READ_PAUSE_TOLERATED
+        {
+            self.count("slow read dropped");
         } else {
             let checked = self.history.answered(&who, &ask, called, &outcome);
             self.judge(checked);
@@ -204,11 +251,11 @@ impl World {
             {
                 self.leases.promised(renewed.id, renewed.ttl, called.at);
             }
-            (Ask::Put(put), Err(node::Error::NoLeader)) if client < self.options.clients => {
-                self.count("put refused without a leader");
-                let checked = self.fates.learn(put, Fate::Refused);
+            (Ask::KeepAlive(_), Ok(Answer::KeepAlive(renewed))) if renewed.ttl > 0 => {
+                let checked = self.leases.promised_after_end(renewed.id, renewed.ttl, called.at);
                 self.judge(checked);
             }
+            (_, Err(error)) if client < self.options.clients => self.write_failed(&ask, error),
             _ => {}
         }
         if client == PROBE {
@@ -226,6 +273,26 @@ impl World {
             let think = self.load.random.around(think);
             let think = if self.follow_up(client, &ask, &outcome) { think.min(MILLIS) } else { think };
             self.heap.plan(self.now + think, Event::Client { client });
+        }
+    }
+
+    fn write_failed(&mut self, ask: &Ask, error: &node::Error) {
+        match error {
+            node::Error::NoLeader if matches!(ask, Ask::Put(_)) => self.count("put refused without a leader"),
+            node::Error::TooManyRequests => self.count("refused for lack of memory"),
+            node::Error::AppliedButRowsGone | node::Error::AppliedButSortTooLarge => {
+                self.count("reply of a write lost");
+            }
+            _ => {}
+        }
+        let id = match ask {
+            Ask::Put(put) => WriteId::of_put(put),
+            Ask::Txn(txn) => WriteId::of_txn(txn),
+            _ => None,
+        };
+        if let Some(id) = id.filter(|_| error.has_no_effect()) {
+            let checked = self.fates.refused(id, error);
+            self.judge(checked);
         }
     }
 

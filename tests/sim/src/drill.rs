@@ -44,8 +44,11 @@ impl World {
     /// Runs a drill, if the failover guarantees apply to this cluster.
     pub(crate) fn drill(&mut self) -> Checked {
         let options = &self.options;
-        let is_plain =
-            options.pre_vote && !options.mixed && !options.membership && options.delay <= DELAY_MAX;
+        let is_plain = options.pre_vote
+            && !options.mixed
+            && !options.membership
+            && options.delay <= DELAY_MAX
+            && !options.small_memory;
         let is_whole = self.machines.len() == options.members && self.machines.iter().all(Machine::is_well);
         let Some(leader) = self.leader().filter(|_| is_plain && is_whole && options.members >= 3) else {
             return Ok(());
@@ -103,11 +106,21 @@ impl World {
                     election,
                     true,
                 )?;
+                let renewal = || Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE });
+                // This confirms the leader, which then renews alone for a while.
+                self.expect(trouble, &[leader], [renewal()], election, true)?;
                 self.isolate(leader, 10 * timeout);
                 others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
-                // Keep renewing at the old leader. The lease checker verifies every TTL that this leader confirms.
+                // Renew once at the new leader, and keep renewing at the old one. The lease checker verifies every TTL
+                // that they confirm.
+                let mut has_asked_successor = false;
                 for _ in 0..2 * timeout / tick {
-                    self.probe(leader, Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE }));
+                    let successor = self.leaders().into_iter().find(|place| *place != leader);
+                    if let Some(successor) = successor.filter(|_| !has_asked_successor) {
+                        has_asked_successor = true;
+                        self.probe(successor, renewal());
+                    }
+                    self.probe(leader, renewal());
                     self.run_until(self.now + tick)?;
                 }
                 self.run_until(self.now + 2 * timeout + 2 * SECOND)?;

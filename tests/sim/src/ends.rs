@@ -6,6 +6,7 @@ use vfs::CrashPlan;
 use crate::{
     check::violation,
     damage::Hurt,
+    fault_kind::FaultKind,
     machine::Life,
     options::SECOND,
     world::{Event, World},
@@ -28,6 +29,9 @@ impl World {
         let givers = self.bring_givers(place);
         let machine = &mut self.machines[place];
         self.trace.note(self.now, "start", &[place as u64]);
+        if self.options.faults.contains(&FaultKind::ClockJump) && life_seed.is_multiple_of(4) {
+            machine.reset_wall_clock(self.now);
+        }
         match opened.and_then(|()| machine.start(self.now, life_seed)) {
             Ok(()) => {
                 machine.damages.clear();
@@ -35,7 +39,6 @@ impl World {
                 let machine = &mut self.machines[place];
                 let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
                 let id = machine.id.0;
-                self.raft.forget_ids_from(id, machine.unix_ms(self.now));
                 if let Some(figures) = figures {
                     let checked = self.raft.started(id, &figures);
                     self.judge(checked);

@@ -18,7 +18,7 @@ use types::{MemberId, Moment};
 use vfs::{Disk, SimDisk};
 
 use crate::{
-    call::{Ask, Outcome, Pending, Who},
+    call::{Ask, Outcome, Pending, SlowReader, Who},
     check::history::Called,
     damage::{Damage, Hurt},
     encryption::KeyService,
@@ -39,6 +39,8 @@ pub(crate) struct Machine {
     pub(crate) config: Config,
     /// See [`Options::small_steps`].
     pub(crate) small_steps: bool,
+    /// See [`Options::small_memory`].
+    small_memory: bool,
     /// The original flags, saved while `config` holds those for replacing a lost member.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
@@ -56,6 +58,8 @@ pub(crate) struct Machine {
     pub(crate) drift: i64,
     /// Error of its wall clock in milliseconds.
     pub(crate) wall_off: i64,
+    /// What its wall clock showed at the last start.
+    started_unix_ms: Option<u64>,
     /// The end of the current or last pause of the machine.
     pub(crate) paused_until: u64,
     /// The time until which its disk finishes no operation.
@@ -126,6 +130,8 @@ pub(crate) struct OpenCall {
     pub(crate) ask: Ask,
     pub(crate) called: Called,
     pub(crate) pending: Pending,
+    /// `None` if the client reads its reply at once.
+    pub(crate) reader: Option<SlowReader>,
 }
 
 /// A watch stream with one watcher.
@@ -173,6 +179,7 @@ impl Machine {
         };
         Machine {
             small_steps: options.small_steps && options.keys <= SMALL_STEPS_KEYS_MAX,
+            small_memory: options.small_memory,
             name,
             config,
             flags: None,
@@ -185,6 +192,7 @@ impl Machine {
             endpoint: Endpoint::default(),
             drift: 0,
             wall_off: 0,
+            started_unix_ms: None,
             paused_until: 0,
             stalled_until: 0,
             slow_disk: (0, 0),
@@ -220,6 +228,7 @@ impl Machine {
     /// Starts the member at a simulated time, with its own random seed.
     pub(crate) fn start(&mut self, now: u64, seed: u64) -> Result<(), BootError> {
         self.lives += 1;
+        self.started_unix_ms = Some(self.unix_ms(now));
         let time = ManualClock::default();
         time.set(Moment(0), self.unix_ms(now));
         let mut config = Config { seed, ..self.config.clone() };
@@ -229,6 +238,11 @@ impl Machine {
             limits.slice_rows = *random.pick(&[2, 5, 40]);
             limits.part_keys = *random.pick(&[1, 4, 40]);
             limits.inline_rows = *random.pick(&[0, 1, 8]);
+        }
+        if self.small_memory {
+            let mut random = Random::stream(seed, "memory");
+            config.log_queue_bytes_max = *random.pick(&[300, 3_000, 30_000]);
+            config.work_limits.sorted_bytes = *random.pick(&[500, 5_000, 50_000]);
         }
         self.endpoint = Endpoint::new(self.mixed);
         let (endpoint, disk) = (self.endpoint.clone(), Arc::clone(&self.opened));
@@ -258,7 +272,14 @@ impl Machine {
         Ok(())
     }
 
-    pub(crate) fn unix_ms(&self, now: u64) -> u64 {
+    /// Sets the wall clock back to what it showed at the previous start, like a machine without a battery.
+    pub(crate) fn reset_wall_clock(&mut self, now: u64) {
+        if let Some(started) = self.started_unix_ms {
+            self.wall_off += started as i64 - self.unix_ms(now) as i64;
+        }
+    }
+
+    fn unix_ms(&self, now: u64) -> u64 {
         let since = (now / 1_000_000) as i64;
         (BEGIN_UNIX_MS + since + self.wall_off).max(0) as u64
     }

@@ -81,6 +81,10 @@ pub struct Options {
     /// Whether members handle requests in very small steps, with different limits for each member and each start.
     /// Nearly all transactions, lists and deletions then take the code paths for large requests.
     pub small_steps: bool,
+    /// Whether members have very little memory for waiting proposals and for sorting.
+    pub small_memory: bool,
+    /// Whether clients sometimes wait long before they read the rows of a large reply.
+    pub slow_readers: bool,
     /// Enables an incorrect method to find a cache's latest state: asking a single member. Never set by a
     /// seed; a test checks that it is detected.
     pub asks_one_member: bool,
@@ -157,6 +161,8 @@ impl Options {
             wals_max: *r.pick(&[1, 2, 5]),
             replaces: r.one_in(2),
             small_steps: Random::stream(seed, "steps").one_in(2),
+            small_memory: Random::stream(seed, "memory").one_in(4),
+            slow_readers: Random::stream(seed, "readers").one_in(3),
             asks_one_member: false,
         }
     }
@@ -180,6 +186,8 @@ impl Options {
             lockers: 0,
             backup: false,
             small_steps: false,
+            small_memory: false,
+            slow_readers: false,
             encryption: Encryption::Off,
             membership: false,
             // Without users, because refused calls cost little.
@@ -231,6 +239,8 @@ impl Options {
             ("drift", self.drift > 0),
             ("close", self.close),
             ("small-steps", self.small_steps),
+            ("small-memory", self.small_memory),
+            ("slow-readers", self.slow_readers),
         ];
         let others = others.into_iter().filter(|(_, there)| *there).map(|(name, _)| name.to_string());
         others.chain(faults).chain(ops).collect()
@@ -250,6 +260,8 @@ impl Options {
             "drift" => self.drift = 0,
             "close" => self.close = false,
             "small-steps" => self.small_steps = false,
+            "small-memory" => self.small_memory = false,
+            "slow-readers" => self.slow_readers = false,
             _ => {
                 self.faults.retain(|kind| format!("{kind:?}") != part);
                 self.ops.retain(|(kind, _)| format!("{kind:?}") != part);

@@ -34,12 +34,8 @@ impl World {
             machine.stalled_until = 0;
             machine.slow_disk = (0, 0);
             machine.disk.clear_faults();
-            if let Some(life) = &machine.life {
-                // Slow watchers read at normal speed now.
-                life.wake();
-            }
-            self.poll(place);
-            self.touch(place);
+            // Slow watchers and slow clients read at normal speed now.
+            self.release_readers(place);
         }
         // Calls may wait until their timeout, and then leaders may have to be elected.
         let patience = 40 * SECOND + 30 * self.options.election_timeout();

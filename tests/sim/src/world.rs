@@ -37,6 +37,8 @@ pub(crate) enum Event {
     Start { place: usize },
     /// A client makes its next call.
     Client { client: usize },
+    /// Slow clients of a member read their replies.
+    Readers { place: usize },
     /// A watcher without a stream opens one, or a slow watcher reads its frames.
     Watcher { watcher: usize },
     /// The process that keeps the backup reads what has arrived.
@@ -229,6 +231,7 @@ impl World {
             Event::Told { place, input } => self.tell(place, input),
             Event::Start { place } => self.start(place),
             Event::Client { client } => self.client(client),
+            Event::Readers { place } => self.release_readers(place),
             Event::Watcher { watcher } => self.watcher(watcher),
             Event::Backup => self.backup(),
             Event::Operator => self.operate(),

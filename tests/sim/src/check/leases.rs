@@ -18,6 +18,8 @@ pub(crate) struct LeaseChecks {
     held: BTreeMap<i64, Held>,
     /// Leases that clients have asked to revoke.
     revokes_asked: BTreeSet<i64>,
+    /// When each expired lease has expired.
+    expired_at: BTreeMap<i64, u64>,
     drift: u64,
     pub(crate) expired: u64,
 }
@@ -25,7 +27,13 @@ pub(crate) struct LeaseChecks {
 impl LeaseChecks {
     /// Clocks may deviate by `drift` parts per million.
     pub(crate) fn new(drift: u64) -> LeaseChecks {
-        LeaseChecks { held: BTreeMap::new(), revokes_asked: BTreeSet::new(), drift, expired: 0 }
+        LeaseChecks {
+            held: BTreeMap::new(),
+            revokes_asked: BTreeSet::new(),
+            expired_at: BTreeMap::new(),
+            drift,
+            expired: 0,
+        }
     }
 
     pub(crate) fn revoke_asked(&mut self, id: i64) {
@@ -42,18 +50,30 @@ impl LeaseChecks {
 
     /// The log contains the revocation of the lease.
     pub(crate) fn revoked(&mut self, id: i64, now: u64) -> Checked {
-        let Some(held) = self.held.remove(&id) else { return Ok(()) };
+        let held = self.held.remove(&id);
         if self.revokes_asked.contains(&id) {
             return Ok(());
         }
+        self.expired_at.insert(id, now);
+        let Some(held) = held else { return Ok(()) };
         self.expired += 1;
+        self.check_expiry(id, &held, now)
+    }
+
+    /// Like [`LeaseChecks::promised`], for an answer that arrives when the lease is gone.
+    pub(crate) fn promised_after_end(&self, id: i64, ttl_secs: i64, called_at: u64) -> Checked {
+        let held = Held { ttl: ttl_secs.max(0) as u64 * SECOND, renewed_at: called_at };
+        self.expired_at.get(&id).map_or(Ok(()), |at| self.check_expiry(id, &held, *at))
+    }
+
+    fn check_expiry(&self, id: i64, held: &Held, now: u64) -> Checked {
         // The leader that renewed the lease and the leader that expired it have different clocks.
         let tolerance = held.ttl / 1_000_000 * 2 * self.drift + MILLIS;
         if now + tolerance < held.renewed_at + held.ttl {
             return violation(format!(
                 "lease {id:x} of {} s expired {} ms after it was renewed",
                 held.ttl / SECOND,
-                (now - held.renewed_at) / MILLIS
+                (now as i64 - held.renewed_at as i64) / MILLIS as i64
             ));
         }
         Ok(())

@@ -196,36 +196,11 @@ impl RaftChecks {
         Ok(())
     }
 
-    /// A member starts at `unix_ms` on its wall clock. As in etcd, its proposal ids count up from that time, so new
-    /// proposals may reuse old ids if the clock was set back.
-    pub(crate) fn forget_ids_from(&mut self, member: u64, unix_ms: u64) {
-        const SUFFIX: u64 = (1 << 48) - 1;
-        let first = (member << 48) | ((unix_ms << 8) & SUFFIX);
-        self.proposals.extract_if(first..=first | SUFFIX, |_| true).for_each(drop);
-    }
-
     /// Checks that the proposal with this id has not been applied before.
     pub(crate) fn proposal(&mut self, id: u64, index: u64) -> Checked {
         if id != 0 && !self.proposals.insert(id) {
             return violation(format!("proposal {id:x} was applied twice, again at {index}"));
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_id_may_repeat_only_after_its_member_has_started_at_an_earlier_time() {
-        let id = (7 << 48) | (1000 << 8) | 1;
-        for (member, unix_ms, may_repeat) in [(7, 1000, true), (7, 1001, false), (6, 1000, false)] {
-            let mut checks = RaftChecks::default();
-            assert!(checks.proposal(id, 1).is_ok());
-            checks.forget_ids_from(member, unix_ms);
-            assert_eq!(checks.proposal(id, 2).is_ok(), may_repeat);
-            assert!(checks.proposal(id, 3).is_err());
-        }
     }
 }
