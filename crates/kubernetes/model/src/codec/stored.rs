@@ -16,6 +16,7 @@ use crate::{
     object::{self, set, text},
     protobuf::{self, put_bytes},
     status::{Result, Status},
+    typed,
     types::{TYPES, TypeId},
 };
 
@@ -93,8 +94,9 @@ pub(super) fn current<'a>(
     if !plain.starts_with(MAGIC) {
         return Ok(None);
     }
-    let (version, _, message) = parts_of(plain)?;
-    Ok(version.is_some_and(|version| version == resource.api_version()).then_some(message))
+    let (version, kind, message) = parts_of(plain)?;
+    let is_own = kind.is_none_or(|kind| kind == resource.kind);
+    Ok(version.is_some_and(|version| is_own && version == resource.api_version()).then_some(message))
 }
 
 /// Field numbers: `metadata` in every kind, and `resourceVersion` in it.
@@ -221,6 +223,7 @@ pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result
     } else {
         serde_json::from_slice(bytes).map_err(|error| error.to_string())
     }
+    .and_then(|object| check_shape(resource, &object, bytes).map(|()| object))
     .map_err(|why| unreadable(resource, &why))?;
     let stored = text(&object, "apiVersion").to_owned();
     set(&mut object, "kind", resource.kind.as_str());
@@ -237,4 +240,23 @@ pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result
     }
     set(&mut object, "apiVersion", version);
     Ok(object)
+}
+
+/// Refuses a value that is well-formed, but is not an object of the resource. All its fields would count as absent, so
+/// a policy or a quota would allow everything.
+fn check_shape(resource: &Resource, object: &Value, bytes: &[u8]) -> std::result::Result<(), String> {
+    if !object.is_object() {
+        return Err("it is not an object".to_owned());
+    }
+    let Schema::BuiltIn(id) = resource.schema else { return Ok(()) };
+    let kind = text(object, "kind");
+    if !kind.is_empty() && kind != resource.kind {
+        return Err(format!("it is a {kind}"));
+    }
+    // Only other programs store these kinds as JSON.
+    let is_foreign = resource.storage.encoding == Encoding::Protobuf && !bytes.starts_with(MAGIC);
+    if is_foreign && text(object, "apiVersion") == resource.api_version() {
+        typed::read(id, object.clone(), &mut Vec::new())?;
+    }
+    Ok(())
 }
