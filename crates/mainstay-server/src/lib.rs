@@ -68,6 +68,7 @@ pub mod program {
     pub use crate::{
         causes::text_of,
         life::{Host, Prepared},
+        maintenance::Maintenance,
         running::Running,
         self_signed::for_proxy as certificate_for_proxy,
         starting::log_notices,

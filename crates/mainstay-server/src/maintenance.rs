@@ -1,8 +1,8 @@
 //! `--auto-maintenance`: reclaims free space in the database, and clears NOSPACE alarms when there is room again.
 //!
 //! A thread makes the calls that an operator would make: `Defragment` for this member only (the call blocks an etcd
-//! member), and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make the calls,
-//! and [`sizes`] asks the other members for their database sizes.
+//! member), and `Alarm`, which goes through the log. It compacts only the store of the API server. [`rules`] decides
+//! when to make the calls, and [`sizes`] asks the other members for their database sizes.
 
 mod rules;
 mod sizes;
@@ -23,7 +23,7 @@ use tokio::runtime;
 use types::MemberId;
 
 use self::{
-    rules::{Defragmenter, Room, Size},
+    rules::{Compactor, Defragmenter, Room, Size},
     sizes::Others,
 };
 use crate::{peers, running::Running};
@@ -34,7 +34,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const LOG_AGAIN: Duration = Duration::from_secs(60);
 
 /// The thread.
-pub(crate) struct Maintenance(JoinHandle<()>);
+pub struct Maintenance(JoinHandle<()>);
 
 struct Maintainer {
     port: Port,
@@ -42,7 +42,10 @@ struct Maintainer {
     others: Option<Others>,
     /// `--max-request-bytes`.
     request_bytes_max: u64,
-    compaction: AutoCompaction,
+    /// The advice to log when this member's own database is full.
+    remedy: &'static str,
+    /// Whether the history is compacted when the database is filling up.
+    compacts: bool,
 }
 
 /// The thread's state while alarms are active.
@@ -63,19 +66,43 @@ impl Maintenance {
         if !settings.compaction.auto_maintenance {
             return Ok(None);
         }
-        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-        let handle = running.member.handle();
         let others =
             running.questions.clone().map(|questions| Others::new(questions, peers::client_tls(settings)));
-        let (request_bytes_max, compaction) = (settings.limits.request_bytes_max, settings.compaction.auto);
         log!(Info, "enabled automatic maintenance");
+        let remedy = remedy(settings.compaction.auto);
+        Maintenance::spawn(running, others, settings.limits.request_bytes_max, remedy, false).map(Some)
+    }
+
+    /// Starts the thread for the store of the API server, which has no operator and no other clients. With `compacts`,
+    /// history is given up before writes are refused.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be started.
+    pub fn of_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> Result<Maintenance> {
+        let remedy = match compacts {
+            true => "delete objects, or restart with a higher --quota-backend-bytes",
+            false => "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes",
+        };
+        Maintenance::spawn(running, None, request_bytes_max, remedy, compacts)
+    }
+
+    fn spawn(
+        running: &Running,
+        others: Option<Others>,
+        request_bytes_max: u64,
+        remedy: &'static str,
+        compacts: bool,
+    ) -> Result<Maintenance> {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = running.member.handle();
         let work = move || {
             let maintainer = Maintainer {
                 port: handle.port(),
                 summary: handle.summary(),
                 others,
                 request_bytes_max,
-                compaction,
+                remedy,
+                compacts,
             };
             runtime.block_on(async {
                 tokio::select! {
@@ -86,13 +113,13 @@ impl Maintenance {
             // A DNS lookup may still be running.
             runtime.shutdown_background();
         };
-        Ok(Some(Maintenance(
+        Ok(Maintenance(
             thread::Builder::new().name("maintenance".into()).spawn(telemetry::scope::inherit(work))?,
-        )))
+        ))
     }
 
     /// Waits for the thread, after the member has stopped.
-    pub(crate) fn join(self) {
+    pub fn join(self) {
         // A panic was already logged.
         let _ = self.0.join();
     }
@@ -101,9 +128,10 @@ impl Maintenance {
 impl Maintainer {
     async fn run(&self) {
         let (mut defragmenter, mut waiting) = (Defragmenter::default(), Waiting::default());
+        let mut compactor = Compactor::default();
         loop {
             tokio::time::sleep(INTERVAL).await;
-            if let Err(error) = self.look(&mut defragmenter, &mut waiting).await
+            if let Err(error) = self.look(&mut compactor, &mut defragmenter, &mut waiting).await
                 && waiting.is_news("")
             {
                 log!(Warn, "automatic maintenance has failed; trying again", "error" => error.to_string());
@@ -111,10 +139,25 @@ impl Maintainer {
         }
     }
 
-    async fn look(&self, defragmenter: &mut Defragmenter, waiting: &mut Waiting) -> Result<(), node::Error> {
+    async fn look(
+        &self,
+        compactor: &mut Compactor,
+        defragmenter: &mut Defragmenter,
+        waiting: &mut Waiting,
+    ) -> Result<(), node::Error> {
         let alarms = self.summary.alarms().into_iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace);
         let alarmed: Vec<MemberId> = alarms.map(|alarm| MemberId(alarm.member_id)).collect();
-        let mut size = self.size().await?;
+        let (mut size, revision) = self.status().await?;
+        if self.compacts
+            && let Some(revision) = compactor.due(size, revision, !alarmed.is_empty())
+        {
+            let request = pb::CompactionRequest { revision, physical: true };
+            // This fails if the API server has already compacted further.
+            if self.port.compact(Caller::internal(), request).await.is_ok() {
+                log!(Warn, "compacted the history early, because the store is filling up", "state" => size.to_string());
+            }
+            size = self.size().await?;
+        }
         let begun = Instant::now();
         if defragmenter.is_due(size, !alarmed.is_empty(), begun) {
             self.port.defragment(Caller::internal(), pb::DefragmentRequest {}).await?;
@@ -129,14 +172,20 @@ impl Maintainer {
     }
 
     async fn size(&self) -> Result<Size, node::Error> {
+        Ok(self.status().await?.0)
+    }
+
+    /// The size of the database, and its revision.
+    async fn status(&self) -> Result<(Size, i64), node::Error> {
         let status = self.port.status(Caller::internal(), pb::StatusRequest {}).await?;
-        Ok(Size::new(status.db_size, status.db_size_in_use, status.db_size_quota))
+        let size = Size::new(status.db_size, status.db_size_in_use, status.db_size_quota);
+        Ok((size, status.header.map_or(0, |header| header.revision)))
     }
 
     /// Clears the members' alarms if all members have room. Otherwise logs advice for the operator.
     async fn clear(&self, alarmed: &[MemberId], own: Size, waiting: &mut Waiting) -> Result<(), node::Error> {
         if !own.has_room(self.request_bytes_max) {
-            waiting.explain(self.summary.member_id, &own.to_string(), self.remedy());
+            waiting.explain(self.summary.member_id, &own.to_string(), self.remedy);
             return Ok(());
         }
         let list = pb::MemberListRequest { linearizable: false };
@@ -165,19 +214,19 @@ impl Maintainer {
         *waiting = Waiting::default();
         Ok(())
     }
+}
 
-    /// The advice to log when this member's own database is full.
-    fn remedy(&self) -> &'static str {
-        match self.compaction {
-            AutoCompaction::Off => {
-                "no automatic compaction is set: `mainstay compact` removes the history now, and \
-                 --auto-compaction-retention does so regularly; if that frees too little, delete keys or raise \
-                 --quota-backend-bytes"
-            }
-            AutoCompaction::Periodic(_) | AutoCompaction::Revision(_) => {
-                "wait for the next automatic compaction, which keeps the history within --auto-compaction-retention; \
-                 `mainstay compact` removes that history now; if this frees too little, delete keys or raise --quota-backend-bytes"
-            }
+/// The advice to log when a member's own database is full.
+fn remedy(compaction: AutoCompaction) -> &'static str {
+    match compaction {
+        AutoCompaction::Off => {
+            "no automatic compaction is set: `mainstay compact` removes the history now, and \
+             --auto-compaction-retention does so regularly; if that frees too little, delete keys or raise \
+             --quota-backend-bytes"
+        }
+        AutoCompaction::Periodic(_) | AutoCompaction::Revision(_) => {
+            "wait for the next automatic compaction, which keeps the history within --auto-compaction-retention; \
+             `mainstay compact` removes that history now; if this frees too little, delete keys or raise --quota-backend-bytes"
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use apiserver::{Settings, StartError};
-use mainstay_server::program::{Running, new_dir};
+use mainstay_server::program::{Maintenance, Running, new_dir};
 
 use crate::{memory, server::use_all_files, signals::StopSignal, systemd};
 
@@ -30,22 +30,23 @@ pub fn run(mut settings: Settings) -> Result<()> {
     let stop = StopSignal::catch()?;
     let (store, endpoints) = match &settings.data_dir {
         Some(dir) => {
-            let Some((store, socket)) = start_store(dir, &stop)? else { return Ok(()) };
-            let endpoints = mainstay_client::Settings::new([format!("unix://{}", socket.path.display())]);
-            (Some((store, socket)), endpoints)
+            let Some(store) = start_store(dir, &settings, &stop)? else { return Ok(()) };
+            let endpoints =
+                mainstay_client::Settings::new([format!("unix://{}", store.socket.path.display())]);
+            (Some(store), endpoints)
         }
         None => (None, settings.endpoints(&settings.etcd_servers)),
     };
     let server = match apiserver::start(settings, endpoints, &|| stop.came().is_some()) {
-        Err(StartError::Interrupted) => return store.map_or(Ok(()), |(store, _socket)| store.stop()),
+        Err(StartError::Interrupted) => return store.map_or(Ok(()), OwnStore::stop),
         started => started.context("cannot start the API server")?,
     };
     writeln!(io::stdout(), "the Kubernetes API is served at {}", server.url())?;
     systemd::notify_ready();
-    stop.wait(|| server.has_ended() || store.as_ref().is_some_and(|(store, _)| store.has_ended()));
+    stop.wait(|| server.has_ended() || store.as_ref().is_some_and(|store| store.running.has_ended()));
     let is_lost = server.has_ended();
     server.stop();
-    store.map_or(Ok(()), |(store, _socket)| store.stop())?;
+    store.map_or(Ok(()), OwnStore::stop)?;
     if is_lost {
         bail!("the API server has lost its store or a thread: the log says why");
     }
@@ -55,12 +56,35 @@ pub fn run(mut settings: Settings) -> Result<()> {
 /// Starts the store as a cluster with a single member. Only this process uses the store, through a socket that only
 /// the owner may open: a client of the store could change everything that the API protects. Returns `None` if
 /// a signal arrived during the start.
-fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)>> {
+fn start_store(dir: &Path, settings: &Settings, stop: &StopSignal) -> Result<Option<OwnStore>> {
     let socket = Socket::new(dir)?;
     let url = format!("unix://{}", socket.path.display());
-    let node = node::Config { advertise_client_urls: vec![url], ..node::Config::new("default", dir) };
+    let mut node = node::Config { advertise_client_urls: vec![url], ..node::Config::new("default", dir) };
+    if settings.quota_bytes != 0 {
+        node.quota_bytes = u64::try_from(settings.quota_bytes).ok();
+        node.quota_reported = settings.quota_bytes;
+    }
+    let request_bytes_max = node.request_bytes_max as u64;
     let running = Running::alone(node, false, &stop.stop).context("cannot start the store")?;
-    Ok(running.map(|running| (running, socket)))
+    let Some(running) = running else { return Ok(None) };
+    let maintenance = Maintenance::of_own_store(&running, request_bytes_max, !settings.compaction.is_zero())
+        .context("cannot start the maintenance of the store")?;
+    Ok(Some(OwnStore { running, maintenance, socket }))
+}
+
+/// The store in this process.
+struct OwnStore {
+    running: Running,
+    maintenance: Maintenance,
+    socket: Socket,
+}
+
+impl OwnStore {
+    fn stop(self) -> Result<()> {
+        let stopped = self.running.stop();
+        self.maintenance.join();
+        stopped
+    }
 }
 
 /// The path of the socket.

@@ -287,6 +287,26 @@ impl Metrics {
         page
     }
 
+    /// The size, quota and alarms of the store in this process, which has no page of its own.
+    pub(crate) fn write_own_store(page: &mut String) {
+        const NAMES: [&str; 4] = [
+            "etcd_debugging_server_alarms",
+            "etcd_mvcc_db_total_size_in_bytes",
+            "etcd_mvcc_db_total_size_in_use_in_bytes",
+            "etcd_server_quota_backend_bytes",
+        ];
+        let size = Family::new(
+            "apiserver_storage_size_bytes",
+            Gauge,
+            &["storage_cluster_id"],
+            "Size of the database file.",
+        );
+        size.with(&["etcd-0"]).add(telemetry::metrics().mvcc_db_total_size_in_bytes.value());
+        size.write(page);
+        let is_of_store = |line: &&str| line.split([' ', '{']).take(3).any(|word| NAMES.contains(&word));
+        page.extend(telemetry::page().split_inclusive('\n').filter(is_of_store));
+    }
+
     /// The caches keep their own counters.
     fn write_caches(&self, catalog: &Catalog, store: &Store, page: &mut String) {
         let mut seen = BTreeSet::new();

@@ -53,6 +53,9 @@ pub struct Settings {
     pub program: Program,
     /// `--data-dir`: the data directory of a store in this process.
     pub data_dir: Option<PathBuf>,
+    /// `--quota-backend-bytes`: the quota of that store. As in etcd, zero is the default, and a negative value is no
+    /// limit.
+    pub quota_bytes: i64,
     /// `--etcd-servers`.
     pub etcd_servers: Vec<String>,
     /// `--etcd-servers-overrides`.
@@ -252,6 +255,7 @@ impl Given {
         let mut settings = Settings {
             program,
             data_dir: self.path("data-dir"),
+            quota_bytes: self.parsed("quota-backend-bytes", "0", "a number of bytes")?,
             etcd_servers: self.list("etcd-servers"),
             etcd_overrides: overrides::read(&mut self, &mut ignored)?,
             etcd_ca: self.path("etcd-cafile"),
@@ -336,6 +340,10 @@ impl Given {
         }
         match (&settings.data_dir, settings.etcd_servers.is_empty()) {
             (None, true) => Err("no store: specify --etcd-servers or --data-dir".to_owned()),
+            (None, false) if settings.quota_bytes != 0 => {
+                Err("--quota-backend-bytes needs --data-dir: set the quota of --etcd-servers on its members"
+                    .to_owned())
+            }
             (Some(_), false) => Err("--etcd-servers and --data-dir are mutually exclusive".to_owned()),
             _ => Ok(settings),
         }
@@ -462,6 +470,8 @@ mod tests {
             ("--data-dir d --tls-sni-cert-key a.crt:example.com", "CERT,KEY"),
             ("--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2", "cannot have its own store"),
             ("--data-dir d --runtime-config=batch/v1=off", "true or false"),
+            ("--etcd-servers e:1 --quota-backend-bytes 1000", "needs --data-dir"),
+            ("--data-dir d --quota-backend-bytes 2G", "a number of bytes"),
             ("--data-dir d --no-such-flag", "unknown flag: --no-such-flag"),
             ("--data-dir d --etcd-servers e:1", "mutually exclusive"),
             ("", "no store: specify"),

@@ -25,6 +25,12 @@ pub enum Error {
     /// The request is above the limit of the store.
     #[error("too large: {reason}")]
     TooLarge { reason: String },
+    /// The store has reached its quota.
+    #[error(
+        "the store is full: delete objects, or raise its --quota-backend-bytes. The store of --data-dir then recovers \
+         by itself. Any other store must be compacted and defragmented, and its alarm must be disarmed"
+    )]
+    Full,
     /// The store lacks a feature.
     #[error("{reason}")]
     Unsupported { reason: String },
@@ -42,6 +48,7 @@ impl From<mainstay_client::Error> for Error {
             Client::Conflict { current } => Error::Conflict { current },
             Client::Compacted { oldest } => Error::Compacted { oldest },
             Client::LeaseNotFound => Error::LeaseNotFound,
+            Client::NoSpace => Error::Full,
             Client::TooLarge { reason, .. } => Error::TooLarge { reason },
             // A request far above the limit of the store is already refused by its gRPC server.
             Client::Refused { message, .. } if message.contains("message larger than max") => {
@@ -66,9 +73,11 @@ impl From<Error> for Status {
             Error::OutcomeUnknown { .. } => {
                 Status { message: format!("Timeout: {error}"), ..Status::timeout() }
             }
-            Error::Conflict { .. } | Error::LeaseNotFound | Error::Unsupported { .. } | Error::Other(_) => {
-                Status::internal(error)
-            }
+            Error::Conflict { .. }
+            | Error::LeaseNotFound
+            | Error::Full
+            | Error::Unsupported { .. }
+            | Error::Other(_) => Status::internal(error),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Decides when to defragment, and whether a member has room within its quota.
+//! Decides when to compact and to defragment, and whether a member has room within its quota.
 
 use std::{
     fmt,
@@ -64,6 +64,32 @@ impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [total, in_use, quota] = [self.total, self.in_use, self.quota].map(log::size);
         write!(f, "the database takes {total}, of which {in_use} is in use; the quota is {quota}")
+    }
+}
+
+/// Decides when to give up history because the database is filling up.
+#[derive(Debug, Default)]
+pub(super) struct Compactor {
+    /// The revision at the previous check. Watchers have had time to receive it, so a compaction does not end them.
+    settled: i64,
+    compacted: i64,
+    /// The least space in use since the last compaction. No compaction frees that space.
+    floor: u64,
+}
+
+impl Compactor {
+    /// The revision to compact to, if half of the quota is in use and the database has grown noticeably, or if the
+    /// alarm is raised. The caller must then compact.
+    pub(super) fn due(&mut self, size: Size, revision: i64, is_alarmed: bool) -> Option<i64> {
+        let settled = std::mem::replace(&mut self.settled, revision);
+        self.floor = self.floor.min(size.in_use);
+        let is_filling = size.in_use >= size.quota / 2 && size.in_use - self.floor >= size.quota / 16;
+        if settled <= self.compacted || !(is_filling || is_alarmed) {
+            return None;
+        }
+        self.compacted = settled;
+        self.floor = size.in_use;
+        Some(settled)
     }
 }
 
@@ -141,6 +167,24 @@ mod tests {
 
     fn mib(total: i64, in_use: i64, quota: i64) -> Size {
         Size::new(total << 20, in_use << 20, quota << 20)
+    }
+
+    #[test]
+    fn history_is_given_up_only_near_the_quota() {
+        let mut compactor = Compactor::default();
+        for (in_use, revision, is_alarmed, expected) in [
+            (100, 10, false, None),
+            (499, 20, false, None),
+            (500, 30, false, Some(20)),
+            // The objects themselves are large, so another compaction would free too little.
+            (490, 40, false, None),
+            (540, 50, false, None),
+            (560, 60, false, Some(50)),
+            (560, 60, true, Some(60)),
+            (560, 60, true, None),
+        ] {
+            assert_eq!(compactor.due(mib(1000, in_use, 1000), revision, is_alarmed), expected, "{in_use}");
+        }
     }
 
     #[test]

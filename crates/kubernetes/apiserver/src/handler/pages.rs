@@ -66,7 +66,10 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     }
     let offer = match words[..] {
         ["metrics"] => {
-            let page = engine.cluster.metrics.page(&catalog, &engine.store);
+            let mut page = engine.cluster.metrics.page(&catalog, &engine.store);
+            if engine.settings.data_dir.is_some() {
+                crate::metrics::Metrics::write_own_store(&mut page);
+            }
             return Ok(Reply::new(200, "text/plain; version=0.0.4; charset=utf-8", page));
         }
         [".well-known", "openid-configuration"] | ["openid", "v1", "jwks"] => {
