@@ -37,8 +37,16 @@ pub(crate) enum Listed {
 
 /// The object that the request names, in a state that `resourceVersion` allows.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
-    if let at @ At::NotOlder(_) = state_of(call.query)? {
-        call.store().state(at).await?;
+    let at = state_of(call.query)?;
+    let Some(key) = call.checked_key(&call.target.name) else { return Err(call.not_found()) };
+    if at != At::Latest {
+        let state = call.store().state(at).await?;
+        if call.store().is_cached(&key) {
+            let mut object = call.load(state.get(&key).ok_or_else(|| call.not_found())?)?;
+            converters::convert_all(&call.engine.cluster, call.resource, std::slice::from_mut(&mut object))
+                .await?;
+            return Ok(object);
+        }
     }
     call.read(&call.target.name).await?.ok_or_else(|| call.not_found())
 }

@@ -17,7 +17,7 @@ const TOKEN_REQUEST: Named<'static> = Named { group: "authentication.k8s.io", ki
 
 /// Reads a subresource.
 pub(crate) async fn get_below(call: &Call<'_>) -> Result<Value> {
-    let object = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
+    let object = super::get(call).await?;
     scale::paths(call).map(|paths| scale::read(call, paths, &object)).unwrap_or(Ok(object))
 }
 

@@ -20,8 +20,9 @@ use super::{
     pipeline, revision_of, scale,
 };
 
-/// Maximum number of attempts at an update when other writes conflict.
-const TRIES: usize = 50;
+/// Maximum number of attempts to create the object. Their number needs a limit, because a webhook can claim each time
+/// that the object exists.
+const CREATIONS_MAX: usize = 50;
 
 /// The change that a client requests.
 pub(super) enum Change {
@@ -57,10 +58,16 @@ impl Change {
             if let Some(written) = self.attempt_from_cache(call).await? {
                 return Ok(Written::changed(written));
             }
-            for _ in 0..TRIES {
+            // A conflict with another update is no error for a client that names no version, so only the timeout ends
+            // those attempts.
+            let mut creations = 0;
+            while creations < CREATIONS_MAX {
                 let written = match call.read(&call.target.name).await? {
                     Some(old) => Box::pin(self.attempt(call, old)).await?.map(Written::changed),
-                    None => Box::pin(self.upsert(call)).await?.map(Written::created),
+                    None => {
+                        creations += 1;
+                        Box::pin(self.upsert(call)).await?.map(Written::created)
+                    }
                 };
                 if let Some(written) = written {
                     return Ok(written);
