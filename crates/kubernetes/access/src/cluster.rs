@@ -1,6 +1,6 @@
 //! What this crate needs from the server: the objects of the cluster, and a sink for timings.
 
-use std::{future::Future, pin::Pin, sync::Arc, time::Duration};
+use std::{fmt, future::Future, pin::Pin, sync::Arc, time::Duration};
 
 use kube_model::{
     catalog::{Catalog, Resource},
@@ -15,24 +15,50 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 pub(crate) const WHOLE: &[&str] = &[];
 pub(crate) const METADATA: &[&str] = &["metadata"];
 
+/// An object that is stored, but cannot be decrypted or decoded. It may forbid or limit anything, so a decision that
+/// depends on it must refuse. The cause can end without a change to the object, so this result must not be cached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The object's key in the store.
+    pub key: String,
+    /// Why it cannot be read.
+    pub why: String,
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.key, self.why)
+    }
+}
+
+impl From<Unreadable> for Status {
+    fn from(unreadable: Unreadable) -> Status {
+        Status::internal(format!(
+            "the request depends on {unreadable}. An administrator must restore its key, or delete it"
+        ))
+    }
+}
+
+/// The three states of an object: present, absent (`None`), or unreadable.
+pub type Lookup<T = Option<Value>> = std::result::Result<T, Unreadable>;
+
 /// The objects of the cluster. Pass an empty namespace for cluster-scoped objects, or to select all namespaces.
 ///
-/// The cache can be a little behind. Its objects lack `managedFields`, and unreadable objects are left out.
+/// The cache can be a little behind. Its objects lack `managedFields`.
 pub trait Cluster: Sync {
     /// All resources, including those that are not served.
     fn catalog(&self) -> Arc<Catalog>;
 
     /// An object from the cache.
-    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {
+    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Lookup {
         self.cached_parts(resource, namespace, name, WHOLE)
     }
 
     /// Like `cached`, for callers that need only these top-level fields. Other fields may be omitted.
-    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str])
-    -> Option<Value>;
+    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str]) -> Lookup;
 
     /// At most `limit` objects from the cache, sorted by namespace and name.
-    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value>;
+    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Lookup<Value>>;
 
     /// The sorted names of the cached objects, each with a number that changes whenever the object does.
     fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)>;
@@ -105,15 +131,27 @@ impl BuiltIn {
         resource.plural == self.1 && resource.group == self.0
     }
 
-    pub(crate) fn one(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Option<Value> {
-        cluster.cached(cluster.catalog().resource(self.0, "v1", self.1)?, namespace, name)
+    pub(crate) fn one(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Lookup {
+        self.parts(cluster, namespace, name, WHOLE)
     }
 
-    pub(crate) fn metadata(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Option<Value> {
-        cluster.cached_parts(cluster.catalog().resource(self.0, "v1", self.1)?, namespace, name, METADATA)
+    pub(crate) fn metadata(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Lookup {
+        self.parts(cluster, namespace, name, METADATA)
     }
 
-    pub(crate) fn all(self, cluster: &dyn Cluster, namespace: &str) -> Vec<Value> {
+    fn parts(self, cluster: &dyn Cluster, namespace: &str, name: &str, parts: &[&str]) -> Lookup {
+        let catalog = cluster.catalog();
+        let Some(resource) = catalog.resource(self.0, "v1", self.1) else { return Ok(None) };
+        cluster.cached_parts(resource, namespace, name, parts)
+    }
+
+    /// All objects, unless one of them is unreadable.
+    pub(crate) fn all(self, cluster: &dyn Cluster, namespace: &str) -> Lookup<Vec<Value>> {
+        self.each(cluster, namespace).into_iter().collect()
+    }
+
+    /// Like `all`, for callers that can use some of the objects without the others.
+    pub(crate) fn each(self, cluster: &dyn Cluster, namespace: &str) -> Vec<Lookup<Value>> {
         let catalog = cluster.catalog();
         let resource = catalog.resource(self.0, "v1", self.1);
         resource.map(|resource| cluster.cached_list(resource, namespace, usize::MAX)).unwrap_or_default()
@@ -130,7 +168,7 @@ impl BuiltIn {
         let catalog = cluster.catalog();
         let resource = catalog.resource(self.0, "v1", self.1).ok_or_else(Status::unknown_path)?;
         let namespace = if resource.namespaced { namespace } else { "" };
-        match cluster.cached_parts(resource, namespace, name, parts).filter(fits) {
+        match cluster.cached_parts(resource, namespace, name, parts)?.filter(fits) {
             Some(object) => Ok(Some(object)),
             None => Ok(cluster.current(resource, namespace, name, parts).await?.filter(fits)),
         }

@@ -23,7 +23,7 @@ mod words;
 
 use std::sync::Arc;
 
-pub use cluster::{Cluster, Pending, Step, StepKind};
+pub use cluster::{Cluster, Lookup, Pending, Step, StepKind, Unreadable};
 pub use reviewer::ReviewerSettings;
 pub use subjects::{MASTERS, node_of};
 

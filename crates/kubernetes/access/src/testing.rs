@@ -1,7 +1,7 @@
 //! A cluster in memory, for tests.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::{Future, ready},
     sync::{
         Arc, LazyLock, Mutex,
@@ -16,7 +16,7 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Pending, Step};
+use crate::cluster::{Cluster, Lookup, Pending, Step, Unreadable};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::built_in()));
 
@@ -25,6 +25,8 @@ pub(crate) struct Objects {
     /// By resource, namespace and name, with the number of their last change.
     objects: Mutex<BTreeMap<[String; 3], (Value, i64)>>,
     changes: AtomicI64,
+    /// The resources whose objects cannot be read.
+    unreadable: Mutex<BTreeSet<String>>,
     /// The steps of admission so far.
     pub(crate) steps: Mutex<Vec<String>>,
 }
@@ -41,6 +43,23 @@ impl Objects {
         self.objects.lock().unwrap().remove(&[plural, "", name].map(str::to_owned));
     }
 
+    /// As when a key service fails or recovers: the objects do not change.
+    pub(crate) fn set_readable(&self, plural: &str, is_readable: bool) {
+        let mut unreadable = self.unreadable.lock().unwrap();
+        match is_readable {
+            true => unreadable.remove(plural),
+            false => unreadable.insert(plural.to_owned()),
+        };
+    }
+
+    fn read(&self, resource: &Resource, object: Value) -> Lookup<Value> {
+        if self.unreadable.lock().unwrap().contains(&resource.plural) {
+            let key = format!("/{}/{}", resource.plural, object::name(&object));
+            return Err(Unreadable { key, why: "no key".to_owned() });
+        }
+        Ok(object)
+    }
+
     fn within(&self, resource: &Resource, namespace: &str) -> Vec<(Value, i64)> {
         let all = self.objects.lock().unwrap();
         let own = all
@@ -55,12 +74,14 @@ impl Cluster for Objects {
         Arc::clone(&CATALOG)
     }
 
-    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, _: &[&str]) -> Option<Value> {
-        self.cached_list(resource, namespace, usize::MAX).into_iter().find(|own| object::name(own) == name)
+    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, _: &[&str]) -> Lookup {
+        let found = self.within(resource, namespace).into_iter().find(|(own, _)| object::name(own) == name);
+        found.map(|(object, _)| self.read(resource, object)).transpose()
     }
 
-    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value> {
-        self.within(resource, namespace).into_iter().take(limit).map(|(object, _)| object).collect()
+    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Lookup<Value>> {
+        let objects = self.within(resource, namespace).into_iter().take(limit);
+        objects.map(|(object, _)| self.read(resource, object)).collect()
     }
 
     fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)> {
@@ -81,7 +102,7 @@ impl Cluster for Objects {
         name: &'a str,
         _: &'a [&'a str],
     ) -> Pending<'a, Option<Value>> {
-        Box::pin(ready(Ok(self.cached(resource, namespace, name))))
+        Box::pin(ready(self.cached(resource, namespace, name).map_err(Into::into)))
     }
 
     fn convert<'a>(&'a self, _: &'a Resource, _: &'a mut Value) -> Pending<'a, ()> {

@@ -141,10 +141,11 @@ fn wanted(object: &Value) -> Option<Wanted> {
 /// The condition of an `APIService`, if it can be determined without calling its server.
 pub(crate) fn known_availability(cluster: &ClusterView, object: &Value) -> Option<Availability> {
     let Some(wanted) = wanted(object) else { return Some(Availability::local()) };
-    let reason = service::find(cluster, &wanted).err()?.reason;
+    let service::Missing { reason, why } = service::find(cluster, &wanted).err()?;
     let Wanted { namespace, name, port, .. } = wanted;
     let message = match reason {
         "ServiceNotFound" => format!("service/{name} in {namespace:?} is not present"),
+        "ServiceAccessError" => why,
         "ServicePortError" => format!("service/{name} in {namespace:?} is not listening on port {port}"),
         _ => format!("endpoints for service/{name} in {namespace:?} have no addresses"),
     };

@@ -4,14 +4,14 @@ pub(crate) mod converters;
 
 use std::{sync::Arc, time::Duration};
 
-use kube_access::{Cluster, Pending, Step, outbound::Outbound};
+use kube_access::{Cluster, Lookup, Pending, Step, Unreadable, outbound::Outbound};
 use kube_model::{
     catalog::{Catalog, Resource},
     codec::{self, Projection},
+    status::Result,
 };
 use kube_storage::{Entry, Objects, Store, raw};
 use serde_json::Value;
-use telemetry::log;
 
 use crate::{metrics::Metrics, registry::Registry};
 
@@ -25,16 +25,19 @@ pub(crate) struct ClusterView {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// Decodes an object without its `managedFields`. An unreadable object is logged and treated as absent.
-pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
-    readable_parts(&Projection::new(resource, &[]), entry)
+/// Decodes an object without its `managedFields`.
+pub(crate) fn read(resource: &Resource, entry: &Entry) -> Lookup<Value> {
+    read_parts(&Projection::new(resource, &[]), entry)
 }
 
-pub(crate) fn readable_parts(parts: &Projection<'_>, entry: &Entry) -> Option<Value> {
-    let object = parts.read(raw(entry)).inspect_err(|status| {
-        log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());
-    });
-    object.ok()
+pub(crate) fn read_parts(parts: &Projection<'_>, entry: &Entry) -> Lookup<Value> {
+    parts.read(raw(entry)).map_err(|status| unreadable(entry, &status.message))
+}
+
+/// `message` is that of the decoder's error.
+pub(crate) fn unreadable(entry: &Entry, message: &str) -> Unreadable {
+    let why = message.trim_start_matches("Internal error occurred: ").to_owned();
+    Unreadable { key: entry.key.to_string(), why }
 }
 
 impl ClusterView {
@@ -42,6 +45,23 @@ impl ClusterView {
     pub(crate) fn objects(&self, resource: &Resource) -> Objects {
         let prefix = self.store.prefix_of(&resource.storage, "");
         self.store.cached(&prefix).objects(prefix)
+    }
+
+    /// Checks that the catalog has the resources of all objects in a namespace, or in the cluster if `namespace` is
+    /// empty.
+    ///
+    /// # Errors
+    /// When there are objects whose CRD cannot be read.
+    pub(crate) fn check_catalog(&self, namespace: &str) -> Result<()> {
+        for (name, unreadable) in &self.registry.unreadable()?.definitions {
+            let (plural, group) = name.split_once('.').unwrap_or_default();
+            let slash = if namespace.is_empty() { "" } else { "/" };
+            let prefix = self.store.own_key(&format!("{group}/{plural}/{namespace}{slash}"));
+            if self.store.cached(&prefix).prefix(&prefix).next().is_some() {
+                return Err(unreadable.clone().into());
+            }
+        }
+        Ok(())
     }
 
     /// The key of an object. Names in references are not validated, and a slash would resolve to another object's key.
@@ -56,21 +76,16 @@ impl Cluster for ClusterView {
         self.registry.catalog()
     }
 
-    fn cached_parts(
-        &self,
-        resource: &Resource,
-        namespace: &str,
-        name: &str,
-        parts: &[&str],
-    ) -> Option<Value> {
-        let key = self.key_of(resource, namespace, name)?;
-        readable_parts(&Projection::new(resource, parts), self.store.cached(&key).get(&key)?)
+    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str]) -> Lookup {
+        let Some(key) = self.key_of(resource, namespace, name) else { return Ok(None) };
+        let state = self.store.cached(&key);
+        state.get(&key).map(|entry| read_parts(&Projection::new(resource, parts), entry)).transpose()
     }
 
-    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value> {
+    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Lookup<Value>> {
         let prefix = self.store.prefix_of(&resource.storage, namespace);
         let state = self.store.cached(&prefix);
-        state.prefix(&prefix).filter_map(|entry| readable(resource, entry)).take(limit).collect()
+        state.prefix(&prefix).take(limit).map(|entry| read(resource, entry)).collect()
     }
 
     fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)> {

@@ -1,6 +1,8 @@
 //! Encryption at rest, configured by an `EncryptionConfiguration` and in the format of kube-apiserver.
 
 mod envelope;
+#[cfg(test)]
+pub(crate) mod fake;
 mod modes;
 mod plugins;
 mod providers;
@@ -14,15 +16,20 @@ use kube_model::{
     yaml,
 };
 use serde_json::Value;
+use tokio::sync::watch;
 
-pub(crate) use plugins::Plugins;
+pub(crate) use plugins::{Plugins, Recoveries};
 use providers::{Cipher, Provider};
 
 const KIND: &str = "EncryptionConfiguration";
 
-/// The encrypted resources and their providers, in the order of the file. No entry shadows a later entry.
+/// The content of an encryption file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Encryption(Vec<(Pattern, Arc<Cipher>)>);
+pub(crate) struct Encryption {
+    /// The encrypted resources and their providers, in the order of the file. No entry shadows a later entry.
+    rules: Vec<(Pattern, Arc<Cipher>)>,
+    recoveries: watch::Sender<Recoveries>,
+}
 
 /// A name in `resources`. Both parts can be `*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,14 +89,14 @@ impl Encryption {
         for (index, rule) in list(&config, "resources").iter().enumerate() {
             encryption.add(rule).map_err(|why| format!("resources[{index}]: {why}"))?;
         }
-        let Plugins(plugins) = encryption.plugins();
+        let plugins = encryption.plugins().envelopes;
         if let Some([twice, _]) = plugins.array_windows().find(|[one, next]| one.name == next.name) {
             return Err(format!(
                 "two kms providers have the name {:?}: list that provider's resources in one rule",
                 twice.name
             ));
         }
-        if encryption.0.is_empty() { Err("it lists no resources".to_owned()) } else { Ok(encryption) }
+        if encryption.rules.is_empty() { Err("it lists no resources".to_owned()) } else { Ok(encryption) }
     }
 
     /// Adds a rule. If an earlier rule names the same resource, the new providers are appended to that rule's
@@ -116,15 +123,15 @@ impl Encryption {
                 return Err(format!("\"{pattern}\" and \"{other}\" overlap: leave out one of them"));
             }
             if let Some((wildcard, _)) =
-                self.0.iter().find(|(known, _)| known.plural == "*" && known.covers(plural, group))
+                self.rules.iter().find(|(known, _)| known.plural == "*" && known.covers(plural, group))
             {
                 return Err(format!(
                     "resource \"{pattern}\" is masked by earlier rule \"{wildcard}\": put this rule first"
                 ));
             }
-            match self.0.iter_mut().find(|(known, _)| known == pattern) {
+            match self.rules.iter_mut().find(|(known, _)| known == pattern) {
                 Some((_, cipher)) => Arc::make_mut(cipher).providers.extend_from_slice(&providers),
-                None => self.0.push((pattern.clone(), Arc::new(Cipher { providers: providers.clone() }))),
+                None => self.rules.push((pattern.clone(), Arc::new(Cipher { providers: providers.clone() }))),
             }
         }
         Ok(())
@@ -132,7 +139,7 @@ impl Encryption {
 
     /// The `kms` providers, sorted by name.
     pub(crate) fn plugins(&self) -> Plugins {
-        let providers = self.0.iter().flat_map(|(_, cipher)| &cipher.providers);
+        let providers = self.rules.iter().flat_map(|(_, cipher)| &cipher.providers);
         let mut plugins: Vec<_> = providers
             .filter_map(|provider| {
                 if let Provider::Kms(envelope) = provider { Some(Arc::clone(envelope)) } else { None }
@@ -140,14 +147,14 @@ impl Encryption {
             .collect();
         plugins.sort_by_key(|envelope| (envelope.name.clone(), Arc::as_ptr(envelope)));
         plugins.dedup_by(|one, other| Arc::ptr_eq(one, other));
-        Plugins(plugins)
+        Plugins { envelopes: plugins, recoveries: self.recoveries.clone() }
     }
 
     /// Sets the encryption of a resource.
     pub(crate) fn apply(&self, resource: &mut Resource) {
         // Compares the storage group: events are served in two groups, but stored in one.
         let rule =
-            self.0.iter().find(|(pattern, _)| pattern.covers(&resource.plural, &resource.storage.group));
+            self.rules.iter().find(|(pattern, _)| pattern.covers(&resource.plural, &resource.storage.group));
         resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher) as _);
     }
 
@@ -160,7 +167,7 @@ impl Encryption {
                     .preferred()
                     .any(|resource| pattern.covers(&resource.plural, &resource.storage.group))
         };
-        self.0.iter().map(|(pattern, _)| pattern).filter(is_unmatched).map(Pattern::to_string).collect()
+        self.rules.iter().map(|(pattern, _)| pattern).filter(is_unmatched).map(Pattern::to_string).collect()
     }
 }
 

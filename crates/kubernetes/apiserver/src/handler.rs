@@ -170,6 +170,7 @@ async fn serve(
     *class = control.and_then(|control| control.classify(&user, &narrowed));
     decision.enforce(&user, &narrowed)?;
     let (class, is_watch) = (class.as_ref(), target.verb == Verb::Watch);
+    engine.registry.check_known(&target)?;
     if let Some(remote) = engine.aggregated.serving(&target.path) {
         check_for_remote(&target, &parts.method)?;
         let _seat = api.seat(class, None, &query, (0, is_watch)).await?;
@@ -285,9 +286,9 @@ async fn limited(
     let served = timeout(time, async {
         let body = if is_read { Vec::new() } else { read_all(body).await? };
         let catalog = engine.registry.catalog();
-        // An update that creates its object needs another permission check.
-        let may_block =
-            engine.access.authorizers.may_block && matches!(request.target.verb, Verb::Update | Verb::Patch);
+        // An update that creates its object needs another permission check, as does an unsafe deletion.
+        let may_block = engine.access.authorizers.may_block
+            && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
         if !may_block && weigh(&request, &catalog).is_light(&body) {
             return request.run(&body).await;
         }

@@ -14,12 +14,13 @@ const LOG_PATIENCE: Duration = Duration::from_secs(120);
 const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
-const CHECKS: [(&str, Check, Where); 9] = [
+const CHECKS: [(&str, Check, Where); 10] = [
     ("ping", Check::Ping, Where::Everywhere),
     ("log", Check::Log, Where::Everywhere),
     ("etcd", Check::Store(0), Where::Everywhere),
     ("etcd-readiness", Check::StoreReady(0), Where::Ready),
     ("kms-providers", Check::Plugins, Where::WithPlugins),
+    ("readable-rules", Check::Rules, Where::Ready),
     ("informer-sync", Check::Started, Where::Ready),
     ("autoregister-completion", Check::Started, Where::Everywhere),
     ("shutdown", Check::Shutdown, Where::Ready),
@@ -55,6 +56,8 @@ enum Check {
     Store(usize),
     StoreReady(usize),
     Plugins,
+    /// All objects that forbid, limit or define something can be read. Not in `/livez`: a restart does not help.
+    Rules,
     /// The cache is filled, CRDs and roles are in effect, and the system objects exist.
     Started,
     Shutdown,
@@ -145,6 +148,11 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
         Check::Store(number) => ask_store(engine, number, settings.health_timeout).await,
         Check::StoreReady(number) => ask_store(engine, number, settings.ready_timeout).await,
         Check::Plugins => engine.registry.plugins.check(),
+        Check::Rules => {
+            // Until the CRDs have been read, `Started` fails.
+            let apis = engine.registry.unreadable().unwrap_or_default();
+            readiness.rules().and_then(|()| apis.check()).map_err(|unreadable| unreadable.to_string())
+        }
         Check::Started if readiness.has_begun() => Ok(()),
         Check::Started if page == "livez" && engine.started.elapsed() < settings.livez_grace => Ok(()),
         Check::Started => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),

@@ -13,6 +13,7 @@ mod discovery;
 mod encryption;
 mod engine;
 mod flow_control;
+mod followed;
 mod handler;
 mod health;
 mod in_flight;

@@ -64,6 +64,7 @@ impl Quotas {
         let refusal = |why: String| Status::forbidden(resource.named(), name(object), &why);
         let mut concerned = Vec::new();
         for known in self.cluster.cached_list(quotas, namespace, usize::MAX) {
+            let known = known?;
             let requested = quota::requested(&known, resource, object, old).map_err(refusal)?;
             if !requested.is_empty() {
                 concerned.push((store.key(&quotas.storage, namespace, name(&known)), requested));
@@ -88,20 +89,11 @@ impl Quotas {
             // The quota may have been deleted.
             let Some(entry) = state.get(&key) else { continue };
             let mut current = codec::load(quotas, raw(entry))?;
-            let Total { usage: mut used, unreadable } =
-                self.total(&state, (resource, objects.clone()), namespace, (&key, &current));
+            let mut used = self.total(&state, (resource, objects.clone()), namespace, (&key, &current))?;
             for (name, charged) in ResourceQuota::of(&current).status().used().iter().filter(|_| is_elsewhere)
             {
                 let amount = used.entry(name.to_owned()).or_default();
                 *amount = charged.get().max(*amount);
-            }
-            if unreadable > 0 {
-                let why = format!(
-                    "quota {} cannot be checked: {unreadable} stored {} cannot be read",
-                    name(&current),
-                    resource.plural
-                );
-                return Err(Status::internal(why));
             }
             quota::check(&current, &used, &requested).map_err(refusal)?;
             for (name, more) in &requested {
@@ -115,21 +107,26 @@ impl Quotas {
     }
 
     /// The usage for the status of a quota. `quotas` is the `ResourceQuota` resource.
-    pub(crate) fn used(&self, quotas: &Resource, namespace: &str, quota: &Value) -> Vec<(String, String)> {
+    ///
+    /// # Errors
+    /// When an object that may count cannot be read.
+    pub(crate) fn used(
+        &self,
+        quotas: &Resource,
+        namespace: &str,
+        quota: &Value,
+    ) -> Result<Vec<(String, String)>> {
         let (store, catalog, mut all) = (&self.cluster.store, self.cluster.catalog(), Usage::new());
         let (state, key) = (store.cache.any(), store.key(&quotas.storage, namespace, name(quota)));
         for resource in catalog.preferred().filter(|resource| resource.namespaced) {
             if hard(quota).any(|(name, _)| quota::counts(name, resource)) {
-                let total =
-                    self.total(&state, (resource, self.cluster.objects(resource)), namespace, (&key, quota));
-                total.usage.into_iter().for_each(|(name, amount)| *all.entry(name).or_default() += amount);
+                let usage =
+                    self.total(&state, (resource, self.cluster.objects(resource)), namespace, (&key, quota))?;
+                usage.into_iter().for_each(|(name, amount)| *all.entry(name).or_default() += amount);
             }
         }
-        hard(quota)
-            .map(|(name, _)| {
-                (name.to_owned(), quota::shown(name, all.get(name).copied().unwrap_or_default()))
-            })
-            .collect()
+        let shown = |name: &str| quota::shown(name, all.get(name).copied().unwrap_or_default());
+        Ok(hard(quota).map(|(name, _)| (name.to_owned(), shown(name))).collect())
     }
 
     fn total(
@@ -138,17 +135,25 @@ impl Quotas {
         (resource, objects): (&Resource, Objects),
         namespace: &str,
         (key, quota): (&str, &Value),
-    ) -> Total {
+    ) -> Result<Usage> {
         let prefix = &self.cluster.store.prefix_of(&resource.storage, "");
         let quotas = state.objects(key);
-        self.ledger.total(Question {
+        let Total { usage, unreadable } = self.ledger.total(Question {
             resource,
             prefix,
             objects,
             quotas,
             namespace,
             quota: (key.as_bytes(), quota),
-        })
+        });
+        if unreadable > 0 {
+            return Err(Status::internal(format!(
+                "quota {} cannot be checked: {unreadable} stored {} cannot be read",
+                name(quota),
+                resource.plural
+            )));
+        }
+        Ok(usage)
     }
 
     /// Frees the cached totals that are no longer needed, along with the old objects that they reference. `quotas` is

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use kube_access::{Lookup, Unreadable};
 use kube_model::catalog::Resource;
 use kube_storage::Revision;
 use tokio::{sync::watch, time::timeout};
@@ -15,11 +16,11 @@ use tokio::{sync::watch, time::timeout};
 /// Longest wait until a new definition or role takes effect. It usually takes milliseconds.
 const APPLY_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Groups and resources that affect how other requests are handled.
-const JUDGING: [&str; 8] = [
+/// The groups of CRDs and API services.
+const DEFINING: [&str; 2] = ["apiextensions.k8s.io", "apiregistration.k8s.io"];
+/// Other groups and resources that affect how other requests are handled.
+const JUDGING: [&str; 6] = [
     "admissionregistration.k8s.io",
-    "apiextensions.k8s.io",
-    "apiregistration.k8s.io",
     "flowcontrol.apiserver.k8s.io",
     "node.k8s.io",
     "rbac.authorization.k8s.io",
@@ -33,8 +34,11 @@ const LIMITING: [&str; 5] =
 pub(crate) struct Readiness {
     begun: AtomicBool,
     start_failure: Mutex<Option<String>>,
-    /// Definitions and roles up to this revision are in effect.
+    /// Roles and other rules up to this revision are in effect.
     applied: watch::Sender<Revision>,
+    /// CRDs and API services up to this revision are in effect.
+    pub(crate) defined: watch::Sender<Revision>,
+    unreadable_rule: Mutex<Option<Unreadable>>,
     /// True once the server is told to stop. A task keeps its receiver until it has finished its cleanup.
     pub(crate) stopping: watch::Sender<bool>,
 }
@@ -58,17 +62,29 @@ impl Readiness {
         self.begun.store(true, Ordering::Relaxed);
     }
 
-    /// Marks definitions and roles up to a revision as in effect.
+    /// # Errors
+    /// One of the rules that cannot be read.
+    pub(crate) fn rules(&self) -> Lookup<()> {
+        self.unreadable_rule.lock().unwrap_or_else(PoisonError::into_inner).clone().map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn set_rules(&self, state: Lookup<()>) {
+        *self.unreadable_rule.lock().unwrap_or_else(PoisonError::into_inner) = state.err();
+    }
+
+    /// Marks roles and other rules up to a revision as in effect.
     pub(crate) fn enforce(&self, revision: Revision) {
         self.applied.send_replace(revision);
     }
 
     /// Waits until a written definition, role or policy is in effect, so that the next request of the client can rely on it.
     pub(crate) async fn wait_until_applied(&self, resource: &Resource, revision: Revision) {
-        let matters =
-            JUDGING.contains(&resource.group.as_str()) || LIMITING.contains(&resource.plural.as_str());
+        let defines = DEFINING.contains(&resource.group.as_str()) && resource.definition.is_none();
+        let matters = defines
+            || JUDGING.contains(&resource.group.as_str())
+            || LIMITING.contains(&resource.plural.as_str());
         if matters && self.has_begun() {
-            let mut seen = self.applied.subscribe();
+            let mut seen = if defines { self.defined.subscribe() } else { self.applied.subscribe() };
             // After a timeout, the change takes effect a little later.
             let _ = timeout(APPLY_TIME_MAX, seen.wait_for(|seen| *seen >= revision)).await;
         }

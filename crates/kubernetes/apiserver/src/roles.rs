@@ -2,33 +2,42 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use kube_access::authorization::{Authorizers, RbacKind};
-use kube_storage::Objects;
+use kube_access::{
+    Lookup,
+    authorization::{Authorizers, RbacKind},
+};
 
-use crate::cluster::{ClusterView, readable};
+use crate::{
+    cluster::{ClusterView, read},
+    followed::Followed,
+};
 
 /// The objects that the index has, in the order of [`RbacKind::ALL`].
 #[derive(Debug, Default)]
-pub(crate) struct Indexed(Mutex<[Objects; 4]>);
+pub(crate) struct Indexed(Mutex<[Followed; 4]>);
 
 impl Indexed {
     /// Updates the index with the changes since the last call.
-    pub(crate) fn update(&self, cluster: &ClusterView, authorizers: &Authorizers) {
+    ///
+    /// # Errors
+    /// When a role or a binding cannot be read. It grants nothing, and the other objects are in effect.
+    pub(crate) fn update(&self, cluster: &ClusterView, authorizers: &Authorizers) -> Lookup<()> {
         let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let recoveries = cluster.registry.plugins.recoveries();
         let (catalog, state) = (cluster.registry.catalog(), cluster.store.cache.any());
         for (kind, known) in RbacKind::ALL.into_iter().zip(indexed.iter_mut()) {
             let Some(resource) = catalog.resource(RbacKind::GROUP, "v1", kind.plural()) else { continue };
             let prefix = cluster.store.prefix_of(&resource.storage, "");
-            let now = state.objects(&prefix);
-            now.changes_since(known, |old, new| {
-                let Some(either) = new.or(old) else { return };
+            known.update(state.objects(&prefix), recoveries, |old, new| {
+                let Some(either) = new.or(old) else { return Ok(()) };
                 let path = String::from_utf8_lossy(&either.key[prefix.len()..]);
                 let (namespace, name) =
                     path.split_once('/').filter(|_| resource.namespaced).unwrap_or(("", &path));
-                let object = new.and_then(|new| readable(resource, new));
-                authorizers.rbac.update(kind, namespace, name, object.as_ref());
+                let object = new.map(|new| read(resource, new)).transpose();
+                authorizers.rbac.update(kind, namespace, name, object.as_ref().ok().and_then(Option::as_ref));
+                object.map(drop)
             });
-            *known = now;
         }
+        indexed.iter().try_for_each(Followed::check)
     }
 }

@@ -143,17 +143,18 @@ func TestProviders(t *testing.T) {
 		}
 	}
 
-	// With the plugin down, a server still reads values whose seed is cached. It reports not ready while it
-	// waits for a seed that is not cached.
+	// With the plugin down, a server still reads values whose seed is cached. A value with another
+	// seed is unreadable, and the server reports not ready.
 	plugin.Close()
 	unknown := strings.Replace(string(own["/secrets/default/ours"]), "first", "other", 1)
 	ours.writeKey("/secrets/default/unknown", []byte(unknown))
 	ours.send("down", get("/readyz/kms-providers").until(`"code":500`))
-	for path, code := range map[string]int{"/livez": 200, core("default", "secrets/theirs"): 200, core("default", "secrets/unknown?timeout=200ms"): 504} {
+	for path, code := range map[string]int{"/livez": 200, core("default", "secrets/theirs"): 200, core("default", "secrets/unknown"): 500} {
 		if found := ours.send("down", get(path)).verdict; found.Code != code {
 			t.Errorf("without the plugin, %s gets %s", path, found)
 		}
 	}
 	servePlugin(t, socket)
+	ours.send("up", get("/readyz/kms-providers").until(`"code":200`))
 	ours.send("up", get(core("default", "secrets/unknown")).until(`"code":500`))
 }

@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::cluster::{BuiltIn, Cluster};
+use crate::cluster::{BuiltIn, Cluster, Lookup};
 
 /// The API group of policies and webhooks.
 pub(super) const GROUP: &str = "admissionregistration.k8s.io";
@@ -20,7 +20,7 @@ pub(super) struct Compiled<T> {
 }
 
 struct State<T> {
-    /// The resource's `last_change` when `all` was built.
+    /// The resource's `last_change` when `all` was built. `None` while an object is unreadable.
     change: Option<i64>,
     /// Sorted by name.
     all: Arc<[Arc<T>]>,
@@ -37,27 +37,37 @@ impl<T> Compiled<T> {
         }
     }
 
-    /// All compiled objects, sorted by name.
-    pub(super) fn get(&self, cluster: &dyn Cluster) -> Arc<[Arc<T>]> {
+    /// All compiled objects, sorted by name. While one of them is unreadable, each call tries to read it again.
+    pub(super) fn get(&self, cluster: &dyn Cluster) -> Lookup<Arc<[Arc<T>]>> {
         let catalog = cluster.catalog();
         let Some(resource) = catalog.resource(self.resource.0, "v1", self.resource.1) else {
-            return Arc::new([]);
+            return Ok(Arc::new([]));
         };
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         // Read this before the objects, so that the next call reloads them if they change in between.
         let change = Some(cluster.last_change(resource));
         if state.change != change {
             let (mut all, mut known) = (Vec::new(), HashMap::new());
+            let mut unreadable = None;
             for version in cluster.versions(resource, "") {
-                let compile = || Some(Arc::new((self.compile)(&cluster.cached(resource, "", &version.0)?)));
-                if let Some(compiled) = state.known.get(&version).cloned().or_else(compile) {
-                    all.push(Arc::clone(&compiled));
-                    known.insert(version, compiled);
-                }
+                let compiled = match state.known.get(&version) {
+                    Some(compiled) => Arc::clone(compiled),
+                    None => match cluster.cached(resource, "", &version.0) {
+                        Ok(Some(object)) => Arc::new((self.compile)(&object)),
+                        Ok(None) => continue,
+                        Err(error) => {
+                            unreadable.get_or_insert(error);
+                            continue;
+                        }
+                    },
+                };
+                all.push(Arc::clone(&compiled));
+                known.insert(version, compiled);
             }
-            *state = State { change, all: all.into(), known };
+            *state = State { change: change.filter(|_| unreadable.is_none()), all: all.into(), known };
+            unreadable.map_or(Ok(()), Err)?;
         }
-        Arc::clone(&state.all)
+        Ok(Arc::clone(&state.all))
     }
 }
 
@@ -77,12 +87,12 @@ mod tests {
             |name: &str, spec: i64| objects.put(PLURAL, json!({"metadata": {"name": name}, "spec": spec}));
         put("b", 2);
         put("a", 1);
-        let first = compiled.get(&objects);
-        assert!(Arc::ptr_eq(&first, &compiled.get(&objects)));
+        let first = compiled.get(&objects).unwrap();
+        assert!(Arc::ptr_eq(&first, &compiled.get(&objects).unwrap()));
         put("b", 3);
-        let second = compiled.get(&objects);
+        let second = compiled.get(&objects).unwrap();
         assert!(Arc::ptr_eq(&first[0], &second[0]) && *second[0] == "1" && *second[1] == "3");
         objects.remove(PLURAL, "a");
-        assert_eq!(*compiled.get(&objects), second[1..]);
+        assert_eq!(*compiled.get(&objects).unwrap(), second[1..]);
     }
 }

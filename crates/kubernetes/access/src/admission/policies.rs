@@ -15,7 +15,7 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use binding::Binding;
+use binding::{Binding, ParamsError};
 pub(super) use mutating::Mutating;
 pub(super) use validating::Validating;
 
@@ -89,11 +89,11 @@ impl<K: Kind> Policies<K> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Vec<Result<Invocation<K>>>> {
-        let (bindings, mut found) = (self.bindings.get(attributes.cluster), Vec::new());
+        let (bindings, mut found) = (self.bindings.get(attributes.cluster)?, Vec::new());
         if bindings.is_empty() {
             return Ok(found);
         }
-        for policy in self.policies.get(attributes.cluster).iter() {
+        for policy in self.policies.get(attributes.cluster)?.iter() {
             let common = &policy.common;
             let Some(version) = common.matcher.find(attributes, object, old).await? else { continue };
             let failure = |subject: &str, why: String| {
@@ -123,7 +123,9 @@ impl<K: Kind> Policies<K> {
                             params,
                         })
                     })),
-                    Err(why) => found.extend(failure(
+                    // The failure policy covers mistakes in the configuration, not a rule that is unknown.
+                    Err(ParamsError::Unreadable(unreadable)) => return Err(unreadable.into()),
+                    Err(ParamsError::Misconfigured(why)) => found.extend(failure(
                         &subject(common, binding),
                         format!("failed to configure binding: {why}"),
                     )),

@@ -96,3 +96,42 @@ fn a_policy_that_cannot_be_read_refuses() {
     );
     assert!(admit(&objects, &[VALIDATING_POLICIES], json!({})).is_ok());
 }
+
+#[test]
+fn what_a_pod_depends_on_refuses_while_it_is_unreadable() {
+    let rule = json!({"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "operations": ["*"]});
+    let policy = json!({
+        "failurePolicy": "Ignore", "matchConstraints": {"resourceRules": [rule]},
+        "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"},
+    });
+    let binding = |reference: Value| json!({"policyName": "default", "paramRef": reference});
+    let specs = [
+        ("configmaps", "n", json!({})),
+        ("limitranges", "n", json!({})),
+        ("mutatingadmissionpolicies", "", policy.clone()),
+        ("mutatingadmissionpolicybindings", "", binding(json!({"selector": {}}))),
+        ("mutatingwebhookconfigurations", "", json!({})),
+        ("priorityclasses", "", json!({})),
+        ("serviceaccounts", "n", json!({})),
+        ("validatingadmissionpolicies", "", policy),
+        ("validatingadmissionpolicybindings", "", binding(json!({"name": "default"}))),
+        ("validatingwebhookconfigurations", "", json!({})),
+    ];
+    let objects = Objects::default();
+    objects.put("namespaces", json!({"metadata": {"name": "n"}}));
+    for (plural, namespace, spec) in &specs {
+        objects.put(plural, json!({"metadata": {"name": "default", "namespace": namespace}, "spec": spec}));
+    }
+    for plural in specs.iter().map(|(plural, ..)| *plural).chain(["namespaces"]) {
+        objects.set_readable(plural, false);
+        // Each plugin reads the parameters on its own.
+        let others: &[&str] =
+            if plural == "configmaps" { &[MUTATING_POLICIES, VALIDATING_POLICIES] } else { &[""] };
+        for disabled in others {
+            let refusal = admit(&objects, &[disabled], json!({})).unwrap_err();
+            assert!(refusal.contains(&format!("depends on /{plural}/")), "{plural}: {refusal}");
+        }
+        objects.set_readable(plural, true);
+        assert_eq!(admit(&objects, &[], json!({})).err(), None, "{plural}");
+    }
+}

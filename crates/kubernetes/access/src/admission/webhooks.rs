@@ -69,7 +69,7 @@ impl Webhooks {
     }
 
     pub(super) fn validates_anything(&self, cluster: &dyn Cluster) -> bool {
-        !self.validating.get(cluster).is_empty()
+        !self.validating.get(cluster).is_ok_and(|all| all.is_empty())
     }
 
     /// Calls the mutating webhooks, one after another. `object` is null for a deletion. Returns whether `object` has
@@ -83,7 +83,7 @@ impl Webhooks {
     ) -> Result<bool> {
         let mut is_changed = false;
         rounds.begin(object);
-        for hook in self.mutating.get(attributes.cluster).iter().flat_map(|hooks| hooks.iter()) {
+        for hook in self.mutating.get(attributes.cluster)?.iter().flat_map(|hooks| hooks.iter()) {
             if !rounds.has(&hook.key) {
                 continue;
             }
@@ -111,7 +111,7 @@ impl Webhooks {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let (all, mut wanting) = (self.validating.get(attributes.cluster), Vec::new());
+        let (all, mut wanting) = (self.validating.get(attributes.cluster)?, Vec::new());
         for hook in all.iter().flat_map(|hooks| hooks.iter()) {
             wanting.extend(hook.wants(attributes, object, old).await?.map(|versioned| (hook, versioned)));
         }

@@ -23,17 +23,15 @@ impl TokenAuthenticator for BootstrapTokens {
         let is_word = |text: &str, length| {
             text.len() == length && text.bytes().all(|own| own.is_ascii_lowercase() || own.is_ascii_digit())
         };
-        let identify = move || {
-            let (id, password) =
-                token.split_once('.').filter(|(id, password)| is_word(id, 6) && is_word(password, 16))?;
+        Box::pin(async move {
+            let parts =
+                token.split_once('.').filter(|(id, password)| is_word(id, 6) && is_word(password, 16));
+            let Some((id, password)) = parts else { return Ok(None) };
             // Only the cache is read, so that guessed tokens put no load on the store.
             let secret = BuiltIn::SECRETS.one(cluster, "kube-system", &format!("bootstrap-token-{id}"))?;
-            Some(Identity {
-                user: user_of(&secret, id, password, Moment::now())?,
-                audiences: common(&self.0, audiences)?,
-            })
-        };
-        Box::pin(async move { Ok(identify()) })
+            let user = secret.and_then(|secret| user_of(&secret, id, password, Moment::now()));
+            Ok(user.zip(common(&self.0, audiences)).map(|(user, audiences)| Identity { user, audiences }))
+        })
     }
 }
 

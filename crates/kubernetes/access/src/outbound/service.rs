@@ -10,7 +10,7 @@ use kube_model::{
     webhook::Wanted,
 };
 
-use crate::cluster::{BuiltIn, Cluster};
+use crate::cluster::{BuiltIn, Cluster, Unreadable};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
@@ -23,14 +23,20 @@ pub struct Missing {
     pub why: String,
 }
 
+impl From<Unreadable> for Missing {
+    fn from(unreadable: Unreadable) -> Missing {
+        Missing { reason: "ServiceAccessError", why: unreadable.to_string() }
+    }
+}
+
 /// The host and port of an endpoint.
 ///
 /// # Errors
-/// When the service does not exist, or has no endpoints.
+/// When the service does not exist, cannot be read, or has no endpoints.
 pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), Missing> {
     let Wanted { namespace, name, port, .. } = wanted;
     let service = BuiltIn::SERVICES
-        .one(cluster, namespace, name)
+        .one(cluster, namespace, name)?
         .ok_or_else(|| Missing { reason: "ServiceNotFound", why: format!("service {name:?} not found") })?;
     let spec = Service::of(&service).spec();
     if spec.r#type() == "ExternalName" {
@@ -44,9 +50,11 @@ pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), Mis
         })?
         .name()
         .get();
-    let slices = BuiltIn("discovery.k8s.io", "endpointslices").all(cluster, namespace);
-    let mut slices = slices
+    let stored = BuiltIn("discovery.k8s.io", "endpointslices").each(cluster, namespace);
+    // An unreadable slice may belong to another service, so it matters only if no endpoint is found.
+    let mut slices = stored
         .iter()
+        .flatten()
         .map(EndpointSlice::of)
         .filter(|slice| slice.metadata().labels().get(SERVICE_NAME) == name.as_str());
     let of_slices = slices.find_map(|slice| {
@@ -55,16 +63,21 @@ pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), Mis
         let port = slice.ports().iter().find(|port| port.name() == port_name)?;
         Some((ready.addresses().texts().next()?.to_owned(), u16::try_from(port.port().opt()?).ok()?))
     });
-    let of_endpoints = || {
-        let endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?;
+    if let Some(found) = of_slices {
+        return Ok(found);
+    }
+    let of_endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?.and_then(|endpoints| {
         Endpoints::of(&endpoints).subsets().iter().find_map(|subset| {
             let port = subset.ports().iter().find(|port| port.name() == port_name)?;
             Some((subset.addresses().first().ip().opt()?.to_owned(), u16::try_from(port.port().get()).ok()?))
         })
-    };
-    of_slices.or_else(of_endpoints).ok_or_else(|| Missing {
-        reason: "MissingEndpoints",
-        why: format!("no endpoints available for service {name:?}"),
+    });
+    of_endpoints.ok_or_else(|| match stored.iter().find_map(|slice| slice.as_ref().err()) {
+        Some(unreadable) => unreadable.clone().into(),
+        None => Missing {
+            reason: "MissingEndpoints",
+            why: format!("no endpoints available for service {name:?}"),
+        },
     })
 }
 

@@ -1,7 +1,7 @@
 //! Cluster role aggregation: copies the rules of the selected cluster roles into the aggregated role.
 
 use kube_access::{
-    Cluster,
+    Cluster, Lookup,
     authorization::{Aggregation, RbacKind},
 };
 use kube_model::{api::rbac_v1::ClusterRole, codec, request::Verb, view::View};
@@ -22,7 +22,8 @@ const MANAGER: &str = "clusterrole-aggregation-controller";
 
 /// Updates the aggregated roles that are out of date. A failed write does not block the other roles.
 pub(super) async fn run(engine: &Engine) -> Result<()> {
-    engine.index_roles();
+    // Without the rules of an unreadable role, this would revoke rights on all servers.
+    engine.index_roles()?;
     let (rbac, mut result) = (&engine.access.authorizers.rbac, Ok(()));
     let outdated = rbac.aggregation().outdated();
     for role in outdated {
@@ -41,8 +42,8 @@ async fn update(engine: &Engine, name: &str, members: &[String]) -> Result<()> {
     let state = engine.store.cache.any();
     let Some(entry) = state.get(engine.store.key(&resource.storage, "", name)) else { return Ok(()) };
     let stored = codec::load(resource, raw(entry))?;
-    let members: Vec<Value> =
-        members.iter().filter_map(|member| engine.cluster.cached(resource, "", member)).collect();
+    let members = members.iter().filter_map(|member| engine.cluster.cached(resource, "", member).transpose());
+    let members = members.collect::<Lookup<Vec<Value>>>()?;
     let (role, rules) = (ClusterRole::of(&stored), Aggregation::rules_of(members.iter()));
     let is_current = role.rules().iter().map(|rule| rule.json()).eq(&rules);
     if !role.aggregation_rule().is_set() || is_current || (rules.is_empty() && has_own_rules(role)) {

@@ -42,11 +42,11 @@ async fn announce(engine: &Engine) -> Result<()> {
     let stored = |name| engine.cluster.cached(resource, NAMESPACE, name);
     let map =
         |name: &str, data: Value| json!({"metadata": {"name": name, "namespace": NAMESPACE}, "data": data});
-    if stored(TRACKING).is_none() {
+    if stored(TRACKING)?.is_none() {
         system::create(engine, "", "configmaps", map(TRACKING, json!({"since": Moment::now().date()})))
             .await?;
     }
-    let Some(old) = stored(AUTHENTICATION) else {
+    let Some(old) = stored(AUTHENTICATION)? else {
         return system::create(engine, "", "configmaps", map(AUTHENTICATION, trust(engine, &Value::Null)?))
             .await;
     };

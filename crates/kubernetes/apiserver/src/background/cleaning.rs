@@ -31,10 +31,10 @@ const SETTLED: i64 = 2;
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// An object from the cache.
-fn find(engine: &Engine, resource: &Resource, wanted: &str) -> Option<Value> {
+fn find(engine: &Engine, resource: &Resource, wanted: &str) -> Result<Option<Value>> {
     let state = engine.store.cache.any();
-    let entry = state.get(engine.store.key(&resource.storage, "", wanted))?;
-    codec::load(resource, raw(entry)).ok()
+    let entry = state.get(engine.store.key(&resource.storage, "", wanted));
+    entry.map(|entry| codec::load(resource, raw(entry))).transpose()
 }
 
 /// The `metadata` to put in a patch so that the patch applies only if the object is unchanged.
@@ -49,7 +49,7 @@ pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
         .resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
         .ok_or_else(Status::unknown_path)?;
     engine::establish(engine, resource, wanted).await?;
-    let definition = find(engine, resource, wanted).filter(is_deleting);
+    let definition = find(engine, resource, wanted)?.filter(is_deleting);
     let Some(definition) = definition else { return Ok(Next::Done) };
     let finalizers = meta(&definition).finalizers();
     if !finalizers.contains(DEFINITION_FINALIZER) {
@@ -62,7 +62,10 @@ pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
         // The objects have to be deleted even if the schema is invalid.
         version["schema"] = Value::Null;
     }
+    // The accepted name selects the keys, and clients can set it to the name of another CRD.
+    served["status"]["acceptedNames"]["plural"] = definition["spec"]["names"]["plural"].clone();
     let mut own = definitions::resources(&served).unwrap_or_default();
+    own.retain(|resource| !engine.registry.has_foreign_keys(resource));
     engine.registry.encrypt(&mut own);
     let stored = own.iter().find(|resource| resource.version == resource.storage.version).or(own.first());
     if let Some(stored) = stored
@@ -81,14 +84,21 @@ pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
 /// Creates the service account of a namespace. If the namespace is being deleted, deletes its objects
 /// instead.
 pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
+    // This comes before the catalog is read, so that a CRD that becomes readable in between is not missed.
+    let is_complete = engine.cluster.check_catalog(wanted);
     let catalog = engine.registry.catalog();
     let resource = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
-    let Some(namespace) = find(engine, resource, wanted) else { return Ok(Next::Done) };
+    let Some(namespace) = find(engine, resource, wanted)? else { return Ok(Next::Done) };
     if !is_deleting(&namespace) {
         // Pods and token requests use this account by default.
         return system::account(engine, wanted).await.map(|()| Next::Done);
     }
-    let (mut left, mut refusal) = (0, None);
+    // Pods go first: network policies and other objects restrict them for as long as they run.
+    let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
+    if empty(engine, pods, wanted).await? > 0 {
+        return Ok(Next::After(AGAIN));
+    }
+    let (mut left, mut refusal) = (0, is_complete.err());
     for resource in stored(&catalog).filter(|resource| resource.namespaced) {
         match empty(engine, resource, wanted).await {
             Ok(count) => left += count,
@@ -128,26 +138,28 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
     })
 }
 
-/// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are included
-/// in the count: they would otherwise outlive their namespace or CRD.
+/// Deletes all objects of a resource. Returns how many objects there were. Fails if an object is unreadable, after
+/// the others are deleted: it would otherwise outlive its namespace or CRD.
 async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     if engine.store.is_elsewhere(&prefix) {
         // Having seen the namespace's deletion does not mean that another store's cache is up to date.
         engine.store.of(&prefix).state(At::Latest).await?;
     }
-    let (objects, unreadable) = summaries(engine, resource, namespace, |object| {
+    let objects = summaries(engine, resource, namespace, |object| {
         let own = meta(&object);
         (!is_deleting(&object))
             .then(|| [own.namespace().get(), own.name().get(), own.uid().get()].map(str::to_owned))
     });
-    for [namespace, name, uid] in objects.iter().flatten() {
+    for [namespace, name, uid] in objects.iter().flatten().flatten() {
         // The UID precondition protects new objects: another server may have removed the namespace, and it may have
         // been recreated since.
         let deletion = Deletion::exact(uid, "Background");
         delete(engine, resource, namespace, name, &deletion).await?;
     }
-    Ok(objects.len() + unreadable)
+    let count = objects.len();
+    objects.into_iter().try_for_each(|object| object.map(drop))?;
+    Ok(count)
 }
 
 /// Deletes an object. Succeeds if the object does not exist.

@@ -126,12 +126,14 @@ pub(super) async fn run(engine: &Arc<Engine>) {
 
 impl Controllers {
     /// Examines all objects, and then follows their changes. Returns whether to start again because changes
-    /// were missed.
+    /// were missed, or objects have become readable.
     async fn follow(&mut self) -> bool {
         (self.owners, self.ending, self.limited, self.waiting, self.gone, self.unreadable) =
             Default::default();
         // Work items that were running are never reported as done, so the old queue would block their keys forever.
         self.queue = Queue::new(BACKOFF);
+        let mut recoveries = self.engine.registry.plugins.watch_recoveries();
+        let mut defined = self.engine.readiness.defined.subscribe();
         self.places.refresh(&self.engine);
         let store = self.engine.store.clone();
         let skipped: &[&str] = if self.all { &[] } else { &BUSY };
@@ -148,7 +150,7 @@ impl Controllers {
                 running.0.push(Box::pin(self.begin(work)));
             }
             let due = self.queue.next_due().filter(|_| running.0.len() < WORKERS);
-            let due = self.began + due.unwrap_or(Duration::from_secs(3600));
+            let timer = sleep_until(self.began + due.unwrap_or_default());
             tokio::select! {
                 changes = changes.next() => match changes {
                     Ok(changes) => self.changed(&changes),
@@ -156,7 +158,11 @@ impl Controllers {
                     Err(error) => return matches!(error, Error::Compacted { .. }),
                 },
                 (work, result) = running.next() => self.ended(&work, result),
-                () = sleep_until(due) => {}
+                () = timer, if due.is_some() => {}
+                // Objects that were skipped may be readable now.
+                Ok(()) = recoveries.changed() => return true,
+                // The resources of a CRD can appear after the last event, for example when the CRD becomes readable.
+                Ok(()) = defined.changed() => self.changed(&[]),
             }
         }
     }
@@ -170,7 +176,7 @@ impl Controllers {
         self.queue.add(work, Priority::Normal, now);
     }
 
-    fn begin(&self, work: Work) -> impl Future<Output = Ended> + use<> {
+    fn begin(&mut self, work: Work) -> impl Future<Output = Ended> + use<> {
         let engine = Arc::clone(&self.engine);
         let object = match &work {
             Work::Object(key) | Work::Volume(key) => self.places.find(key),
@@ -192,7 +198,10 @@ impl Controllers {
     }
 
     /// The information that the garbage collector needs about an object, in addition to its stored state.
-    fn known(&self, place: &ObjectRef) -> Known {
+    fn known(&mut self, place: &ObjectRef) -> Known {
+        let undefined = self.engine.cluster.check_catalog(&place.namespace).err();
+        // If a CRD has just become readable, its objects are not indexed yet.
+        self.changed(&[]);
         let store = &self.engine.store;
         let key = store.key(&place.resource.storage, &place.namespace, &place.name);
         let state = store.cached(&key);
@@ -207,6 +216,7 @@ impl Controllers {
         let hidden = hidden.find(|(_, own)| place.namespace.is_empty() || **own == place.namespace);
         Known {
             unreadable: hidden.map(|(key, _)| key.clone()),
+            undefined,
             dependents: dependents
                 .filter_map(|(key, blocks)| Some((self.places.find(&key)?, blocks)))
                 .collect(),
@@ -363,6 +373,18 @@ impl Controllers {
         };
         self.ending.remove(&gone);
         self.ending.remove(&Work::Volume(key.to_owned()));
+        if self.unreadable.contains_key(key) {
+            // Its UID is unknown, so any dependent in its namespace may have lost its owner.
+            for dependent in self.owners.keys_of_dependents() {
+                if self
+                    .places
+                    .find(&dependent)
+                    .is_some_and(|own| place.namespace.is_empty() || own.namespace == place.namespace)
+                {
+                    self.add(Work::Object(dependent));
+                }
+            }
+        }
         self.know(key);
         self.count(&place.namespace);
         if matches!(resource.plural.as_str(), "pods" | "persistentvolumeclaims" | "persistentvolumes") {

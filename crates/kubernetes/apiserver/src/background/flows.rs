@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use kube_access::Lookup;
 use kube_model::{
     clock::Moment,
     object::{list, meta, text},
@@ -24,15 +25,19 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// The owner of the conditions.
 const MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
 
-fn stored(engine: &Engine, plural: &str) -> Vec<Value> {
+fn stored(engine: &Engine, plural: &str) -> Lookup<Vec<Value>> {
     let catalog = engine.registry.catalog();
-    catalog.resource(GROUP, "v1", plural).map(|resource| all(engine, resource, "")).unwrap_or_default()
+    catalog.resource(GROUP, "v1", plural).map_or(Ok(Vec::new()), |resource| all(engine, resource, ""))
 }
 
-/// Applies the cached flow schemas and priority levels to flow control.
+/// Applies the cached flow schemas and priority levels to flow control. While one of them is unreadable, the previous
+/// configuration stays in effect: without that object, its requests could get a level with more seats.
 pub(super) fn refresh(engine: &Engine) {
-    if let Some(control) = &engine.flow_control {
-        control.configure(stored(engine, LEVELS), stored(engine, SCHEMAS));
+    if let Some(control) = &engine.flow_control
+        && let Ok(levels) = stored(engine, LEVELS)
+        && let Ok(schemas) = stored(engine, SCHEMAS)
+    {
+        control.configure(levels, schemas);
         engine.flows_changed.notify_one();
     }
 }
@@ -60,7 +65,7 @@ fn tell(result: Result<()>) {
 
 async fn restore_defaults(engine: &Engine) -> Result<()> {
     for plural in [LEVELS, SCHEMAS] {
-        let objects = stored(engine, plural);
+        let objects = stored(engine, plural)?;
         for wanted in defaults(plural) {
             match objects.iter().find(|own| meta(own).name() == meta(&wanted).name().get()) {
                 None => system::create(engine, GROUP, plural, wanted).await?,
@@ -78,9 +83,9 @@ async fn restore_defaults(engine: &Engine) -> Result<()> {
 }
 
 async fn report_levels(engine: &Engine) -> Result<()> {
-    let levels = stored(engine, LEVELS);
+    let levels = stored(engine, LEVELS)?;
     let mut result = Ok(());
-    for schema in stored(engine, SCHEMAS) {
+    for schema in stored(engine, SCHEMAS)? {
         let level = text(&schema, "spec.priorityLevelConfiguration.name");
         let (status, reason, end) = match levels.iter().any(|own| meta(own).name() == level) {
             true => ("False", "Found", "and it exists"),
@@ -143,7 +148,7 @@ mod tests {
         let engine = crate::testing::engine(&["--enable-priority-and-fairness=false"]).await;
         let find = async |name: &str| {
             engine.store.cache.latest().await.unwrap();
-            stored(&engine, SCHEMAS).into_iter().find(|own| meta(own).name() == name)
+            stored(&engine, SCHEMAS).unwrap().into_iter().find(|own| meta(own).name() == name)
         };
         let set = async |name: &str, path: &str, value: Value| {
             replace(&engine, (SCHEMAS, ""), &find(name).await.unwrap(), path, &value).await.unwrap();

@@ -43,6 +43,8 @@ pub(super) struct Known {
     pub(super) ends: bool,
     /// The key of an unreadable object that may be a dependent of this object.
     pub(super) unreadable: Option<String>,
+    /// The error for objects that may be dependents, and whose CRD cannot be read.
+    pub(super) undefined: Option<Status>,
 }
 
 pub(super) fn has_finalizer(object: &Value, name: &str) -> bool {
@@ -60,18 +62,13 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
             return Ok(Next::Done);
         }
         if has_finalizer(&object, ORPHAN) {
-            if let Some(key) = &known.unreadable {
-                // The unreadable object may be a dependent. If this owner were deleted first, the dependent would be deleted
-                // as soon as it is readable again.
-                return Err(Status::internal(format!(
-                    "{key} cannot be read, and may be a dependent that must be orphaned first"
-                )));
-            }
+            check_dependents(known)?;
             for (dependent, _) in dependents {
                 release(engine, dependent, meta(&object).uid().get()).await?;
             }
             finish(engine, place, &object, ORPHAN).await?;
         } else if has_finalizer(&object, FOREGROUND) && !dependents.iter().any(|(_, blocks)| *blocks) {
+            check_dependents(known)?;
             finish(engine, place, &object, FOREGROUND).await?;
         }
         return Ok(Next::Done);
@@ -104,6 +101,17 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
     let deletion = Deletion::exact(meta(&object).uid().get(), policy).unchanged(&object);
     delete(engine, &place.resource, &place.namespace, &place.name, &deletion).await?;
     Ok(Next::Done)
+}
+
+/// Fails if an object may have dependents that are unknown because they cannot be read. If it were removed now, they
+/// would not be waited for, and those that should be orphaned would be deleted as soon as they are readable again.
+fn check_dependents(known: &Known) -> Result<()> {
+    if let Some(key) = &known.unreadable {
+        return Err(Status::internal(format!(
+            "{key} cannot be read, and may be a dependent that must be orphaned or deleted first"
+        )));
+    }
+    known.undefined.clone().map_or(Ok(()), Err)
 }
 
 pub(super) async fn read(engine: &Engine, place: &ObjectRef) -> Result<Option<Value>> {

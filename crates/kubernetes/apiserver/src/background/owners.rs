@@ -51,6 +51,11 @@ impl Owners {
         self.of.get(key).into_iter().flatten().map(|(uid, _)| uid)
     }
 
+    /// The keys of all objects that have owners.
+    pub(super) fn keys_of_dependents(&self) -> Vec<String> {
+        self.of.keys().cloned().collect()
+    }
+
     pub(super) fn has_dependents(&self, uid: &str) -> bool {
         self.dependents.contains_key(uid)
     }

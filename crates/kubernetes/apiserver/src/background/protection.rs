@@ -30,8 +30,9 @@ fn is_used(engine: &Engine, place: &ObjectRef) -> bool {
     // An object that cannot be decoded counts as a possible user.
     let any = |plural: &str, namespace: &str, uses: &dyn Fn(&Value) -> bool| {
         catalog.resource("", "v1", plural).is_some_and(|resource| {
-            let (used, unreadable) = summaries(engine, resource, namespace, |object| uses(&object));
-            unreadable > 0 || used.contains(&true)
+            summaries(engine, resource, namespace, |object| uses(&object))
+                .iter()
+                .any(|uses| *uses != Ok(false))
         })
     };
     let name = place.name.as_str();

@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use kube_model::object::{meta, name};
+use kube_access::Cluster;
+use kube_model::object::{meta, name, text};
 use serde_json::Value;
 use telemetry::log;
 
-use super::{all, cleaning, system};
+use super::{cleaning, system};
 use crate::{
     aggregated::local::{self, GROUP, MANAGED, PLURAL},
     engine::{Deletion, Engine},
@@ -28,6 +29,11 @@ pub(super) async fn run(engine: &Engine) {
 }
 
 async fn follow_definitions(engine: &Engine) -> Result<()> {
+    // An unreadable CRD is missing from the catalog, but still needs its API service.
+    let apis = engine.registry.unreadable()?;
+    let is_unknown = |group: &str| {
+        apis.definitions.keys().any(|name| name.split_once('.').is_some_and(|(_, own)| own == group))
+    };
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(GROUP, "v1", PLURAL).ok_or_else(Status::unknown_path)?;
     let versions =
@@ -39,8 +45,12 @@ async fn follow_definitions(engine: &Engine) -> Result<()> {
         .collect();
     // A rejected write must not block the others.
     let mut result = Ok(());
-    for stored in all(engine, resource, "") {
-        if missing.remove(name(&stored)).is_none() && meta(&stored).labels().get(MANAGED) == "true" {
+    // An unreadable API service is left alone, and its creation below finds that it exists.
+    for stored in engine.cluster.cached_list(resource, "", usize::MAX).into_iter().flatten() {
+        if missing.remove(name(&stored)).is_none()
+            && meta(&stored).labels().get(MANAGED) == "true"
+            && !is_unknown(text(&stored, "spec.group"))
+        {
             let deletion = Deletion::exact(meta(&stored).uid().get(), "Background");
             result = result.and(cleaning::delete(engine, resource, "", name(&stored), &deletion).await);
         }

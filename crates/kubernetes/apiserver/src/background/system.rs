@@ -94,7 +94,8 @@ async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(RBAC, "v1", plural).ok_or_else(Status::unknown_path)?;
     let (namespace, name) = (meta(wanted).namespace().get(), meta(wanted).name().get());
-    let Some(stored) = engine.cluster.cached(resource, namespace, name) else { return Ok(()) };
+    // An unreadable role must not fail the start: `/livez` would fail too, and the server is needed to delete the role.
+    let Ok(Some(stored)) = engine.cluster.cached(resource, namespace, name) else { return Ok(()) };
     let field = if wanted.get("roleRef").is_some() { "subjects" } else { "rules" };
     let present = list(&stored, field);
     let missing = list(wanted, field).iter().filter(|own| !present.contains(own));

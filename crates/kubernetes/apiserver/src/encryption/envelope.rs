@@ -2,12 +2,14 @@
 //!
 //! Each value has its own key, derived from a seed. A server generates one seed per plugin key. The plugin encrypts the
 //! seed, and each value carries the encrypted seed. Sealing and opening never call the plugin: [`Envelope::probe`] gets
-//! the seed for writing, and [`Envelope::learn`] gets the seeds of stored values before the store returns them.
+//! the seed for writing, and [`Envelope::fetch`] gets the seeds of stored values before the store returns them. A value
+//! whose seed the plugin does not decrypt is unreadable until a later probe succeeds.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -19,11 +21,20 @@ use kube_model::object::text;
 use prost::Message;
 use ring::hkdf::{HKDF_SHA256, Prk};
 use serde_json::Value;
+use telemetry::log;
+use tokio::sync::{Notify, watch};
 
 use super::modes::{Mode, fill_randomly};
 
 /// How long a seed may be used for encryption after the plugin last confirmed its key, as in Kubernetes.
 const CONFIRMED_FOR: Duration = Duration::from_secs(180);
+/// How long the first decryption of a secret is retried, and the pause between attempts. The cache receives no changes
+/// meanwhile, not even revocations of rights, so only a short failure is waited out.
+const FETCH_TIME_MAX: Duration = Duration::from_millis(1500);
+const FETCH_PAUSE: Duration = Duration::from_millis(250);
+/// How long a probe retries refused secrets. The others come first in the next probe.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(5);
+const NOT_DECRYPTED: &str = "the KMS plugin has not decrypted the object's key";
 /// Values of [`Sealed::source_type`]: the secret is either the data key itself (as before Kubernetes 1.29) or a seed.
 const KEY: i32 = 0;
 const SEED: i32 = 1;
@@ -51,7 +62,7 @@ struct Sealed {
 pub(super) struct Source(Vec<u8>);
 
 /// The calls to a KMS plugin. All of them block.
-trait Plugin: Send + Sync {
+pub(super) trait Plugin: Send + Sync {
     fn current_id(&self) -> Result<String, WrapError>;
     fn wrap(&self, secret: &KeyBytes) -> Result<WrappedKey, WrapError>;
     fn unwrap(&self, wrapped: &WrappedKey) -> Result<KeyBytes, WrapError>;
@@ -76,6 +87,10 @@ pub(super) struct Envelope {
     prefix: Vec<u8>,
     plugin: Box<dyn Plugin>,
     state: RwLock<State>,
+    /// Signals that a secret is no longer awaited.
+    settled: watch::Sender<()>,
+    /// Notified when a secret is refused for the first time, or is decrypted after a refusal.
+    pub(super) changed: Notify,
 }
 
 #[derive(Default)]
@@ -83,11 +98,23 @@ struct State {
     /// The seed used for encryption, its encrypted form as stored in values, and when the plugin last confirmed its
     /// key.
     writing: Option<(KeyBytes, Sealed, Instant)>,
-    /// The decrypted secret for each encrypted secret in stored values, or the reason why the plugin refused to decrypt
-    /// it.
-    secrets: BTreeMap<Source, Result<KeyBytes, String>>,
+    /// The decrypted secret for each encrypted secret in stored values.
+    secrets: BTreeMap<Source, KeyBytes>,
+    /// The secrets that are being fetched.
+    awaited: BTreeSet<Source>,
+    /// The secrets that the plugin has not decrypted. None of them is in `secrets`.
+    refused: BTreeMap<Source, Refusal>,
+    /// Whether a refused secret has been decrypted since the last call of [`Envelope::take_recovery`].
+    has_recovered: bool,
     /// The error of the last probe.
     problem: Option<String>,
+}
+
+/// The last failure to decrypt a secret.
+struct Refusal {
+    error: WrapError,
+    first: Instant,
+    last: Instant,
 }
 
 /// Does not print the secrets.
@@ -122,7 +149,7 @@ impl Envelope {
         ))
     }
 
-    fn new(name: &str, plugin: Box<dyn Plugin>) -> Envelope {
+    pub(super) fn new(name: &str, plugin: Box<dyn Plugin>) -> Envelope {
         let state =
             State { problem: Some("the plugin has not been asked yet".to_owned()), ..State::default() };
         Envelope {
@@ -130,6 +157,8 @@ impl Envelope {
             prefix: format!("k8s:enc:kms:v2:{name}:").into(),
             plugin,
             state: state.into(),
+            settled: watch::Sender::default(),
+            changed: Notify::new(),
         }
     }
 
@@ -164,13 +193,29 @@ impl Envelope {
 
     pub(super) fn open(&self, place: &[u8], stored: &[u8]) -> Result<Vec<u8>, String> {
         let (data, rest) = self.parts(stored).ok_or("it is not in the format of KMS v2")?;
-        let secret = self.state().secrets.get(&Source(rest.encode_to_vec())).cloned();
-        let secret = secret.ok_or("the KMS plugin has not decrypted the object's key")??;
+        let secret = self.secret(Source(rest.encode_to_vec()))?;
         if rest.source_type == KEY {
             return Ok(Mode::Gcm.open(&secret, place, &data)?);
         }
         let (info, data) = data.split_at_checked(INFO_BYTES).ok_or("it is cut off")?;
         Ok(Mode::Gcm.open(&derive(&secret, info), place, data)?)
+    }
+
+    fn secret(&self, source: Source) -> Result<KeyBytes, String> {
+        if let Some(secret) = self.state().secrets.get(&source) {
+            return Ok(*secret);
+        }
+        let mut state = self.state_mut();
+        if let Some(secret) = state.secrets.get(&source) {
+            return Ok(*secret);
+        }
+        // The refusal may have been forgotten. It is recorded again, because the caller now depends on a recovery.
+        let refusal = state.refused.entry(source).or_insert_with(|| {
+            self.changed.notify_one();
+            let now = Instant::now();
+            Refusal { error: WrapError::Unavailable(NOT_DECRYPTED.to_owned()), first: now, last: now }
+        });
+        Err(refusal.error.to_string())
     }
 
     /// Whether the plugin's current key protects a value.
@@ -179,46 +224,130 @@ impl Envelope {
         self.parts(stored).is_some_and(|(_, own)| own.source_type == SEED && Some(own.key_id) == current)
     }
 
-    /// The encrypted secret of a stored value, if the value belongs to this provider and the plugin has not decrypted
-    /// the secret yet.
-    pub(super) fn unknown_source(&self, stored: &[u8]) -> Option<Source> {
-        let source = Source(self.parts(stored)?.1.encode_to_vec());
-        (!self.state().secrets.contains_key(&source)).then_some(source)
+    fn source_of(&self, stored: &[u8]) -> Option<Source> {
+        Some(Source(self.parts(stored)?.1.encode_to_vec()))
     }
 
-    /// Asks the plugin to decrypt a secret. If a healthy plugin refuses, the refusal is recorded and is not an error.
-    ///
-    /// # Errors
-    /// When the plugin is unavailable.
-    pub(super) fn learn(&self, source: &Source) -> Result<(), String> {
+    /// The encrypted secret of a stored value, if the value belongs to this provider and the plugin has neither
+    /// decrypted nor refused the secret yet.
+    pub(super) fn unknown_source(&self, stored: &[u8]) -> Option<Source> {
+        self.source_of(stored).filter(|source| !self.is_settled(source))
+    }
+
+    fn is_settled(&self, source: &Source) -> bool {
+        let state = self.state();
+        state.secrets.contains_key(source) || state.refused.contains_key(source)
+    }
+
+    /// Returns whether the caller is the first to wait for a secret. If so, it must call [`Envelope::fetch`].
+    pub(super) fn claim(&self, source: &Source) -> bool {
+        self.state_mut().awaited.insert(source.clone())
+    }
+
+    /// Waits until a claimed secret is decrypted or refused.
+    pub(super) async fn wait_for(&self, source: &Source) {
+        // The sender is a field of `self`, so the wait cannot fail.
+        let _ = self.settled.subscribe().wait_for(|()| !self.state().awaited.contains(source)).await;
+    }
+
+    /// Asks the plugin to decrypt a claimed secret, and records the result.
+    pub(super) fn fetch(&self, source: &Source) {
+        // A store can have hundreds of secrets. After the first refusal, the others are not waited for.
+        let is_failing = self.last_refusal().is_some();
+        let begun = Instant::now();
+        let secret = match self.problem().filter(|_| is_failing) {
+            Some(why) => Err(WrapError::Unavailable(why)),
+            None => loop {
+                let secret = self.decrypt(source);
+                if secret.is_ok() || is_failing || begun.elapsed() >= FETCH_TIME_MAX {
+                    break secret;
+                }
+                thread::sleep(FETCH_PAUSE);
+            },
+        };
+        if let Err(error) = &secret {
+            log!(Warn, "the KMS plugin has not decrypted a key: the objects that need it are unreadable until it does",
+                "provider" => self.name.as_str(), "error" => error.to_string());
+        }
+        self.record(source, secret);
+        self.state_mut().awaited.remove(source);
+        self.settled.send_replace(());
+    }
+
+    fn decrypt(&self, source: &Source) -> Result<KeyBytes, WrapError> {
         let Sealed { key_id, source: ciphertext, annotations, .. } =
             Sealed::decode(&source.0[..]).unwrap_or_default();
-        let secret = match self.plugin.unwrap(&WrappedKey { key_id, ciphertext, annotations }) {
-            Ok(secret) => Ok(secret),
-            Err(WrapError::WrongKey(why)) => Err(why),
-            Err(WrapError::Unavailable(why)) => {
-                self.state_mut().problem = Some(why.clone());
-                return Err(why);
-            }
-        };
-        // A second response for the same source must not discard a secret that is already known.
+        self.plugin.unwrap(&WrappedKey { key_id, ciphertext, annotations })
+    }
+
+    fn record(&self, source: &Source, secret: Result<KeyBytes, WrapError>) {
         let mut state = self.state_mut();
-        if !matches!(state.secrets.get(source), Some(Ok(_))) {
-            state.secrets.insert(source.clone(), secret);
+        let earlier = state.refused.remove(source);
+        match secret {
+            Ok(secret) => {
+                state.secrets.insert(source.clone(), secret);
+                if earlier.is_some() {
+                    state.has_recovered = true;
+                    self.changed.notify_one();
+                }
+            }
+            // A second response for the same source must not discard a secret that is already known.
+            Err(_) if state.secrets.contains_key(source) => {}
+            Err(error) => {
+                if earlier.is_none() {
+                    self.changed.notify_one();
+                }
+                let last = Instant::now();
+                let first = earlier.map_or(last, |earlier| earlier.first);
+                state.refused.insert(source.clone(), Refusal { error, first, last });
+            }
         }
-        Ok(())
     }
 
     /// Asks the plugin for its key, generates a new seed if the key has changed, and retries refused secrets.
     pub(super) fn probe(&self, now: Instant) {
         let problem = self.confirm(now).err();
         self.state_mut().problem.clone_from(&problem);
-        let is_refused = |(source, secret): (&Source, &Result<_, _>)| secret.is_err().then(|| source.clone());
-        let refused: Vec<Source> = self.state().secrets.iter().filter_map(is_refused).collect();
-        if problem.is_none() {
-            // An error is recorded in `problem`.
-            let _ = refused.iter().try_for_each(|source| self.learn(source));
+        if problem.is_some() {
+            return;
         }
+        let mut refused: Vec<(Instant, Source)> =
+            self.state().refused.iter().map(|(source, refusal)| (refusal.last, source.clone())).collect();
+        refused.sort();
+        let begun = Instant::now();
+        for (_, source) in refused.iter().take_while(|_| begun.elapsed() < RETRY_TIME_MAX) {
+            self.record(source, self.decrypt(source));
+        }
+    }
+
+    /// Whether objects have become readable since the last call.
+    pub(super) fn take_recovery(&self) -> bool {
+        std::mem::take(&mut self.state_mut().has_recovered)
+    }
+
+    /// When the newest of the refused secrets was first refused.
+    pub(super) fn last_refusal(&self) -> Option<Instant> {
+        self.state().refused.values().map(|refusal| refusal.first).max()
+    }
+
+    /// The error for a secret that the plugin should be able to decrypt, as opposed to one that needs another key.
+    pub(super) fn outage(&self) -> Option<String> {
+        let state = self.state();
+        let mut errors = state.refused.values().map(|refusal| &refusal.error);
+        errors.find(|error| matches!(error, WrapError::Unavailable(_))).map(WrapError::to_string)
+    }
+
+    /// Forgets the refused secrets that none of these values needs.
+    pub(super) fn forget_unused<'v>(&self, mut values: impl Iterator<Item = &'v [u8]>) {
+        let mut unused: BTreeSet<Source> = self.state().refused.keys().cloned().collect();
+        while !unused.is_empty()
+            && let Some(value) = values.next()
+        {
+            if let Some(source) = self.source_of(value) {
+                unused.remove(&source);
+            }
+        }
+        self.state_mut().refused.retain(|source, _| !unused.contains(source));
     }
 
     fn confirm(&self, now: Instant) -> Result<(), String> {
@@ -235,12 +364,12 @@ impl Envelope {
             self.plugin.wrap(&seed).map_err(|error| error.to_string())?;
         let sealed = Sealed { data: Vec::new(), key_id, source: ciphertext, annotations, source_type: SEED };
         let mut state = self.state_mut();
-        state.secrets.insert(Source(sealed.encode_to_vec()), Ok(seed));
+        state.secrets.insert(Source(sealed.encode_to_vec()), seed);
         state.writing = Some((seed, sealed, now));
         Ok(())
     }
 
-    /// The error from the last call to the plugin, if any.
+    /// The error of the last probe, if any.
     pub(super) fn problem(&self) -> Option<String> {
         self.state().problem.clone()
     }
@@ -265,46 +394,8 @@ fn derive(seed: &KeyBytes, info: &[u8]) -> KeyBytes {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
-
     use super::*;
-
-    /// The plugin's key IDs, with the current key last. Without keys, the plugin is down.
-    #[derive(Clone, Default)]
-    struct Fake(Arc<Mutex<Vec<&'static str>>>);
-
-    impl Fake {
-        fn set(&self, ids: &[&'static str]) {
-            *self.0.lock().unwrap() = ids.to_vec();
-        }
-    }
-
-    impl Plugin for Fake {
-        fn current_id(&self) -> Result<String, WrapError> {
-            self.0
-                .lock()
-                .unwrap()
-                .last()
-                .map(|id| (*id).to_owned())
-                .ok_or(WrapError::Unavailable("down".to_owned()))
-        }
-
-        fn wrap(&self, secret: &KeyBytes) -> Result<WrappedKey, WrapError> {
-            Ok(WrappedKey {
-                key_id: self.current_id()?,
-                ciphertext: secret.map(|byte| !byte).into(),
-                ..WrappedKey::default()
-            })
-        }
-
-        fn unwrap(&self, wrapped: &WrappedKey) -> Result<KeyBytes, WrapError> {
-            self.current_id()?;
-            match self.0.lock().unwrap().contains(&wrapped.key_id.as_str()) {
-                true => Ok(std::array::from_fn(|at| !wrapped.ciphertext[at])),
-                false => Err(WrapError::WrongKey("no such key".to_owned())),
-            }
-        }
-    }
+    use crate::encryption::fake::Fake;
 
     fn started(plugin: &Fake) -> Envelope {
         let envelope = Envelope::new("p", Box::new(plugin.clone()));
@@ -339,25 +430,45 @@ mod tests {
     }
 
     #[test]
+    fn a_short_failure_is_waited_out() {
+        let plugin = Fake::default();
+        plugin.set(&["one"]);
+        let stored = started(&plugin).seal(b"/a", b"text").unwrap();
+        let reader = started(&plugin);
+        plugin.fail(1);
+        reader.fetch(&reader.unknown_source(&stored).unwrap());
+        assert_eq!(reader.open(b"/a", &stored).unwrap(), b"text");
+    }
+
+    #[test]
+    fn a_refusal_is_forgotten_with_its_last_value() {
+        let plugin = Fake::default();
+        plugin.set(&["one"]);
+        let stored = started(&plugin).seal(b"/a", b"text").unwrap();
+        let reader = started(&plugin);
+        assert!(reader.open(b"/a", &stored).is_err());
+        reader.forget_unused([&b"other"[..], &stored].into_iter());
+        assert!(reader.outage().is_some());
+        reader.forget_unused([&b"other"[..]].into_iter());
+        assert!(reader.outage().is_none() && reader.last_refusal().is_none());
+    }
+
+    #[test]
     fn the_seed_of_another_server_is_learnt_once_the_plugin_has_its_key() {
         let plugin = Fake::default();
         plugin.set(&["one"]);
         let (stored, reader) = (started(&plugin).seal(b"/a", b"text").unwrap(), started(&plugin));
         let source = reader.unknown_source(&stored).unwrap();
-        plugin.set(&[]);
-        assert!(
-            reader.learn(&source).is_err()
-                && reader.problem().is_some()
-                && reader.unknown_source(&stored).is_some()
-        );
         plugin.set(&["two"]);
-        reader.learn(&source).unwrap();
-        assert_eq!(
-            (reader.unknown_source(&stored), reader.open(b"/a", &stored)),
-            (None, Err("no such key".to_owned()))
-        );
+        reader.fetch(&source);
+        assert!(reader.unknown_source(&stored).is_none() && reader.outage().is_none());
+        assert!(reader.open(b"/a", &stored).unwrap_err().contains("no such key"));
         plugin.set(&["one", "two"]);
+        plugin.fail(1);
         reader.probe(Instant::now());
+        assert!(reader.outage().is_some() && !reader.take_recovery());
+        reader.probe(Instant::now());
+        assert!(reader.outage().is_none() && reader.take_recovery() && !reader.take_recovery());
         assert_eq!(reader.open(b"/a", &stored).unwrap(), b"text");
         for end in 0..stored.len() {
             assert!(reader.open(b"/a", &stored[..end]).is_err(), "{end}");

@@ -5,43 +5,90 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kube_storage::{Gate, Passage};
+use kube_storage::{Gate, Passage, Snapshot, Store};
 use telemetry::log;
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 
 use super::envelope::Envelope;
 
 /// The interval between probes of a healthy plugin, and of an unhealthy plugin.
 const PAUSE: Duration = Duration::from_secs(20);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
+/// A refused secret is retried after this fraction of the time that it has been refused for.
+const BACKOFF_DIVISOR: u32 = 10;
+
+/// How often unreadable objects have become readable without a change in the store. Whatever was derived from them must
+/// then be rebuilt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Recoveries(u64);
 
 /// The `kms` providers of a file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Plugins(pub(super) Vec<Arc<Envelope>>);
+pub(crate) struct Plugins {
+    pub(super) envelopes: Vec<Arc<Envelope>>,
+    pub(super) recoveries: watch::Sender<Recoveries>,
+}
 
 impl Plugins {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.envelopes.is_empty()
     }
 
     /// Probes each plugin once, then keeps probing in tasks on the current runtime.
     pub(crate) async fn start(&self) {
-        for envelope in self.0.clone() {
+        for envelope in self.envelopes.clone() {
             probe(&envelope, None).await;
+            let recoveries = self.recoveries.clone();
             tokio::spawn(async move {
                 loop {
-                    let problem = envelope.problem();
-                    sleep(if problem.is_some() { SHORT_PAUSE } else { PAUSE }).await;
-                    probe(&envelope, problem).await;
+                    // The probe follows in either case.
+                    let _ = timeout(pause(&envelope), envelope.changed.notified()).await;
+                    probe(&envelope, envelope.problem()).await;
+                    if envelope.take_recovery() {
+                        log!(Info, "the KMS plugin has decrypted a key that it refused before", "provider" => envelope.name.as_str());
+                        recoveries.send_modify(|recoveries| recoveries.0 += 1);
+                    }
                 }
             });
         }
     }
 
+    /// Read this before the objects, so that a recovery in between is noticed the next time.
+    pub(crate) fn recoveries(&self) -> Recoveries {
+        *self.recoveries.borrow()
+    }
+
+    /// Signals each recovery from now on.
+    pub(crate) fn watch_recoveries(&self) -> watch::Receiver<Recoveries> {
+        self.recoveries.subscribe()
+    }
+
     /// # Errors
-    /// The error of the first plugin that is unhealthy.
+    /// The error of the first plugin that is unhealthy, or that fails to decrypt with a key that it has.
     pub(crate) fn check(&self) -> Result<(), String> {
-        self.0.iter().find_map(|envelope| envelope.problem()).map_or(Ok(()), Err)
+        let mut envelopes = self.envelopes.iter();
+        envelopes.find_map(|envelope| envelope.problem().or_else(|| envelope.outage())).map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn has_refusals(&self) -> bool {
+        self.envelopes.iter().any(|envelope| envelope.last_refusal().is_some())
+    }
+
+    /// Stops retrying and reporting the secrets that no object needs any more. This may look at all objects.
+    pub(crate) fn forget_unused(&self, store: &Store) {
+        let states: Vec<_> = store.all().map(|store| store.cache.any()).collect();
+        for envelope in &self.envelopes {
+            envelope.forget_unused(states.iter().flat_map(Snapshot::iter).map(|entry| &entry.value[..]));
+        }
+    }
+}
+
+/// The time until the next probe.
+fn pause(envelope: &Envelope) -> Duration {
+    match envelope.last_refusal() {
+        _ if envelope.problem().is_some() => SHORT_PAUSE,
+        Some(since) => (since.elapsed() / BACKOFF_DIVISOR).clamp(SHORT_PAUSE, PAUSE),
+        None => PAUSE,
     }
 }
 
@@ -58,21 +105,19 @@ async fn probe(envelope: &Arc<Envelope>, known: Option<String>) {
     }
 }
 
-/// If a value were released while its plugin is down, it could not be decrypted, and the policy or quota that it holds
-/// would be treated as absent.
+/// Holds a value until the plugin has decrypted or refused its secret.
 impl Gate for Plugins {
     fn hold(&self, value: &[u8]) -> Option<Passage> {
         let (envelope, source) =
-            self.0.iter().find_map(|own| Some((Arc::clone(own), own.unknown_source(value)?)))?;
+            self.envelopes.iter().find_map(|own| Some((Arc::clone(own), own.unknown_source(value)?)))?;
         Some(Box::pin(async move {
-            for attempt in 0.. {
-                let (own, source) = (Arc::clone(&envelope), source.clone());
-                let Ok(Err(why)) = spawn_blocking(move || own.learn(&source)).await else { return };
-                if attempt == 0 {
-                    log!(Warn, "an object is waiting for the KMS plugin", "provider" => envelope.name.as_str(), "error" => why);
-                }
-                sleep(SHORT_PAUSE).await;
+            // The fetch continues if this future is dropped.
+            if envelope.claim(&source) {
+                let own = Arc::clone(&envelope);
+                let claimed = source.clone();
+                spawn_blocking(move || own.fetch(&claimed));
             }
+            envelope.wait_for(&source).await;
         }))
     }
 }

@@ -18,7 +18,7 @@ fn key(name: &str, len: usize) -> String {
 #[test]
 fn encrypted_values_can_be_decrypted() {
     for len in [16, 24, 32] {
-        let Encryption(rules) = config(&format!("[{}, {{identity: {{}}}}]", key("k", len))).unwrap();
+        let Encryption { rules, .. } = config(&format!("[{}, {{identity: {{}}}}]", key("k", len))).unwrap();
         let cipher = &rules[0].1;
         for text in [&b""[..], b"short", &[0; 16], &[9; 1000]] {
             let sealed = cipher.seal(b"/a", text.to_vec()).unwrap();
@@ -61,7 +61,7 @@ const SEALED: [u8; 16] =
 /// Created by openssl: `openssl enc -aes-128-cbc -K 07… -iv 00…` of "text".
 #[test]
 fn values_encrypted_by_openssl_can_be_read() {
-    let Encryption(rules) = config(&format!("[{}]", key("k", 16))).unwrap();
+    let Encryption { rules, .. } = config(&format!("[{}]", key("k", 16))).unwrap();
     let sealed = [&b"k8s:enc:aescbc:v1:k:"[..], &[0; 16], &SEALED].concat();
     assert_eq!(rules[0].1.open(b"/a", &sealed).unwrap(), b"text");
     // Without `identity`, values that are not encrypted are refused.

@@ -132,6 +132,7 @@ pub(super) async fn replace(
 
 /// Removes an object from the store, and returns the revision of the deletion. `None` if another write came first.
 pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Result<Option<Revision>> {
+    hooks::check_removal(call, old)?;
     let expected = revision_of(old)?.unwrap_or_default();
     if dry_run {
         return Ok(Some(expected));

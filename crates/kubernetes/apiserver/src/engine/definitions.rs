@@ -36,7 +36,8 @@ pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name
         (engine.store.state(At::Latest).await?, engine.store.prefix_of(&resource.storage, ""));
     let mut waiting = Vec::new();
     for entry in state.prefix(&prefix).filter(|entry| entry.key.ends_with(group.as_bytes())) {
-        let other = codec::glance(resource, raw(entry), &["metadata", "status"])?;
+        // An unreadable CRD cannot be established, and must not hold up the others.
+        let Ok(other) = codec::glance(resource, raw(entry), &["metadata", "status"]) else { continue };
         waiting.extend(is_waiting_for_names(&other).then(|| meta(&other).name().to_string()));
     }
     for other in waiting {

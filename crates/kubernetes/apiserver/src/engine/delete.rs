@@ -1,10 +1,12 @@
 //! Deletes objects: immediately, after a grace period, or once all finalizers are removed.
 
+mod unreadable;
+
 use kube_model::{
     catalog::Schema,
     clock::Moment,
     object::{is_deleting, meta, meta_mut},
-    status::{Details, Result, Status},
+    status::{Cause, Details, Named, Result, Status},
 };
 use kube_validation::{Rules, Write};
 use serde_json::{Value, json};
@@ -16,8 +18,6 @@ use super::{
 };
 use crate::{engine::admission, list_options::limit_of};
 
-/// Maximum number of attempts at a deletion when other writes conflict.
-const TRIES: usize = 50;
 /// The finalizer of deletions that keep the dependents.
 pub(crate) const ORPHAN: &str = "orphan";
 /// The finalizer of deletions that delete the dependents first.
@@ -27,6 +27,10 @@ const GRACE_MAX: i64 = 1 << 32;
 
 /// Deletes the object of the request, and returns the response.
 pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Written> {
+    if deletion.is_unsafe() {
+        in_time(unreadable::remove(call, deletion)).await?;
+        return Ok(success(call, ""));
+    }
     let rules = Rules::of(call.resource);
     warn_of_default_policy(call, deletion);
     let (object, is_gone) = in_time(remove(call, &call.target.name, deletion)).await?;
@@ -36,17 +40,22 @@ pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Writt
     if !is_gone || rules.returned {
         return Ok(Written::changed(object));
     }
+    Ok(success(call, meta(&object).uid().get()))
+}
+
+/// The response for an object that was removed.
+fn success(call: &Call<'_>, uid: &str) -> Written {
     let details = Details {
         name: call.target.name.clone(),
         group: call.resource.group.clone(),
         kind: call.resource.plural.clone(),
-        uid: meta(&object).uid().get().to_owned(),
+        uid: uid.to_owned(),
         ..Details::default()
     };
     let details = details.to_json();
-    Ok(Written::changed(
+    Written::changed(
         json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}),
-    ))
+    )
 }
 
 /// Deletes the objects that the request selects, up to its limit. `take` receives each object as it was before the
@@ -56,6 +65,11 @@ pub(crate) async fn delete_collection(
     deletion: &Deletion,
     take: &mut Take<'_>,
 ) -> Result<Value> {
+    if deletion.is_unsafe() {
+        let why = "is not allowed with DELETECOLLECTION, try again after removing the option";
+        let cause = Cause::invalid("ignoreStoreReadErrorWithClusterBreakingPotential", &true.into(), why);
+        return Err(Status::invalid(Named { group: "meta.k8s.io", kind: "DeleteOptions" }, "", vec![cause]));
+    }
     warn_of_default_policy(call, deletion);
     let (names, revision) = select(call, limit_of(call.query)?, take).await?;
     for name in &names {
@@ -82,7 +96,8 @@ fn warn_of_default_policy(call: &Call<'_>, deletion: &Deletion) {
 pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> Result<(Value, bool)> {
     hooks::check_deletion(call, name)?;
     let (strategy, dry_run) = (call.strategy_of("")?, deletion.is_dry_run());
-    for _ in 0..TRIES {
+    // Each conflict means that another write has succeeded. The timeout of the write ends the attempts.
+    loop {
         let old = call.read(name).await?.ok_or_else(|| Status::not_found(call.named(), name))?;
         deletion.check(call, &old)?;
         let Some(Plan { marked, removes }) = plan(call, &strategy, deletion, &old) else {
@@ -102,7 +117,6 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
             return Ok((object, true));
         }
     }
-    Err(Status::stale(call.named(), name))
 }
 
 /// The writes that a deletion makes: marking the object, removing it, or both. With a zero grace period both are made,

@@ -109,6 +109,12 @@ pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
     }
 }
 
+/// Keeps a namespace while it has objects whose CRD cannot be read. Discovery does not show their resource, so the
+/// controller manager considers the namespace empty.
+pub(super) fn check_removal(call: &Call<'_>, old: &Value) -> Result<()> {
+    if call.is_of_namespaces() { call.engine.cluster.check_catalog(meta(old).name().get()) } else { Ok(()) }
+}
+
 /// Releases the names of a removed definition to other definitions.
 pub(super) async fn after_removal(call: &Call<'_>, old: &Value) {
     if is_definitions(call.resource) {

@@ -206,6 +206,11 @@ impl Deletion {
         DeleteOptionsMut::of(&mut self.0)
     }
 
+    /// Whether the client asks to delete an object that cannot be read.
+    pub(super) fn is_unsafe(&self) -> bool {
+        self.view().ignore_store_read_error_with_cluster_breaking_potential().get()
+    }
+
     pub(super) fn is_dry_run(&self) -> bool {
         !self.view().dry_run().is_empty()
     }
@@ -229,10 +234,6 @@ impl Deletion {
     /// `Conflict` when the object's UID or revision does not match the client's preconditions.
     pub(super) fn check(&self, call: &Call<'_>, object: &Value) -> Result<()> {
         let (wanted, stored) = (self.view().preconditions(), meta(object));
-        if self.view().ignore_store_read_error_with_cluster_breaking_potential().get() {
-            let why = "unsafe deletion is not allowed because the object is decodable from storage";
-            return Err(Status::conflict(call.named(), stored.name().get(), why));
-        }
         for (wanted, now, what, hint) in [
             (wanted.uid(), stored.uid(), "UID", "deleted and then recreated"),
             (wanted.resource_version(), stored.resource_version(), "ResourceVersion", "modified"),

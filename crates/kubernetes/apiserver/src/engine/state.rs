@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
-use kube_access::Access;
+use kube_access::{Access, Lookup};
 use kube_storage::Store;
 use tokio::{runtime::Handle, sync::Notify};
 
@@ -91,7 +91,10 @@ impl Engine {
     }
 
     /// Puts the cached roles and bindings into effect.
-    pub(crate) fn index_roles(&self) {
-        self.roles.update(&self.cluster, &self.access.authorizers);
+    ///
+    /// # Errors
+    /// When one of them cannot be read. The others are in effect.
+    pub(crate) fn index_roles(&self) -> Lookup<()> {
+        self.roles.update(&self.cluster, &self.access.authorizers)
     }
 }

@@ -1,9 +1,12 @@
 //! The write path over an in-memory store. The expected results match kube-apiserver.
 
+mod controllers;
 mod definitions;
 mod deletions;
 mod services;
+mod slow_store;
 mod subresources;
+mod unreadable;
 mod updates;
 
 use std::sync::Arc;
@@ -15,6 +18,7 @@ use serde_json::json;
 use super::*;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 
 struct Api(Arc<Engine>);
@@ -30,6 +34,10 @@ struct Reply {
 impl Api {
     async fn start() -> Api {
         Api(crate::testing::engine(&["--disable-admission-plugins=ServiceAccount"]).await)
+    }
+
+    async fn with_controllers() -> Api {
+        Api(crate::testing::engine_with_controllers(&[], Default::default()).await)
     }
 
     /// `method` is an HTTP method, or `JSON`, `MERGE`, `STRATEGIC` or `APPLY` for a patch. A string body is sent as is.
@@ -93,6 +101,30 @@ impl Api {
             .filter(|reply| reply.code == 200)
             .map_or(Value::Null, |reply| reply.body)
     }
+}
+
+/// Waits until background work has had an effect.
+async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let waited = timeout(Duration::from_secs(60), async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    });
+    assert!(waited.await.is_ok(), "{what}");
+}
+
+/// A namespaced CRD with the kind `Gear`.
+fn crd(plural: &str, group: &str) -> Value {
+    let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+    let approval = json!({"api-approved.kubernetes.io": "unapproved, a test"});
+    json!({
+        "metadata": {"name": format!("{plural}.{group}"), "annotations": approval},
+        "spec": {"group": group, "scope": "Namespaced", "names": {"plural": plural, "kind": "Gear"}, "versions": [version]},
+    })
+}
+
+fn gear(name: &str) -> Value {
+    json!({"apiVersion": "example.com/v1", "kind": "Gear", "metadata": {"name": name}})
 }
 
 fn map(name: &str) -> Value {

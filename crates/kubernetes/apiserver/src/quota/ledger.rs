@@ -35,7 +35,7 @@ pub(super) struct Question<'a> {
 pub(super) struct Total {
     pub(super) usage: Usage,
     /// Objects that cannot be decoded, so that their usage is unknown.
-    pub(super) unreadable: i64,
+    pub(super) unreadable: usize,
 }
 
 /// The totals of one resource. Invariant: they match `objects`.
@@ -51,7 +51,9 @@ struct ResourceUsage {
 struct Account {
     /// The quota without its limits.
     scopes: Value,
-    total: Total,
+    usage: Usage,
+    /// The keys of the objects that could not be decoded, and are missing from `usage`.
+    unreadable: BTreeSet<Vec<u8>>,
     /// The usage that was counted for each object that is being deleted, by key. This usage depends on the time: a pod
     /// no longer counts after its grace period.
     deleting: BTreeMap<Vec<u8>, Usage>,
@@ -103,8 +105,14 @@ impl ResourceUsage {
                 [-1, 1].into_iter().for_each(|sign| account.count(resource, object, sign, now));
             }
         }
+        // An object becomes readable without a change when its key service recovers.
+        for key in std::mem::take(&mut account.unreadable) {
+            if let Some(object) = objects.get(key) {
+                account.count(resource, object, 1, now);
+            }
+        }
         (self.objects, self.quotas) = (objects, quotas);
-        account.total.clone()
+        Total { usage: account.usage.clone(), unreadable: account.unreadable.len() }
     }
 
     /// Applies the differences needed to reach the state in `question`, which may be older than the current state.
@@ -138,8 +146,11 @@ impl ResourceUsage {
 impl Account {
     /// Adds an object if `sign` is 1, and subtracts it if it is -1.
     fn count(&mut self, resource: &Resource, entry: &Entry, sign: i64, now: i64) {
+        if sign < 0 && self.unreadable.remove(&entry.key[..]) {
+            return;
+        }
         let Some(object) = decode(resource, entry) else {
-            self.total.unreadable += sign;
+            self.unreadable.insert(entry.key.to_vec());
             return;
         };
         let added = self.deleting.remove(&entry.key[..]);
@@ -148,7 +159,7 @@ impl Account {
         }
         let amounts = added.unwrap_or_else(|| usage(resource, &object));
         for (name, amount) in &amounts {
-            *self.total.usage.entry(name.clone()).or_default() += i128::from(sign) * amount;
+            *self.usage.entry(name.clone()).or_default() += i128::from(sign) * amount;
         }
         // All kinds have the same metadata as a pod.
         let metadata = Pod::of(&object).metadata();
@@ -218,7 +229,7 @@ mod tests {
         }
 
         /// The number of pods, and of unreadable pods.
-        fn count(&mut self, state: &Snapshot, spec: &Value, now: i64) -> (i128, i64) {
+        fn count(&mut self, state: &Snapshot, spec: &Value, now: i64) -> (i128, usize) {
             let (objects, quotas, quota) =
                 (state.objects(PODS), state.objects(QUOTA), &json!({ "spec": spec }));
             let question = Question {

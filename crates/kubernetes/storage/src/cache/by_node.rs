@@ -3,7 +3,7 @@
 //! Writes do not maintain it. A list updates the index to the state that it reads, by applying the differences.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, hash_map::Entry},
     time::Duration,
 };
 
@@ -65,14 +65,10 @@ impl Index {
         let mut changes = Vec::new();
         state.changes_since(&self.state, |old, new| changes.push((old, new)));
         for (count, (old, new)) in (1..).zip(changes) {
-            if let Some(old) = old
-                && let node = node_of(old)
-                && self
-                    .by_node
-                    .get_mut(&node)
-                    .is_some_and(|tree| tree.remove(&old.key).is_some() && tree.len() == 0)
-            {
-                self.by_node.remove(&node);
+            if let Some(old) = old {
+                // The object may have been unreadable when it was indexed.
+                remove(&mut self.by_node, None, old);
+                remove(&mut self.by_node, node_of(old), old);
             }
             if let Some(new) = new.and_then(|new| state.get(&new.key)) {
                 self.by_node.entry(node_of(new)).or_default().insert(new.clone());
@@ -82,5 +78,21 @@ impl Index {
             }
         }
         self.state = state.clone();
+        // Objects become readable without a change when their key service recovers.
+        while let Some(object) = self.by_node.get(&None).and_then(|tree| tree.from(&[]).next()).cloned()
+            && let node @ Some(_) = node_of(&object)
+        {
+            remove(&mut self.by_node, None, &object);
+            self.by_node.entry(node).or_default().insert(object);
+        }
+    }
+}
+
+fn remove(by_node: &mut HashMap<Option<String>, Tree>, node: Option<String>, object: &Object) {
+    if let Entry::Occupied(mut tree) = by_node.entry(node)
+        && tree.get_mut().remove(&object.key).is_some()
+        && tree.get().len() == 0
+    {
+        tree.remove();
     }
 }

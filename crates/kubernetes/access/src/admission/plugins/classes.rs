@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::{
     admission::attributes::Attributes,
-    cluster::{BuiltIn, Cluster},
+    cluster::{BuiltIn, Cluster, Lookup},
     pods::STORAGE_CLASS,
 };
 
@@ -30,7 +30,7 @@ pub(super) fn of_storage(attributes: &Attributes<'_>, object: &mut Value, _: Opt
         claim.spec().storage_class_name().is_set() || claim.metadata().annotations().contains(STORAGE_CLASS);
     if attributes.creates()
         && !has_class
-        && let Some(name) = default_class(attributes.cluster, STORAGE_CLASSES, &MARKS)
+        && let Some(name) = default_class(attributes.cluster, STORAGE_CLASSES, &MARKS)?
     {
         PersistentVolumeClaimMut::of(object).spec().storage_class_name().set(&name);
     }
@@ -44,7 +44,7 @@ pub(super) fn of_ingress(attributes: &Attributes<'_>, object: &mut Value, _: Opt
         || ingress.metadata().annotations().contains("kubernetes.io/ingress.class");
     if attributes.creates()
         && !has_class
-        && let Some(name) = default_class(attributes.cluster, classes, &MARKS)
+        && let Some(name) = default_class(attributes.cluster, classes, &MARKS)?
     {
         IngressMut::of(object).spec().ingress_class_name().set(&name);
     }
@@ -52,13 +52,13 @@ pub(super) fn of_ingress(attributes: &Attributes<'_>, object: &mut Value, _: Opt
 }
 
 /// The name of the class that has one of the annotations. If several do, the newest wins; ties go to the first by name.
-fn default_class(cluster: &dyn Cluster, classes: BuiltIn, marks: &[&'static str]) -> Option<String> {
-    let classes = classes.all(cluster, "");
+fn default_class(cluster: &dyn Cluster, classes: BuiltIn, marks: &[&'static str]) -> Lookup<Option<String>> {
+    let classes = classes.all(cluster, "")?;
     let all = classes.iter().map(|class| PartialObjectMetadata::of(class).metadata());
     let marked = all.filter(|class| marks.iter().any(|mark| class.annotations().get(mark) == "true"));
-    marked
+    Ok(marked
         .min_by_key(|class| (Reverse(class.creation_timestamp().opt()), class.name().get()))
-        .map(|class| class.name().to_string())
+        .map(|class| class.name().to_string()))
 }
 
 #[cfg(test)]
@@ -78,7 +78,7 @@ mod tests {
                 json!({"metadata": {"name": name, "creationTimestamp": time, "annotations": {"m": mark}}}),
             );
         }
-        assert_eq!(default_class(&objects, STORAGE_CLASSES, &["m"]).unwrap(), "b");
-        assert_eq!(default_class(&objects, STORAGE_CLASSES, &["other"]), None);
+        assert_eq!(default_class(&objects, STORAGE_CLASSES, &["m"]).unwrap().unwrap(), "b");
+        assert_eq!(default_class(&objects, STORAGE_CLASSES, &["other"]), Ok(None));
     }
 }

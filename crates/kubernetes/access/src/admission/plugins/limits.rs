@@ -29,7 +29,7 @@ fn sizes_pod(attributes: &Attributes<'_>) -> bool {
 pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Value>) -> Result<()> {
     if sizes_pod(attributes) {
         RANGES
-            .all(attributes.cluster, attributes.namespace)
+            .all(attributes.cluster, attributes.namespace)?
             .iter()
             .for_each(|range| fill_in(pod, LimitRange::of(range)));
     }
@@ -95,7 +95,7 @@ pub(super) fn validate(attributes: &Attributes<'_>, object: &Value, old: Option<
     if is_ending || !(is_claim || sizes_pod(attributes)) {
         return Ok(());
     }
-    for range in RANGES.all(attributes.cluster, attributes.namespace) {
+    for range in RANGES.all(attributes.cluster, attributes.namespace)? {
         let consumers =
             if is_claim { of_claim(PersistentVolumeClaim::of(object)) } else { of_pod(Pod::of(object)) };
         let mut faults = Vec::new();

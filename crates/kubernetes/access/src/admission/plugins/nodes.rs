@@ -49,9 +49,8 @@ pub(super) fn copy_topology(
         (Operation::Create, "" | "binding") if target.kind() == "Node" => target.name().opt(),
         _ => None,
     };
-    let Some(node) = name.and_then(|name| BuiltIn::NODES.metadata(attributes.cluster, "", name)) else {
-        return Ok(());
-    };
+    let Some(name) = name else { return Ok(()) };
+    let Some(node) = BuiltIn::NODES.metadata(attributes.cluster, "", name)? else { return Ok(()) };
     for key in TOPOLOGY {
         if let Some(value) = Node::of(&node).metadata().labels().get(key).opt() {
             PartialObjectMetadataMut::of(object).metadata().labels().insert(key, value);
@@ -69,7 +68,7 @@ fn resized<'a>(attributes: &Attributes<'_>, pod: Pod<'_>, old: Option<&'a Value>
 fn node_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
     let name = pod.spec().node_name().get();
     BuiltIn::NODES
-        .one(attributes.cluster, "", name)
+        .one(attributes.cluster, "", name)?
         .ok_or_else(|| attributes.forbidden(&format!("node {name:?} not found")))
 }
 

@@ -20,7 +20,7 @@ const COMPARED_MAX: usize = 500;
 /// The class of a pod. Null if it has none.
 fn class_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
     let Some(name) = pod.spec().runtime_class_name().opt() else { return Ok(Value::Null) };
-    let class = BuiltIn("node.k8s.io", "runtimeclasses").one(attributes.cluster, "", name);
+    let class = BuiltIn("node.k8s.io", "runtimeclasses").one(attributes.cluster, "", name)?;
     class.ok_or_else(|| attributes.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")))
 }
 

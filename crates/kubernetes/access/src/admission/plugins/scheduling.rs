@@ -32,9 +32,9 @@ pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Opti
     }
     let class = match spec.read().priority_class_name().opt() {
         Some(name) => CLASSES
-            .one(attributes.cluster, "", name)
+            .one(attributes.cluster, "", name)?
             .ok_or_else(|| attributes.forbidden(&format!("no PriorityClass with name {name} was found")))?,
-        None => default_class(attributes).unwrap_or_default(),
+        None => default_class(attributes)?.unwrap_or_default(),
     };
     let class = PriorityClass::of(&class);
     let (value, policy) =
@@ -57,10 +57,10 @@ pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Opti
 }
 
 /// Two servers may each have stored a default class. The lowest priority then wins.
-fn default_class(attributes: &Attributes<'_>) -> Option<Value> {
-    let classes = attributes.classes.get(attributes.cluster);
+fn default_class(attributes: &Attributes<'_>) -> Result<Option<Value>> {
+    let classes = attributes.classes.get(attributes.cluster)?;
     let marked = classes.iter().filter(|class| PriorityClass::of(class).global_default().get());
-    marked.min_by_key(|class| PriorityClass::of(class).value().get()).map(|class| Value::clone(class))
+    Ok(marked.min_by_key(|class| PriorityClass::of(class).value().get()).map(|class| Value::clone(class)))
 }
 
 /// Only one class can be the global default.
@@ -68,7 +68,7 @@ pub(super) fn check_class(attributes: &Attributes<'_>, class: &Value, old: Optio
     if !CLASSES.is(attributes.resource) || !PriorityClass::of(class).global_default().get() {
         return Ok(());
     }
-    let Some(other) = default_class(attributes) else { return Ok(()) };
+    let Some(other) = default_class(attributes)? else { return Ok(()) };
     match PriorityClass::of(&other).metadata().name().get() {
         name if old.is_some() && name == attributes.name => Ok(()),
         name => Err(attributes.forbidden(&format!(

@@ -120,7 +120,13 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
     }
     // For each combination of violations: the first pod, and the number of other pods.
     let mut groups: BTreeMap<String, (String, usize)> = BTreeMap::new();
+    let mut unreadable = 0;
     for pod in cluster.cached_list(resource, attributes.name, PODS_MAX) {
+        // An unreadable pod must not prevent a stricter standard.
+        let Ok(pod) = pod else {
+            unreadable += 1;
+            continue;
+        };
         let pod = PodTemplateSpec::of(&pod);
         let titles: Vec<&str> = standard.violations(pod).iter().map(|violation| violation.title).collect();
         if !titles.is_empty() {
@@ -129,6 +135,11 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
                 .and_modify(|(_, others)| *others += 1)
                 .or_insert((pod.metadata().name().to_string(), 0));
         }
+    }
+    if unreadable > 0 {
+        notes.warn(&format!(
+            "new PodSecurity enforce level not checked against {unreadable} existing pods that cannot be read"
+        ));
     }
     if !groups.is_empty() {
         notes.warn(&format!(

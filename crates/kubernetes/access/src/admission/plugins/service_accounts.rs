@@ -58,8 +58,9 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
     let (spec, is_mirror) = (Pod::of(pod).spec(), Pod::of(pod).metadata().annotations().contains(MIRROR));
     let name = spec.service_account_name().get();
     let checked = if attributes.subresource() == "ephemeralcontainers" {
-        let known =
-            BuiltIn::SERVICE_ACCOUNTS.one(attributes.cluster, attributes.namespace, name).unwrap_or_default();
+        let known = BuiltIn::SERVICE_ACCOUNTS
+            .one(attributes.cluster, attributes.namespace, name)?
+            .unwrap_or_default();
         check_mountable(
             PodSpec::of(&json!({"ephemeralContainers": spec.ephemeral_containers().json()})),
             ServiceAccount::of(&known),
@@ -79,7 +80,7 @@ fn account(attributes: &Attributes<'_>, name: &str) -> Result<Value> {
     let namespace = attributes.namespace;
     // This server creates the account `default` itself, shortly after the namespace.
     let coming = (name == "default" && attributes.settings.has_controllers).then_some(Value::Null);
-    BuiltIn::SERVICE_ACCOUNTS.one(attributes.cluster, namespace, name).or(coming).ok_or_else(|| {
+    BuiltIn::SERVICE_ACCOUNTS.one(attributes.cluster, namespace, name)?.or(coming).ok_or_else(|| {
         attributes.forbidden(&format!(
             "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
         ))

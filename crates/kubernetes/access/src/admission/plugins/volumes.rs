@@ -49,7 +49,7 @@ pub(super) fn check_size(attributes: &Attributes<'_>, claim: &Value, old: Option
         return Err(attributes.forbidden("Only bound persistent volume claims can be expanded"));
     }
     let class = STORAGE_CLASSES
-        .one(attributes.cluster, "", storage_class(old))
+        .one(attributes.cluster, "", storage_class(old))?
         .filter(|_| storage_class(claim) == storage_class(old));
     match class.is_some_and(|class| StorageClass::of(&class).allow_volume_expansion().get()) {
         true => Ok(()),

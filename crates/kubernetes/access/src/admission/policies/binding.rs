@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::{
     admission::{attributes::Attributes, matching::Matcher},
+    cluster::{Lookup, Unreadable},
     words::owned,
 };
 
@@ -23,6 +24,18 @@ pub(super) struct Binding {
     pub(super) matcher: Matcher,
     /// `paramRef`, or null.
     params: Value,
+}
+
+/// Why a binding's parameters are not available.
+pub(super) enum ParamsError {
+    Misconfigured(&'static str),
+    Unreadable(Unreadable),
+}
+
+impl From<Unreadable> for ParamsError {
+    fn from(unreadable: Unreadable) -> ParamsError {
+        ParamsError::Unreadable(unreadable)
+    }
 }
 
 /// The resource of a policy's `paramKind`, if it has one.
@@ -61,7 +74,7 @@ impl Binding {
         &self,
         attributes: &Attributes<'_>,
         resource: Option<&Resource>,
-    ) -> Result<Vec<Value>, &'static str> {
+    ) -> Result<Vec<Value>, ParamsError> {
         let Some(resource) = resource.filter(|_| !self.params.is_null()) else {
             return Ok(vec![Value::Null]);
         };
@@ -69,27 +82,32 @@ impl Binding {
         let namespace = match (resource.namespaced, reference.namespace().get()) {
             (false, "") => "",
             (false, _) => {
-                return Err("paramRef.namespace must not be provided for a cluster-scoped `paramKind`");
+                return Err(ParamsError::Misconfigured(
+                    "paramRef.namespace must not be provided for a cluster-scoped `paramKind`",
+                ));
             }
             (true, "") if attributes.namespace.is_empty() => {
-                return Err(
+                return Err(ParamsError::Misconfigured(
                     "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources",
-                );
+                ));
             }
             (true, "") => attributes.namespace,
             (true, given) => given,
         };
         let found = match (reference.name().get(), reference.selector().given()) {
             ("", Some(selector)) => {
-                let selector =
-                    Selector::of_object(selector.json()).ok_or("the selector of paramRef cannot be read")?;
+                let selector = Selector::of_object(selector.json())
+                    .ok_or(ParamsError::Misconfigured("the selector of paramRef cannot be read"))?;
                 let all = attributes.cluster.cached_list(resource, namespace, usize::MAX);
-                all.into_iter().filter(|object| selector.fits(object)).collect()
+                let all: Lookup<Vec<Value>> = all.into_iter().collect();
+                all?.into_iter().filter(|object| selector.fits(object)).collect()
             }
-            (name, _) => Vec::from_iter(attributes.cluster.cached(resource, namespace, name)),
+            (name, _) => Vec::from_iter(attributes.cluster.cached(resource, namespace, name)?),
         };
         if found.is_empty() && reference.parameter_not_found_action() == "Deny" {
-            return Err("no params found for policy binding with `Deny` parameterNotFoundAction");
+            return Err(ParamsError::Misconfigured(
+                "no params found for policy binding with `Deny` parameterNotFoundAction",
+            ));
         }
         Ok(found)
     }

@@ -69,7 +69,7 @@ pub(super) fn existing(
     namespace: &str,
     name: &str,
 ) -> Result<Value> {
-    let found = resource.one(attributes.cluster, namespace, name);
+    let found = resource.one(attributes.cluster, namespace, name)?;
     found.ok_or_else(|| {
         Status::not_found(Named { group: resource.0, kind: resource.1.trim_end_matches('s') }, name)
     })
