@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -113,7 +114,7 @@ func (w *caller) do(ctx context.Context, op *Op) bool {
 
 func (w *caller) ask(ctx context.Context, op *Op) (*pb.ResponseHeader, error) {
 	key := []byte(op.Key)
-	put := &pb.PutRequest{Key: key, Value: []byte(op.Value), PrevKv: true}
+	put := &pb.PutRequest{Key: key, Value: []byte(op.Value + w.r.padding), PrevKv: true}
 	switch op.Kind {
 	case Get:
 		r, err := w.api.KV.Range(ctx, &pb.RangeRequest{Key: key, Serializable: w.r.serializable})
@@ -129,7 +130,7 @@ func (w *caller) ask(ctx context.Context, op *Op) (*pb.ResponseHeader, error) {
 		return r.GetHeader(), err
 	}
 	r, err := w.api.KV.Txn(ctx, &pb.TxnRequest{
-		Compare: []*pb.Compare{holds(key, op.Expect)},
+		Compare: []*pb.Compare{holds(key, op.Expect, w.r.padding)},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	})
@@ -147,11 +148,11 @@ func (w *caller) ask(ctx context.Context, op *Op) (*pb.ResponseHeader, error) {
 
 // holds returns a compare that succeeds if the key has this value. An empty value means that the key
 // must not exist.
-func holds(key []byte, value string) *pb.Compare {
+func holds(key []byte, value, padding string) *pb.Compare {
 	if value == "" {
 		return &pb.Compare{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{}}
 	}
-	return &pb.Compare{Key: key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte(value)}}
+	return &pb.Compare{Key: key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte(value + padding)}}
 }
 
 func first(kvs []*mvccpb.KeyValue) Seen {
@@ -161,7 +162,9 @@ func first(kvs []*mvccpb.KeyValue) Seen {
 	return seen(kvs[0])
 }
 
-func seen(kv *mvccpb.KeyValue) Seen { return Seen{string(kv.GetValue()), kv.GetModRevision()} }
+func seen(kv *mvccpb.KeyValue) Seen {
+	return Seen{string(bytes.TrimRight(kv.GetValue(), " ")), kv.GetModRevision()}
+}
 
 // neverLeft reports whether an error means that the call had no connection and was never sent. After
 // any other error, the member may have received the request.

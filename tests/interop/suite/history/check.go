@@ -21,7 +21,7 @@ const (
 
 // Judge returns an error if no order of the calls explains the history.
 func Judge(ops []Op) error {
-	err := checkRevisions(ops)
+	err := errors.Join(checkRevisions(ops), checkRefusals(ops))
 	for _, f := range checkKeys(ops) {
 		err = errors.Join(err, f.err)
 	}
@@ -32,7 +32,7 @@ func Judge(ops []Op) error {
 // to the test's artifacts (go test -artifacts).
 func check(t testing.TB, ops []Op) {
 	t.Helper()
-	if err := checkRevisions(ops); err != nil {
+	if err := errors.Join(checkRevisions(ops), checkRefusals(ops)); err != nil {
 		t.Error(err)
 	}
 	for i, f := range checkKeys(ops) {

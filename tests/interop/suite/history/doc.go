@@ -6,5 +6,6 @@
 // checks each key separately, and the revisions of all keys together. [Agree] then compares the
 // members.
 //
-// A call without a reply may have been executed at any later time, or never.
+// A call without a reply may have been executed at any later time, or never. A call whose error
+// says that it has no effect (contract/fates.tsv) must never be executed.
 package history

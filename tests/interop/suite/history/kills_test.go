@@ -42,7 +42,12 @@ func TestKills(t *testing.T) {
 
 func kills(t *testing.T, bins []harness.Binary) {
 	c := harness.StartCluster(t, []string{"--snapshot-count=500", "--snapshot-catchup-entries=100"}, bins...)
-	r := Record(t, c, Load{Clients: 2, Pause: 10 * time.Millisecond, Seed: *seedFlag})
+	load := Load{Clients: 2, Pause: 10 * time.Millisecond, Seed: *seedFlag}
+	if bins[0].IsMainstay() {
+		// etcd does not promise that no lease expires early.
+		load.Holders = 2
+	}
+	r := Record(t, c, load)
 	rng := rand.New(rand.NewPCG(*seedFlag, uint64(len(bins))))
 	began := time.Now()
 	round := 0

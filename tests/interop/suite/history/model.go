@@ -104,7 +104,8 @@ func (s state) shows(seen Seen) bool {
 
 // byKey groups the relevant calls by key.
 //
-// Reads without a reply are irrelevant. A put or swap without a reply is omitted if its value was
+// Refused calls have no effect, and reads without a reply are irrelevant.
+// A put or swap without a reply is omitted if its value was
 // never seen. Every answered call reports the previous content of the key, so such a write can only
 // have been followed by another write without a reply, and the history has the same explanations
 // without it. This is important, because each unanswered call can double the time of the check.
@@ -117,6 +118,9 @@ func byKey(ops []Op) map[string][]Op {
 	}
 	keys := map[string][]Op{}
 	for _, op := range ops {
+		if op.Refused() {
+			continue
+		}
 		if op.Known || op.Kind == Delete || op.Kind != Get && found[op.Value] {
 			keys[op.Key] = append(keys[op.Key], op)
 		}

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // at sets the start and end of a call, in seconds.
@@ -35,6 +38,11 @@ func swap(expect, value string, swapped bool, before Seen, revision int64) Op {
 
 func lost(op Op) Op {
 	op.Err = errNoReply
+	return op
+}
+
+func failed(op Op, code codes.Code, text string) Op {
+	op.Err = status.Error(code, text)
 	return op
 }
 
@@ -111,6 +119,15 @@ func TestSelfJudgement(t *testing.T) {
 		{"an unknown swap without what it wanted", []Op{
 			at(put("a", none, 2), 0, 1), at(lost(swap("z", "b", false, none, 0)), 2, 3), at(get(Seen{"b", 3}, 3), 4, 5),
 		}, "not linearizable"},
+		{"a refused put took place", []Op{
+			at(failed(put("a", none, 0), codes.ResourceExhausted, "etcdserver: too many requests"), 0, 1), at(get(Seen{"a", 2}, 2), 2, 3),
+		}, "a refused write took effect"},
+		{"a refused delete took place", []Op{
+			at(put("a", none, 2), 0, 1), at(failed(del(none, 0), codes.Unavailable, "etcdserver: no leader"), 2, 3), at(get(none, 3), 4, 5),
+		}, "not linearizable"},
+		{"a put that timed out took place", []Op{
+			at(failed(put("a", none, 0), codes.Unavailable, "etcdserver: request timed out"), 0, 1), at(get(Seen{"a", 2}, 2), 2, 3),
+		}, ""},
 		{"a read with an old header", []Op{
 			at(put("a", none, 5), 0, 1), at(get(Seen{"a", 5}, 4), 2, 3),
 		}, "revisions step back"},

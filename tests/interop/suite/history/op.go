@@ -61,6 +61,9 @@ type Op struct {
 	Err error
 }
 
+// Refused reports whether the call has failed with an error which says that it has no effect.
+func (o Op) Refused() bool { return hasNoEffect(o.Err) }
+
 // Wrote reports whether an answered call has changed its key.
 func (o Op) Wrote() bool {
 	switch o.Kind {
@@ -83,6 +86,9 @@ func (o Op) String() string {
 		asked += fmt.Sprintf(" %q to %s", o.Expect, o.Value)
 	}
 	head := fmt.Sprintf("%8.3f to %8.3f client %d at member %d: %s", o.Call.Seconds(), o.Return.Seconds(), o.Client, o.Member, asked)
+	if o.Refused() {
+		return fmt.Sprintf("%s: refused (%v)", head, o.Err)
+	}
 	if !o.Known {
 		return fmt.Sprintf("%s: unknown (%v)", head, o.Err)
 	}

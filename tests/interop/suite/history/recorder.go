@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -42,6 +43,10 @@ type Load struct {
 	// Serializable makes reads serializable, so that the history is not linearizable. This verifies
 	// that the checker detects stale reads.
 	Serializable bool
+	// Padding is the number of spaces after each value, which make requests and replies large.
+	Padding int
+	// Holders is the number of clients that renew leases at random members.
+	Holders int
 }
 
 // Recorder has clients that call members, and records their calls.
@@ -52,6 +57,7 @@ type Recorder struct {
 	addrs []string
 	// serializable is true if reads are serializable.
 	serializable bool
+	padding      string
 
 	mu  sync.Mutex
 	ops []Op
@@ -62,6 +68,9 @@ type Recorder struct {
 	// acked is the number of answered calls. The channel grown is closed and replaced after each one.
 	acked int
 	grown chan struct{}
+	// leasesEnded is the number of leases whose end was seen. earlyLeases describes those that ended too soon.
+	leasesEnded int
+	earlyLeases []error
 }
 
 // Record starts clients at the members of a cluster. They run until the end of the test, or until
@@ -75,6 +84,12 @@ func Record(t testing.TB, c *harness.Cluster, load Load) *Recorder {
 	}
 	t.Cleanup(r.End)
 	r.serializable = load.Serializable
+	r.padding = strings.Repeat(" ", load.Padding)
+	for id := range load.Holders {
+		if err := r.holdLeases(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for id := range load.Clients * len(r.addrs) {
 		w, err := r.dial(id%len(r.addrs), id, load.Seed)
 		if err != nil {
@@ -134,6 +149,13 @@ func (r *Recorder) add(op Op) {
 	r.acked++
 	close(r.grown)
 	r.grown = make(chan struct{})
+}
+
+// Calls returns the number of calls that have ended, with or without a reply.
+func (r *Recorder) Calls() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.ops)
 }
 
 // Await waits until n more calls are answered.
@@ -273,16 +295,21 @@ func (r *Recorder) Check(ctx context.Context, t testing.TB) {
 			t.Errorf("member %d does not answer: %v", member, err)
 		}
 	}
-	unknown, wrote := 0, 0
+	unknown, refused, wrote := 0, 0, 0
 	for _, op := range r.ops {
-		if !op.Known && op.Kind != Get {
+		if op.Refused() && op.Kind != Get {
+			refused++
+		} else if !op.Known && op.Kind != Get {
 			unknown++
 		}
 		if op.Wrote() {
 			wrote++
 		}
 	}
-	t.Logf("%d calls on %d keys: %d answered, among them %d writes; of %d writes the outcome is unknown",
-		len(r.ops), keysAtOnce*(r.turn+1), r.acked, wrote, unknown)
+	t.Logf("%d calls on %d keys: %d answered, among them %d writes; %d writes are refused, and of %d the outcome is unknown; %d leases have expired",
+		len(r.ops), keysAtOnce*(r.turn+1), r.acked, wrote, refused, unknown, r.leasesEnded)
+	for _, err := range r.earlyLeases {
+		t.Error(err)
+	}
 	check(t, r.ops)
 }
