@@ -2,7 +2,7 @@
 
 use std::{
     pin::Pin,
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, PoisonError, atomic::Ordering},
     time::Duration,
 };
 
@@ -206,6 +206,7 @@ impl Engine {
                 let failure = match self.ask(method, &sent, &token, (at, &connection), notes).await {
                     Ok((first, talk)) => {
                         pool.prefer(at);
+                        connection.load.reaches_member.store(true, Ordering::Relaxed);
                         self.set_trouble(None);
                         return Ok(Opened { first, talk, in_doubt: notes.in_doubt });
                     }
@@ -230,6 +231,7 @@ impl Engine {
                             pool.forget(at, &connection);
                         }
                         if in_doubt && method.class == Class::Write {
+                            pool.avoid(at);
                             return Err(Failed::Ended { failure, in_doubt });
                         }
                         notes.in_doubt |= in_doubt;
@@ -277,6 +279,7 @@ impl Engine {
         };
         if method.class != Class::Read {
             self.pool.check_if_idle(at, connection).await?;
+            self.pool.check_if_new(at, connection).await?;
         }
         if method.class != Class::Read && method.foreign.is_none() && self.pool.is_shaken() {
             let look = Method { needs_leader: method.needs_leader, ..Method::new(MEMBERS, Class::Read) };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::retry::{Failure, LEARNER, NO_LEADER};
+use super::retry::{Failure, LEARNER, NO_LEADER, UNAVAILABLE};
 
 /// What is known about a member, in order of preference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +35,11 @@ const ELECTION_GRACE: Duration = Duration::from_secs(2);
 
 /// The status `SERVING` of gRPC's health service.
 const SERVING: i32 = 1;
+/// The gRPC status code for an unknown method.
+const UNIMPLEMENTED: u32 = 12;
+/// The gRPC status codes of a server, or of a proxy's backend, that is broken: canceled, unknown, deadline exceeded,
+/// internal and unavailable.
+const BROKEN: [u32; 5] = [1, 2, 4, 13, UNAVAILABLE];
 
 impl Health {
     /// Interprets the reply to a health check. The check carries the `hasleader` header, because etcd otherwise reports
@@ -43,9 +48,9 @@ impl Health {
         match reply {
             Ok(SERVING) => Health::Serving,
             Ok(_) => Health::NotServing,
-            Err(failure) if is_inability(failure) => Health::NotServing,
+            Err(failure) if is_inability(failure) || is_outage(failure) => Health::NotServing,
             // Proxies may not have the health service.
-            Err(failure) if failure.is_answer() => Health::Serving,
+            Err(Failure::Refused { code: UNIMPLEMENTED, .. }) => Health::Serving,
             Err(_) => Health::Unknown,
         }
     }
@@ -61,6 +66,19 @@ impl Health {
 pub(crate) fn is_inability(failure: &Failure) -> bool {
     matches!(failure, Failure::Refused { message, .. } | Failure::NotReady { message, .. }
         if message == NO_LEADER || message == LEARNER)
+}
+
+/// Whether this failure of a health check shows that no member is running at the endpoint. A proxy such as Envoy or
+/// HAProxy accepts connections and answers with an error while its member is down.
+pub(crate) fn is_outage(failure: &Failure) -> bool {
+    matches!(failure, Failure::Refused { code, .. } if BROKEN.contains(code)) && !is_inability(failure)
+}
+
+/// Whether this failure, of any kind of call, comes from a proxy that cannot reach its member. The messages of members
+/// have etcd's prefix.
+pub(crate) fn is_unreachable(failure: &Failure) -> bool {
+    matches!(failure, Failure::Refused { code: UNAVAILABLE, message } | Failure::NotReady { code: UNAVAILABLE, message }
+        if !message.starts_with("etcdserver: "))
 }
 
 /// The health of the members of a cluster, by their numbers.
@@ -160,6 +178,10 @@ mod tests {
             (refused(14, NO_LEADER), NotServing),
             (refused(9, LEARNER), NotServing),
             (refused(12, "unknown service grpc.health.v1.Health"), Serving),
+            (refused(14, "no healthy upstream"), NotServing),
+            (refused(2, "unexpected HTTP status code received from server: 500"), NotServing),
+            (refused(4, "upstream request timeout"), NotServing),
+            (refused(7, "RBAC: access denied"), Unknown),
             (Err(Failure::Broken("reset".into())), Unknown),
         ] {
             assert_eq!(Health::of(&reply), health, "{reply:?}");

@@ -50,18 +50,23 @@ async fn ask(member: &Member, connection: &Connection) -> Health {
     if connection.is_full() {
         return Health::Unknown;
     }
-    let Ok(url) = member.url(CHECK) else { return Health::Unknown };
+    Health::of(&status(member, connection).await)
+}
+
+/// The reply of the health service.
+///
+/// # Errors
+/// Returns the server's error, or the reason why there is no reply.
+pub(super) async fn status(member: &Member, connection: &Connection) -> Result<i32, Failure> {
+    let url = member.url(CHECK).map_err(|error| Failure::NotSent(error.to_string()))?;
     let mut headers = HeaderMap::new();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(header::TE, HeaderValue::from_static("trailers"));
     headers.insert("hasleader", HeaderValue::from_static("true"));
     let head = Head { url, headers, bytes_max: REPLY_BYTES_MAX, shape: Shape::Single };
-    let reply = async {
-        let mut talk = Talk::open(connection.clone(), head, framed(&wire::Nothing {})).await?;
-        let reply = talk.next::<wire::Health>().await?;
-        // Dropping the call before its status is read would cancel it, and servers rate-limit cancellations.
-        talk.next_message().await?;
-        reply.map(|(reply, _)| reply.status).ok_or_else(|| Failure::Broken("there is no reply".to_owned()))
-    };
-    Health::of(&reply.await)
+    let mut talk = Talk::open(connection.clone(), head, framed(&wire::Nothing {})).await?;
+    let reply = talk.next::<wire::Health>().await?;
+    // Dropping the call before its status is read would cancel it, and servers rate-limit cancellations.
+    talk.next_message().await?;
+    reply.map(|(reply, _)| reply.status).ok_or_else(|| Failure::Broken("there is no reply".to_owned()))
 }

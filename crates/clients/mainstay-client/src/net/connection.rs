@@ -5,7 +5,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -98,6 +98,8 @@ pub(crate) struct Load {
     pub(crate) waiting: AtomicUsize,
     /// Number of streams that may stay silent.
     pub(crate) open: AtomicUsize,
+    /// Whether a call has shown that a member is behind the connection, and not only a proxy.
+    pub(crate) reaches_member: AtomicBool,
 }
 
 impl Load {
@@ -160,6 +162,7 @@ async fn connect(endpoint: &Endpoint, tls: Option<&Files>, silence: Silence) -> 
     let load = Arc::new(Load {
         begun: Instant::now(),
         heard: AtomicU64::new(0),
+        reaches_member: AtomicBool::new(false),
         waiting: AtomicUsize::new(0),
         open: AtomicUsize::new(0),
     });

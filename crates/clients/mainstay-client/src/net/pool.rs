@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use super::{
     Endpoint,
-    check::check,
+    check::{check, status},
     connection::{Connection, Load, SILENT, Silence},
     endpoint::without_login,
     monitor::Monitor,
@@ -23,7 +23,7 @@ use super::{
 use crate::{
     Tls,
     decide::{
-        health::{Health, is_inability},
+        health::{Health, is_inability, is_outage, is_unreachable},
         retry::{Failure, NO_LEADER, UNAVAILABLE},
     },
 };
@@ -173,7 +173,15 @@ impl Pool {
 
     /// Records what the failure of a call reveals about a member.
     pub(crate) fn note_failure(&self, member: usize, failure: &Failure) {
-        if let Some(monitor) = self.monitor.as_ref().filter(|_| is_inability(failure)) {
+        if is_unreachable(failure) {
+            self.avoid(member);
+            for connection in self.members[member].kept().iter() {
+                connection.load.reaches_member.store(false, Ordering::Relaxed);
+            }
+        }
+        if let Some(monitor) =
+            self.monitor.as_ref().filter(|_| is_inability(failure) || is_unreachable(failure))
+        {
             monitor.note(member, Health::NotServing);
         }
     }
@@ -184,6 +192,30 @@ impl Pool {
     /// Returns the reason if the connection is refused, or the handshake fails.
     pub(crate) async fn check(&self, member: usize) -> Result<Health, String> {
         check(&self.members[member]).await
+    }
+
+    /// Checks that a member is behind a connection, before the first write on it. A proxy accepts connections while its
+    /// member is down, and its error would leave the result of the write unknown.
+    ///
+    /// # Errors
+    /// Returns why the write must go to another member.
+    pub(crate) async fn check_if_new(&self, member: usize, connection: &Connection) -> Result<(), Failure> {
+        let reaches_member = &connection.load.reaches_member;
+        let Some(monitor) = self.monitor.as_ref().filter(|_| !reaches_member.load(Ordering::Relaxed)) else {
+            return Ok(());
+        };
+        match status(&self.members[member], connection).await {
+            Err(failure) if !failure.is_answer() => Err(Failure::NotSent(failure.reason())),
+            Err(failure) if is_outage(&failure) => {
+                monitor.note(member, Health::NotServing);
+                Err(Failure::NotSent(failure.reason()))
+            }
+            // A member that cannot serve gives its own reason when it gets the write.
+            _ => {
+                reaches_member.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+        }
     }
 
     /// Checks a member before a write, if it has sent nothing for a while. A write to a member that has
