@@ -28,10 +28,12 @@ pub enum Error {
         /// The current entry, if the key exists.
         current: Option<Box<Entry>>,
     },
-    /// The requested revision was compacted. List the keys again, and watch from there.
+    /// The requested revision was compacted, or the store was restored to a state before it. List the keys again, and
+    /// watch from there.
     #[error("the revision is compacted; the oldest that can be read is {oldest}")]
     Compacted {
-        /// The oldest readable revision.
+        /// The oldest readable revision. After a restore, a revision of the restored store that is below
+        /// [`Watch::position`](crate::Watch::position).
         oldest: Revision,
     },
     /// The lease has expired or was revoked, and its keys are gone.
@@ -67,6 +69,12 @@ pub enum Error {
     #[error("{reason}")]
     Unsupported {
         /// The missing feature.
+        reason: String,
+    },
+    /// A function that the program has passed to one of these libraries has panicked. A retry does not help.
+    #[error("{reason}")]
+    Panicked {
+        /// Which function it was, and the message of the panic.
         reason: String,
     },
     /// Any other error from a server.

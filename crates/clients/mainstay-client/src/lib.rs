@@ -11,7 +11,7 @@
 //! }
 //!
 //! let list = client.range(Keys::prefix("app/")).await?;
-//! let mut watch = client.watch(Keys::prefix("app/")).from(list.revision.next()).await?;
+//! let mut watch = client.watch(Keys::prefix("app/")).after(list.revision, None).await?;
 //! loop {
 //!     for event in watch.next().await?.events {
 //!         println!("{event:?}");
@@ -75,7 +75,7 @@ pub use session::Session;
 pub use settings::{Settings, Tls};
 pub use snapshot::Snapshot;
 pub use txn::{Compare, Op, OpResult, Txn, TxnResult};
-pub use watch::{Watch, WatchOptions};
+pub use watch::{Connectivity, Watch, WatchOptions};
 
 /// The future of a request that is sent when awaited.
 pub type Answer<T> = std::pin::Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;

@@ -1,16 +1,21 @@
 //! Watches that resume after a broken connection.
 
+mod restored;
+
 use futures_core::Stream;
 use tokio::{
+    sync::watch,
     task::JoinSet,
     time::{Instant, sleep},
 };
 
+use self::restored::is_restored;
 use crate::{
-    Answer, Changes, Client, Error, Keys, Revision,
+    Answer, Changes, Client, Entry, Error, Keys, Revision,
     call::{Answered, Method, WATCH},
+    data::revision,
     decide::{
-        follow::{Follow, Heard, tells_progress},
+        follow::{Follow, Heard, Known, tells_progress},
         retry::{Class, Pause},
     },
     net::{Shape, Talk},
@@ -25,18 +30,50 @@ pub struct WatchOptions {
     client: Client,
     keys: Keys,
     from: Revision,
+    known: Known,
     previous: bool,
     progress: bool,
 }
 
 impl WatchOptions {
     pub(crate) fn new(client: Client, keys: Keys) -> WatchOptions {
-        WatchOptions { client, keys, from: Revision(0), previous: false, progress: false }
+        WatchOptions {
+            client,
+            keys,
+            from: Revision(0),
+            known: Known::default(),
+            previous: false,
+            progress: false,
+        }
     }
 
     /// Starts with the changes of this revision. The default is the next change.
     pub fn from(mut self, revision: Revision) -> WatchOptions {
         self.from = revision;
+        self.known = Known::default();
+        self
+    }
+
+    /// Starts after a revision that the store has reached, such as that of a list. Unlike [`WatchOptions::from`], this
+    /// fails with `Compacted` if the store was restored to an earlier revision since.
+    ///
+    /// `newest` is the most recently written of the watched entries at that revision, with its value, if you have it.
+    /// It reveals a restore even if the store has passed the revision again when the watch resumes.
+    ///
+    /// ```no_run
+    /// # async fn example(client: mainstay_client::Client) -> Result<(), mainstay_client::Error> {
+    /// use mainstay_client::Keys;
+    ///
+    /// let list = client.range(Keys::prefix("app/")).await?;
+    /// let newest = list.entries.iter().max_by_key(|entry| entry.mod_revision);
+    /// let mut watch = client.watch(Keys::prefix("app/")).after(list.revision, newest).await?;
+    /// println!("{:?}", watch.next().await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn after(mut self, revision: Revision, newest: Option<&Entry>) -> WatchOptions {
+        self.from = revision.next();
+        self.known = Known { revision, sample: newest.map(|entry| (entry.key.clone(), Some(entry.clone()))) };
         self
     }
 
@@ -71,7 +108,8 @@ impl IntoFuture for WatchOptions {
                 prev_kv: self.previous,
                 fragment: true,
             };
-            let follow = Follow::new(self.from, self.progress, self.client.namespace.len());
+            let follow =
+                Follow::new(self.from, self.progress, self.client.namespace.len()).knowing(self.known);
             let mut watch = Watch {
                 client: self.client,
                 create,
@@ -79,6 +117,7 @@ impl IntoFuture for WatchOptions {
                 wants_progress: self.progress,
                 tells_progress: false,
                 talk: None,
+                connected: watch::Sender::new(false),
                 opening: JoinSet::new(),
                 pause: Pause::default(),
                 old_token: None,
@@ -110,19 +149,22 @@ impl IntoFuture for WatchOptions {
 /// A watch. If its connection breaks, it resumes on a new connection at the same revision, without missing or
 /// repeating changes. Dropping it ends the watch.
 ///
+/// When it resumes, it checks that the store still has that revision, and the last change that the watch has received.
+/// If not, the store was restored, and the watch ends with `Compacted`.
+///
 /// ```no_run
 /// # async fn example(client: mainstay_client::Client) -> Result<(), mainstay_client::Error> {
 /// use mainstay_client::{Error, Keys};
 ///
 /// let mut list = client.range(Keys::prefix("app/")).await?;
-/// let mut watch = client.watch(Keys::prefix("app/")).from(list.revision.next()).await?;
+/// let mut watch = client.watch(Keys::prefix("app/")).after(list.revision, None).await?;
 /// loop {
 ///     match watch.next().await {
 ///         Ok(changes) => println!("revision {}: {:?}", changes.revision, changes.events),
 ///         Err(Error::Compacted { .. }) => {
 ///             // The connection was lost for so long that changes were compacted: start again.
 ///             list = client.range(Keys::prefix("app/")).await?;
-///             watch = client.watch(Keys::prefix("app/")).from(list.revision.next()).await?;
+///             watch = client.watch(Keys::prefix("app/")).after(list.revision, None).await?;
 ///         }
 ///         Err(error) => return Err(error),
 ///     }
@@ -138,6 +180,8 @@ pub struct Watch {
     /// Whether the member that serves the stream reports progress reliably.
     tells_progress: bool,
     talk: Option<Talk>,
+    /// Whether there is a stream, for [`Connectivity`].
+    connected: watch::Sender<bool>,
     /// A task that opens a new stream. It continues even if the caller does not poll [`Watch::next`].
     opening: JoinSet<Result<Opened, Error>>,
     pause: Pause,
@@ -156,12 +200,41 @@ struct Opened {
     tells_progress: bool,
 }
 
+/// Shows whether a [`Watch`] is connected. Created by [`Watch::connectivity`]. It only changes while [`Watch::next`] is
+/// being awaited.
+///
+/// ```no_run
+/// # async fn example(mut watch: mainstay_client::Watch) -> Result<(), mainstay_client::Error> {
+/// let mut connectivity = watch.connectivity();
+/// loop {
+///     tokio::select! {
+///         changes = watch.next() => println!("{:?}", changes?),
+///         connected = connectivity.changed() => println!("connected: {connected}"),
+///     }
+/// }
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Connectivity(watch::Receiver<bool>);
+
+impl Connectivity {
+    /// Waits until the watch has lost or regained its connection, and returns whether it has one now. Waits forever
+    /// once the watch is dropped. Cancel-safe.
+    pub async fn changed(&mut self) -> bool {
+        if self.0.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+        *self.0.borrow_and_update()
+    }
+}
+
 impl Watch {
     /// The next changes. Waits as long as there are none, even if no server can be reached. Cancel-safe.
     ///
     /// # Errors
-    /// `Compacted` if the next changes were compacted; `PermissionDenied` or `Unauthenticated`; or `Refused` if the
-    /// server ends the watch for another reason. All later calls return the same error.
+    /// `Compacted` if the next changes were compacted, or the store was restored; `PermissionDenied` or
+    /// `Unauthenticated`; or `Refused` if the server ends the watch for another reason.
+    /// All later calls return the same error.
     pub async fn next(&mut self) -> Result<Changes, Error> {
         loop {
             if let Some(changes) = self.follow.take() {
@@ -184,7 +257,7 @@ impl Watch {
                     self.pause = Pause::default();
                     self.hear(reply);
                 }
-                Ok(None) | Err(_) => self.talk = None,
+                Ok(None) | Err(_) => self.set_talk(None),
             }
         }
     }
@@ -215,6 +288,12 @@ impl Watch {
         self.follow.position()
     }
 
+    /// A handle that reports when the watch loses and regains its connection.
+    #[must_use]
+    pub fn connectivity(&self) -> Connectivity {
+        Connectivity(self.connected.subscribe())
+    }
+
     /// The changes as a stream, which ends after an error.
     pub fn into_stream(self) -> impl Stream<Item = Result<Changes, Error>> + Send + Unpin {
         Unfold::new(self, |mut watch| {
@@ -234,6 +313,8 @@ impl Watch {
             let pause = again.then(|| self.pause.next());
             let (client, old_token, wants_progress) =
                 (self.client.clone(), self.old_token, self.wants_progress);
+            let start = self.create.key.clone();
+            let known = self.follow.known().clone();
             self.opening.spawn(async move {
                 if let Some(pause) = pause {
                     sleep(pause).await;
@@ -243,6 +324,14 @@ impl Watch {
                 }
                 let method = Method { shape: Shape::Both, ..Method::new(WATCH, Class::Read) };
                 let answered = client.open::<wire::WatchResponse>(method, &order).await?;
+                // The check follows the creation of the stream, so that no restore fits between the two.
+                let confirmed = revision(answered.first.header.clone());
+                if !answered.first.canceled
+                    && known.needs_check(confirmed, again)
+                    && is_restored(&client, start, &known).await?
+                {
+                    return Err(Error::Compacted { oldest: confirmed.min(known.revision) });
+                }
                 let place = answered.talk.place();
                 let tells_progress = wants_progress && tells_progress(&client.version_beside(place).await);
                 Ok(Opened { answered, tells_progress })
@@ -256,9 +345,14 @@ impl Watch {
         let Opened { answered, tells_progress } = opened?;
         self.tells_progress = tells_progress;
         self.logged_in |= self.old_token.take().is_some();
-        self.talk = Some(answered.talk);
+        self.set_talk(Some(answered.talk));
         self.hear(answered.first);
         Ok(())
+    }
+
+    fn set_talk(&mut self, talk: Option<Talk>) {
+        self.connected.send_replace(talk.is_some());
+        self.talk = talk;
     }
 
     fn hear(&mut self, reply: wire::WatchResponse) {
@@ -271,11 +365,11 @@ impl Watch {
                 self.over = Some(Error::Unauthenticated { reason });
             }
             Heard::Reopen { log_in } => {
-                self.talk = None;
+                self.set_talk(None);
                 self.old_token = log_in.then(|| self.client.token_number());
             }
             Heard::Over(error) => {
-                self.talk = None;
+                self.set_talk(None);
                 self.over = Some(error);
             }
         }

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::retry::needs_token;
-use crate::{Changes, Error, Event, Revision, wire};
+use crate::{Changes, Entry, Error, Event, Key, Revision, wire};
 
 /// The state of a watch, without its stream.
 #[derive(Debug)]
@@ -22,6 +22,25 @@ pub(crate) struct Follow {
     partial: Option<Changes>,
     /// Whether the caller also gets revisions without changes.
     progress: bool,
+    known: Known,
+}
+
+/// What a watch knows about the history of the store. A store that contradicts it was restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Known {
+    /// A revision that the store has reached, and that the watch does not ask for again.
+    pub(crate) revision: Revision,
+    /// A key and its entry at that revision; `None` as the entry if the key did not exist. A restored store may reach
+    /// the revision again before the watch resumes, but hardly with the same last change.
+    pub(crate) sample: Option<(Key, Option<Entry>)>,
+}
+
+impl Known {
+    /// Whether the store must be read before a new stream is trusted. `confirmed` is the revision at which a member has
+    /// created the stream. A lower revision proves nothing, because the member may only be lagging.
+    pub(crate) fn needs_check(&self, confirmed: Revision, is_resumed: bool) -> bool {
+        confirmed < self.revision || (is_resumed && self.sample.is_some())
+    }
 }
 
 /// How to continue after a reply.
@@ -38,7 +57,17 @@ pub(crate) enum Heard {
 impl Follow {
     pub(crate) fn new(from: Revision, progress: bool, namespace: usize) -> Follow {
         let seen = Revision(from.0.saturating_sub(1));
-        Follow { namespace, next: from, seen, ready: VecDeque::new(), partial: None, progress }
+        let known = Known::default();
+        Follow { namespace, next: from, seen, ready: VecDeque::new(), partial: None, progress, known }
+    }
+
+    /// Adds what the caller has read before the watch.
+    pub(crate) fn knowing(self, known: Known) -> Follow {
+        Follow { known, ..self }
+    }
+
+    pub(crate) fn known(&self) -> &Known {
+        &self.known
     }
 
     /// The revision at which a new stream starts.
@@ -72,6 +101,8 @@ impl Follow {
             if self.next.0 == 0 {
                 (self.next, self.seen) = (header.next(), header);
             }
+            // A watch may start at a revision that does not exist yet.
+            self.known.revision = self.known.revision.max(header.min(self.seen));
             return Heard::Fine;
         }
         if reply.events.is_empty() {
@@ -95,6 +126,7 @@ impl Follow {
             return;
         }
         self.next = revision.next();
+        self.known.revision = revision;
         if self.progress {
             self.ready.push_back(Changes { revision, events: Vec::new() });
         }
@@ -118,6 +150,8 @@ impl Follow {
         if let Some(changes) = self.partial.take() {
             self.seen = changes.revision;
             self.next = self.next.max(changes.revision.next());
+            self.known.revision = self.known.revision.max(changes.revision);
+            self.known.sample = changes.events.last().map(|last| (last.key().clone(), last.entry().cloned()));
             self.ready.push_back(changes);
         }
     }

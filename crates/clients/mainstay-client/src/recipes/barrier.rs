@@ -57,10 +57,11 @@ impl Barrier {
             if list.entries.is_empty() {
                 return Ok(());
             }
-            let mut watch = match self.client.watch(&self.key).from(list.revision.next()).await {
-                Err(Error::Compacted { .. }) => continue,
-                watch => watch?,
-            };
+            let mut watch =
+                match self.client.watch(&self.key).after(list.revision, list.entries.first()).await {
+                    Err(Error::Compacted { .. }) => continue,
+                    watch => watch?,
+                };
             loop {
                 match watch.next().await {
                     Ok(changes) => {

@@ -130,7 +130,8 @@ impl Observer {
                         Err(Error::Compacted { .. }) => continue,
                         list => list?,
                     };
-                    match self.client.watch(self.keys.clone()).from(list.revision.next()).await {
+                    let newest = list.entries.iter().max_by_key(|entry| entry.mod_revision);
+                    match self.client.watch(self.keys.clone()).after(list.revision, newest).await {
                         Err(Error::Compacted { .. }) => continue,
                         watch => self.watch = Some(watch?),
                     }

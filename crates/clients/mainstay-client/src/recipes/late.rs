@@ -47,7 +47,7 @@ pub(super) fn delete(session: &Session, key: &Key) -> impl Future<Output = ()> +
 async fn delete_next(client: &Client, lease: LeaseId, key: &Key, turn: &Mutex<()>) -> Result<(), Error> {
     let list = client.range(key).await?;
     let Some(entry) = list.entries.first() else {
-        return match client.watch(key).from(list.revision.next()).await {
+        return match client.watch(key).after(list.revision, None).await {
             Ok(mut watch) => watch.next().await.map(drop).or_else(compacted),
             Err(error) => compacted(error),
         };

@@ -284,7 +284,7 @@ async fn newest_before(
 
 /// Waits until a key is deleted. It existed at revision `at`.
 pub(super) async fn wait_for_end(client: &Client, entry: &Entry, at: Revision) -> Result<(), Error> {
-    let mut watch = match client.watch(&entry.key).from(at.next()).await {
+    let mut watch = match client.watch(&entry.key).after(at, Some(entry)).await {
         // The key may have been deleted. The caller checks again.
         Err(Error::Compacted { .. }) => return Ok(()),
         watch => watch?,

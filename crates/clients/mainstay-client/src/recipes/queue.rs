@@ -130,7 +130,7 @@ impl Queue {
 
     /// Waits for a change after this revision.
     async fn wait(&self, empty: Revision) -> Result<(), Error> {
-        let changed = match self.client.watch(Keys::prefix(&self.folder)).from(empty.next()).await {
+        let changed = match self.client.watch(Keys::prefix(&self.folder)).after(empty, None).await {
             Ok(mut watch) => watch.next().await.map(drop),
             Err(error) => Err(error),
         };

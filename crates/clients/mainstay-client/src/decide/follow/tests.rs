@@ -80,6 +80,27 @@ fn premature_progress_loses_nothing() {
 }
 
 #[test]
+fn only_revisions_that_the_store_has_reached_are_expected_of_it() {
+    let created = |revision| wire::WatchResponse { created: true, ..reply(revision) };
+    let mut follow = Follow::new(Revision(100), false, 3);
+    follow.hear(created(7), false);
+    assert_eq!(follow.known().revision, Revision(7));
+    assert!(!follow.known().needs_check(Revision(7), true) && follow.known().needs_check(Revision(6), true));
+    // A member that lags changes nothing.
+    follow.hear(created(3), false);
+    assert_eq!(follow.known().revision, Revision(7));
+
+    follow.hear(events(101, true, &[(100, "a"), (100, "b"), (101, "c")]), false);
+    let Known { revision: Revision(100), sample: Some((key, Some(_))) } = follow.known() else {
+        panic!("{follow:?}")
+    };
+    assert_eq!(*key, "b");
+    assert!(
+        follow.known().needs_check(Revision(200), true) && !follow.known().needs_check(Revision(200), false)
+    );
+}
+
+#[test]
 fn only_some_ends_are_final() {
     let ended = |compact_revision, reason: &str| {
         let reply = wire::WatchResponse {
