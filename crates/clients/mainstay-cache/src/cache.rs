@@ -24,6 +24,8 @@ use crate::{
 
 /// Interval at which a waiting reader requests progress again.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
+/// How long a reader waits for a broken watch to resume. This is enough if the store is reachable.
+const RESUME_MAX: Duration = Duration::from_secs(2);
 
 /// The size of the history of a [`Cache`], and the time limit for waiting readers.
 ///
@@ -82,7 +84,12 @@ impl Options {
         let shared = Arc::new(Shared {
             begun: Instant::now(),
             seen: watch::channel(first.revision).0,
-            state: Mutex::new(State { history: History::new(first, self.bounds), over: None }),
+            state: Mutex::new(State {
+                history: History::new(first, self.bounds),
+                outdated: None,
+                over: None,
+            }),
+            connected: watch::Sender::new(true),
             trusted: AtomicBool::new(source.tells_progress()),
             silent: AtomicBool::new(false),
             ask: Notify::new(),
@@ -123,6 +130,8 @@ pub(crate) struct Shared {
     state: Mutex<State>,
     /// All changes up to this revision have been received. Updated after each change of the state.
     seen: watch::Sender<Revision>,
+    /// False while the watch is resuming or the keys are being listed again. Until then a restore may be unnoticed.
+    connected: watch::Sender<bool>,
     /// Whether the member that serves the watch reports progress reliably. This depends on the member's version.
     trusted: AtomicBool,
     /// Set if a reader timed out although the store was reachable. Cleared by the next message from the watch.
@@ -135,6 +144,8 @@ pub(crate) struct Shared {
 #[derive(Debug)]
 struct State {
     history: History,
+    /// The [`History::restores`] of the last history that a reader has found to be ahead of the store.
+    outdated: Option<u64>,
     /// The error that ended the watch.
     over: Option<Error>,
 }
@@ -157,10 +168,22 @@ impl Shared {
         self.trusted.store(trusted, Ordering::Relaxed);
     }
 
+    pub(crate) fn set_connected(&self, connected: bool) {
+        self.connected.send_replace(connected);
+    }
+
+    /// Whether a reader has found the store at a revision before that of the cache.
+    pub(crate) fn is_outdated(&self) -> bool {
+        let state = self.state();
+        state.outdated == Some(state.history.restores())
+    }
+
     /// Ends the cache with an error.
     pub(crate) fn end(&self, error: Error) {
         let mut state = self.state();
         state.over = Some(error);
+        // Readers need not wait, because the watch will not resume.
+        self.set_connected(true);
         self.seen.send_replace(state.history.seen());
     }
 
@@ -196,12 +219,14 @@ impl Cache {
 
     /// A state that is not older than `revision`, for example to see your own write.
     ///
+    /// While the watch is disconnected, this first waits up to two seconds for it to resume. The store may have been
+    /// restored, and `revision` may be from after the restore.
+    ///
     /// # Errors
     /// `Unavailable` if the revision does not arrive in time. With etcd before 3.5.13, this also happens for a revision
     /// without changes under the prefix, until a later change arrives.
     pub async fn at_least(&self, revision: Revision) -> Result<Snapshot, Error> {
-        self.wait(revision).await?;
-        Ok(self.any())
+        self.wait(revision).await
     }
 
     /// The state at `revision`.
@@ -210,23 +235,34 @@ impl Cache {
     /// `Compacted` if the cache no longer has this state, or `Unavailable` as for [`Cache::at_least`].
     pub async fn exactly(&self, revision: Revision) -> Result<Snapshot, Error> {
         self.wait(revision).await?;
-        self.shared.read(|history| history.at(revision))
+        self.shared.read(|history| match history.seen() < revision {
+            // The cache has just noticed a restore.
+            true => Err(Error::Compacted { oldest: history.seen() }),
+            false => history.at(revision),
+        })
     }
 
     /// A state that includes everything written before this call. This costs one small read, which returns
-    /// the store's current revision.
+    /// the store's current revision. If that is below the revision of the cache, the store was restored, and the
+    /// keys are listed again first.
     ///
     /// # Errors
     /// `Unavailable` if that revision does not arrive in time. `Unsupported` if the server cannot reliably
     /// report whether a watch is complete: etcd before 3.5.13 may report it too early, and etcd's gRPC proxy
     /// never reports it.
     pub async fn latest(&self) -> Result<Snapshot, Error> {
+        let known = self.any();
         // The read is linearizable, because a disconnected member may have an old revision.
         let revision = self.client.range(&self.probe).await?.revision;
+        if revision < known.revision {
+            self.restart(known.restores).await?;
+        }
         let before = self.shared.read(History::seen);
         if before < revision {
             self.can_tell()?;
         }
+        // The store has just answered, so a watch that does not resume is an error here.
+        self.resumed(self.wait_max).await?;
         match self.at_least(revision).await {
             Err(error @ Error::Unavailable { .. }) => {
                 // Distinguishes an unreachable store from a silent watch: if the store is unreachable, this read fails.
@@ -236,6 +272,35 @@ impl Cache {
                 Err(self.can_tell().err().unwrap_or(error))
             }
             latest => latest,
+        }
+    }
+
+    /// Has the keys listed again, unless that has happened since the cache had noticed `restores` restores.
+    async fn restart(&self, restores: u64) -> Result<(), Error> {
+        let mut seen = self.shared.subscribe();
+        {
+            let mut state = self.shared.state();
+            state.outdated = state.outdated.max(Some(restores));
+        }
+        self.shared.ask.notify_one();
+        let restarted = timeout(self.wait_max, async {
+            while self.shared.read(History::restores) == restores {
+                self.shared.lives()?;
+                // This cannot fail, because `self` keeps the sender alive.
+                let _ = seen.changed().await;
+            }
+            Ok(())
+        });
+        let reason = "the store was restored, and the cache has not listed its keys again yet";
+        restarted.await.unwrap_or_else(|_| Err(Error::Unavailable { reason: reason.to_owned() }))
+    }
+
+    /// Waits until the watch is connected.
+    async fn resumed(&self, limit: Duration) -> Result<(), Error> {
+        let mut connected = self.shared.connected.subscribe();
+        match timeout(limit, connected.wait_for(|connected| *connected)).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(Error::Unavailable { reason: "the watch of the cache has not resumed".to_owned() }),
         }
     }
 
@@ -254,10 +319,34 @@ impl Cache {
         Err(Error::Unsupported { reason: reason.to_owned() })
     }
 
-    /// Follows the changes after a revision, for example the revision of a [`Snapshot`].
+    /// Follows the changes after a revision. To continue from a [`Snapshot`], prefer [`Cache::follow_from`].
     #[must_use]
     pub fn follow(&self, after: Revision) -> Follower {
-        Follower::new(self.clone(), after)
+        Follower::new(self.clone(), after, self.shared.read(History::restores))
+    }
+
+    /// Follows the changes after a snapshot of this cache. Unlike with [`Cache::follow`], the follower also reports a
+    /// restore that the cache has noticed between the snapshot and this call.
+    ///
+    /// ```no_run
+    /// # async fn example(cache: mainstay_cache::Cache) -> Result<(), mainstay_client::Error> {
+    /// loop {
+    ///     let all = cache.any();
+    ///     println!("{} keys", all.len());
+    ///     let mut follower = cache.follow_from(&all);
+    ///     loop {
+    ///         match follower.next().await {
+    ///             Ok(changes) => println!("{:?}", changes.events),
+    ///             Err(mainstay_client::Error::Compacted { .. }) => break,
+    ///             Err(error) => return Err(error),
+    ///         }
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn follow_from(&self, snapshot: &Snapshot) -> Follower {
+        Follower::new(self.clone(), snapshot.revision, snapshot.restores)
     }
 
     /// The progress of all followers, the slowest first.
@@ -282,16 +371,22 @@ impl Cache {
         &self.shared
     }
 
-    /// Waits until all changes up to a revision have been received.
-    async fn wait(&self, revision: Revision) -> Result<(), Error> {
-        let mut seen = self.shared.subscribe();
-        if *seen.borrow_and_update() >= revision {
-            return Ok(());
+    /// Waits until all changes up to a revision have been received, and returns the newest state.
+    async fn wait(&self, revision: Revision) -> Result<Snapshot, Error> {
+        if revision > Revision(0) && !*self.shared.connected.borrow() {
+            // If the store stays unreachable, the cache answers with what it has.
+            let _ = self.resumed(RESUME_MAX.min(self.wait_max)).await;
         }
+        let reached = || Some(self.any()).filter(|newest| newest.revision >= revision);
+        if let Some(newest) = reached() {
+            return Ok(newest);
+        }
+        let mut seen = self.shared.subscribe();
         let waited = timeout(self.wait_max, async {
             loop {
-                if *seen.borrow_and_update() >= revision {
-                    return Ok(());
+                seen.mark_unchanged();
+                if let Some(newest) = reached() {
+                    return Ok(newest);
                 }
                 self.shared.lives()?;
                 // Without changes, only a progress reply shows that nothing is missing.

@@ -9,7 +9,7 @@ use std::{
 use mainstay_client::{Error, Revision};
 use tokio::{sync::watch, task::AbortHandle};
 
-use crate::{Cache, Follower, Snapshot};
+use crate::{Cache, Follower, Snapshot, panics::panicked};
 
 /// A configuration that is reloaded from the keys of a [`Cache`] after each change. If the new keys are invalid, the
 /// last valid value is kept. Clones share the task that reads the keys.
@@ -45,14 +45,27 @@ impl<T> Clone for Configuration<T> {
     }
 }
 
-/// The error for keys that do not form a valid value.
+/// The beginning of [`Refused::reason`] if the cache has ended.
+const NOT_WATCHED: &str = "it is no longer being watched: ";
+
+/// The error for keys that do not form a valid value, or that can no longer be read. [`Configuration::ended`] tells the
+/// two cases apart.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the configuration at revision {revision} was rejected: {reason}")]
 pub struct Refused {
     /// The revision of the keys.
     pub revision: Revision,
     /// Why they are invalid.
     pub reason: String,
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refused { revision, reason } = self;
+        match reason.starts_with(NOT_WATCHED) {
+            true => write!(f, "the configuration stays at revision {revision}, because {reason}"),
+            false => write!(f, "the configuration at revision {revision} was rejected: {reason}"),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -61,6 +74,8 @@ struct State<T> {
     value: Arc<T>,
     /// Why the newest keys were refused, if they were.
     refused: Option<Refused>,
+    /// The error that ended the cache.
+    ended: Option<Error>,
 }
 
 /// The task that reads the keys after each change.
@@ -80,7 +95,7 @@ fn reader<T, E: fmt::Display>(read: impl Fn(&Snapshot) -> Result<T, E> + Send + 
     Box::new(move |keys| {
         // A panic must not end this task, or `next` would return immediately on every call.
         let value = catch_unwind(AssertUnwindSafe(|| read(keys).map_err(|error| error.to_string())));
-        let value = value.unwrap_or_else(|_| Err("its reader panicked".to_owned()));
+        let value = value.unwrap_or_else(|panic| Err(panicked("its reader", &*panic)));
         value.map_err(|reason| Refused { revision: keys.revision(), reason })
     })
 }
@@ -96,7 +111,12 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     ) -> Result<Configuration<T>, Refused> {
         let (keys, read) = (cache.any(), reader(read));
         let value = read(&keys)?;
-        Ok(Configuration::follow(cache, &keys, State { value: Arc::new(value), refused: None }, read))
+        Ok(Configuration::follow(
+            cache,
+            &keys,
+            State { value: Arc::new(value), refused: None, ended: None },
+            read,
+        ))
     }
 
     /// Like [`Configuration::new`], but uses `default` until there is a valid value.
@@ -111,17 +131,20 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             Ok(value) => (value, None),
             Err(refused) => (default, Some(refused)),
         };
-        Configuration::follow(cache, &keys, State { value: Arc::new(value), refused }, read)
+        Configuration::follow(cache, &keys, State { value: Arc::new(value), refused, ended: None }, read)
     }
 
     fn follow(cache: &Cache, keys: &Snapshot, first: State<T>, read: Read<T>) -> Configuration<T> {
         let (tell, state) = watch::channel(first);
-        let (cache, follower) = (cache.clone(), cache.follow(keys.revision()));
+        let (cache, follower) = (cache.clone(), cache.follow_from(keys));
         let task = tokio::spawn(async move {
             let error = follow(&cache, follower, read, &tell).await;
-            let reason = format!("it is no longer being watched: {error}");
+            let reason = format!("{NOT_WATCHED}{error}");
             let refused = Refused { revision: cache.any().revision(), reason };
-            tell.send_modify(|state| state.refused = Some(refused));
+            tell.send_modify(|state| {
+                state.refused = Some(refused);
+                state.ended = Some(error);
+            });
             // Keeps the sender alive. Otherwise `next` would return the same error again and again.
             std::future::pending::<()>().await;
         });
@@ -140,10 +163,18 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         self.state.borrow().refused.clone()
     }
 
+    /// The error that has ended the watch of the keys, such as a lost permission; `None` while they are watched, even
+    /// if the store is unreachable. After such an error the value never changes: open a new [`Cache`].
+    #[must_use]
+    pub fn ended(&self) -> Option<Error> {
+        self.state.borrow().ended.clone()
+    }
+
     /// Waits for a change since the last call, and returns the new value. Cancel-safe.
     ///
     /// # Errors
-    /// Returns why the newest keys are invalid. [`Configuration::current`] does not change in this case.
+    /// Returns why the newest keys are invalid, or once that the watch has [ended](Configuration::ended).
+    /// [`Configuration::current`] does not change in these cases.
     pub async fn next(&mut self) -> Result<Arc<T>, Refused> {
         // This cannot fail, because the sender lives as long as the task, which `self` keeps alive.
         let _ = self.state.changed().await;
@@ -165,13 +196,13 @@ async fn follow<T>(
     loop {
         match follower.next().await {
             Ok(_) => {}
-            Err(Error::Compacted { .. }) => follower = cache.follow(cache.any().revision()),
+            Err(Error::Compacted { .. }) => follower = cache.follow_from(&cache.any()),
             Err(error) => return error,
         }
         // This is the newest state, so several changes may be combined.
         let new = read(&cache.any());
         tell.send_modify(|state| match new {
-            Ok(value) => *state = State { value: Arc::new(value), refused: None },
+            Ok(value) => *state = State { value: Arc::new(value), refused: None, ended: None },
             Err(refused) => state.refused = Some(refused),
         });
     }

@@ -24,28 +24,60 @@ pub(crate) async fn begin(client: &Client, keys: &Keys) -> Result<(Snapshot, Wat
         map.insert_mut(entry.key.clone(), Arc::new(entry));
     }
     let revision = range.revision().unwrap_or_default();
-    let watch = client.watch(keys.clone()).from(revision.next()).with_progress().await?;
-    Ok((Snapshot { revision, map }, watch))
+    let newest = map.values().max_by_key(|entry| entry.mod_revision).map(Arc::as_ref);
+    let watch = client.watch(keys.clone()).after(revision, newest).with_progress();
+    let watch = watch.await?;
+    Ok((Snapshot { revision, restores: 0, map }, watch))
+}
+
+/// Why the keys have to be listed again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Gap {
+    Compaction,
+    Restore,
 }
 
 /// Applies the changes from the watch, which handles broken connections itself. If the next revisions were
-/// compacted, the keys are listed again.
+/// compacted, or the store was restored, the keys are listed again.
 pub(crate) async fn feed(client: Client, keys: Keys, mut watch: Watch, shared: Arc<Shared>) {
+    let error = loop {
+        let gap = match apply(&mut watch, &shared).await {
+            Ok(gap) => gap,
+            Err(error) => break error,
+        };
+        shared.set_connected(false);
+        match relist(&client, &keys).await {
+            Ok((list, next)) => {
+                watch = next;
+                shared.change(|history, now| match gap == Gap::Restore || list.revision <= history.seen() {
+                    true => history.restart(list),
+                    false => history.replace(list, now),
+                });
+                shared.set_connected(true);
+            }
+            Err(error) => break error,
+        }
+    };
+    shared.end(error);
+}
+
+/// Applies changes until the watch cannot deliver the next ones.
+async fn apply(watch: &mut Watch, shared: &Shared) -> Result<Gap, Error> {
+    let mut connectivity = watch.connectivity();
     loop {
         shared.trust(watch.tells_progress());
         tokio::select! {
             changes = watch.next() => match changes {
                 Ok(changes) => shared.change(|history, now| history.apply(changes, now)),
-                Err(Error::Compacted { .. }) => match relist(&client, &keys).await {
-                    Ok((list, next)) => {
-                        watch = next;
-                        shared.change(|history, now| history.replace(list, now));
-                    }
-                    Err(error) => return shared.end(error),
-                },
-                Err(error) => return shared.end(error),
+                Err(Error::Compacted { oldest }) if oldest < watch.position() => return Ok(Gap::Restore),
+                Err(Error::Compacted { .. }) => return Ok(Gap::Compaction),
+                Err(error) => return Err(error),
             },
-            () = shared.ask.notified() => watch.ask_progress(),
+            connected = connectivity.changed() => shared.set_connected(connected),
+            () = shared.ask.notified() => match shared.is_outdated() {
+                true => return Ok(Gap::Restore),
+                false => watch.ask_progress(),
+            },
         }
     }
 }

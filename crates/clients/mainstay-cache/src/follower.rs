@@ -17,6 +17,8 @@ pub struct Follower {
     cache: Cache,
     seen: watch::Receiver<Revision>,
     reader: Arc<Reader>,
+    /// The [`History::restores`] of the history that the position belongs to.
+    restores: u64,
     /// The last revision that was reported without changes; `None` if the reader does not want such reports.
     progress: Option<Revision>,
     /// Whether `next` fails after a relist, instead of returning the differences.
@@ -71,9 +73,16 @@ impl Readers {
 }
 
 impl Follower {
-    pub(crate) fn new(cache: Cache, position: Revision) -> Follower {
+    pub(crate) fn new(cache: Cache, position: Revision, restores: u64) -> Follower {
         let reader = cache.shared().readers.add(position);
-        Follower { seen: cache.shared().subscribe(), cache, reader, progress: None, without_gaps: false }
+        Follower {
+            seen: cache.shared().subscribe(),
+            cache,
+            reader,
+            restores,
+            progress: None,
+            without_gaps: false,
+        }
     }
 
     /// Sets the name shown by [`Cache::followers`]. Only the first call has an effect.
@@ -105,15 +114,19 @@ impl Follower {
     /// Cancel-safe.
     ///
     /// # Errors
-    /// `Compacted` if the reader is so slow that the cache no longer has the next changes. In this case, take
-    /// a new snapshot and follow from there. Returns other errors if the cache has ended.
+    /// `Compacted` if the reader is so slow that the cache no longer has the next changes, or if the store
+    /// was restored to an earlier revision. In this case, take a new snapshot and follow from there.
+    /// Returns other errors if the cache has ended.
     pub async fn next(&mut self) -> Result<Arc<Changes>, Error> {
         loop {
             self.seen.borrow_and_update();
             let shared = self.cache.shared();
             let position = Revision(self.reader.position.load(Ordering::Relaxed));
             let after = if self.without_gaps { History::right_after } else { History::after };
-            let (next, seen) = shared.read(|history| (after(history, position), history.seen()));
+            let (next, seen) = shared.read(|history| match history.restores() == self.restores {
+                true => (after(history, position), history.seen()),
+                false => (Err(Error::Compacted { oldest: history.seen() }), history.seen()),
+            });
             if let Some(changes) = next? {
                 self.reader.position.store(changes.revision.0, Ordering::Relaxed);
                 return Ok(changes);

@@ -56,9 +56,20 @@ impl History {
         self.seen
     }
 
+    /// How often the history has been [restarted](History::restart).
+    pub(crate) fn restores(&self) -> u64 {
+        self.oldest.restores
+    }
+
+    /// Starts again from a list of a restored store. All earlier states are dropped, because the store uses their
+    /// revisions again.
+    pub(crate) fn restart(&mut self, list: Snapshot) {
+        *self = History::new(Snapshot { restores: self.restores() + 1, ..list }, self.bounds);
+    }
+
     /// The current state.
     pub(crate) fn newest(&self) -> Snapshot {
-        Snapshot { revision: self.seen, map: self.map().clone() }
+        Snapshot { revision: self.seen, restores: self.restores(), map: self.map().clone() }
     }
 
     fn map(&self) -> &Map {
@@ -83,7 +94,7 @@ impl History {
             }
             None => &self.oldest.map,
         };
-        Ok(Snapshot { revision, map: map.clone() })
+        Ok(Snapshot { revision, restores: self.restores(), map: map.clone() })
     }
 
     /// The first changes after a revision; `None` if there are none yet.
@@ -158,7 +169,7 @@ impl History {
             gone.map(|(key, entry)| Event::Delete { key: key.clone(), previous: Some(Entry::clone(entry)) });
         let put = list.map.iter().filter_map(|(key, entry)| {
             let previous = old.get(key);
-            let same = previous.is_some_and(|previous| previous.mod_revision == entry.mod_revision);
+            let same = previous == Some(entry);
             let previous = previous.map(|entry| Entry::clone(entry));
             (!same).then(|| Event::Put { entry: Entry::clone(entry), previous })
         });
@@ -184,7 +195,8 @@ impl History {
             && let Some(first) = self.steps.pop_front()
         {
             self.bytes -= first.bytes;
-            self.oldest = Snapshot { revision: first.changes.revision, map: first.after };
+            self.oldest =
+                Snapshot { revision: first.changes.revision, restores: self.restores(), map: first.after };
         }
     }
 }

@@ -13,7 +13,7 @@
 //! let sure = cache.latest().await?; // includes everything written before this call
 //! println!("{:?}", sure.get("app/name"));
 //!
-//! let mut changes = cache.follow(sure.revision());
+//! let mut changes = cache.follow_from(&sure);
 //! loop {
 //!     println!("{:?}", changes.next().await?);
 //! }
@@ -26,12 +26,17 @@
 //! | [`Cache::at_least`] | may have to wait | at least as new as a revision, such as that of your own write |
 //! | [`Cache::exactly`] | may have to wait | the state at a revision, if it is still in the history |
 //! | [`Cache::latest`] | one small read from the store | a state with everything written before the call |
+//!
+//! If the store is restored to an earlier revision, the cache lists its keys again, and its revision goes back.
+//! Followers then get `Compacted`, and [`Snapshot::restores`] grows.
 
 mod cache;
 mod configuration;
 mod feed;
 mod follower;
 mod history;
+#[doc(hidden)]
+pub mod panics;
 #[doc(hidden)]
 pub mod simulated;
 mod snapshot;

@@ -20,7 +20,7 @@ fn snapshot(revision: Revision, entries: Vec<Entry>) -> Snapshot {
     for entry in entries {
         map.insert_mut(entry.key.clone(), Arc::new(entry));
     }
-    Snapshot { revision, map }
+    Snapshot { revision, restores: 0, map }
 }
 
 impl Remembered {

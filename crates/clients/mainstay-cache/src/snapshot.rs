@@ -16,6 +16,7 @@ pub(crate) fn alone(entry: &Entry) -> Entry {
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub(crate) revision: Revision,
+    pub(crate) restores: u64,
     pub(crate) map: Map,
 }
 
@@ -24,6 +25,13 @@ impl Snapshot {
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.revision
+    }
+
+    /// How many restores of the store to an earlier revision the cache had noticed. The revisions of two snapshots can
+    /// only be compared if this number is the same.
+    #[must_use]
+    pub fn restores(&self) -> u64 {
+        self.restores
     }
 
     /// The entry of a key, if it exists.

@@ -27,7 +27,7 @@ fn snapshot(revision: i64, words: &str) -> Snapshot {
     for (key, value) in words.split_whitespace().map(|word| word.split_once('=').unwrap()) {
         map.insert_mut(key.into(), Arc::new(entry(key, value, revision)));
     }
-    Snapshot { revision: Revision(revision), map }
+    Snapshot { revision: Revision(revision), restores: 0, map }
 }
 
 fn shown(snapshot: &Snapshot) -> String {
