@@ -1,12 +1,19 @@
 //! Controllers: their options, and the election of the process that does the work.
 
-use std::{fmt, pin::pin, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    pin::pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use mainstay_client::{Client, Error, Key, Leader, Value};
 use tokio::time::sleep;
 
 use crate::{
     Backoff, Informer, Object, Work,
+    attempt::Limits,
+    deletions::Deletions,
     source::{Of, Source},
     term::{End, Term, ended},
 };
@@ -29,7 +36,11 @@ pub trait Reconcile: Send + Sync + 'static {
     /// created, changed or deleted, when an object owned by that key changes, and periodically. The call does not say
     /// what has changed, and there may be nothing to do.
     ///
-    /// The future is dropped if the process loses the leadership.
+    /// A key that is deleted while no process of this controller is running is not reported: use [`Controller::owns`] to
+    /// find what it has left behind.
+    ///
+    /// The future is dropped if the process loses the leadership, or after [`Controller::timeout`]. A panic is a failure
+    /// with [`Error::Panicked`].
     fn reconcile(&self, work: &Work) -> impl Future<Output = Result<Next, Failure>> + Send;
 
     /// Called after each failure, with the pause before the next attempt. By default, this writes to standard
@@ -38,7 +49,15 @@ pub trait Reconcile: Send + Sync + 'static {
         eprintln!("{key}: {error}; retrying in {pause:?}");
     }
 
-    /// Called when this process gains or loses the leadership. Only used with [`Controller::elected`].
+    /// Called while a call of `reconcile` takes long: after [`Controller::slow_after`], and then each time its duration
+    /// has doubled. Such a call occupies one of the [workers](Controller::workers). By default, this writes to standard
+    /// error.
+    fn slow(&self, key: &Key, running: Duration) {
+        eprintln!("{key}: the reconciler has been running for {running:.0?}, and occupies a worker");
+    }
+
+    /// Called when this process gains or loses the leadership, also if the future of [`Controller::run`] is dropped.
+    /// Only used with [`Controller::elected`].
     fn leads(&self, _leads: bool) {}
 }
 
@@ -52,6 +71,9 @@ pub struct Controller {
     pub(crate) resync: Duration,
     pub(crate) backoff: Backoff,
     pub(crate) drain: Duration,
+    pub(crate) limits: Limits,
+    /// Only filled if there is an election.
+    pub(crate) deletions: Arc<Mutex<Deletions>>,
     election: Option<Election>,
     takeover: Duration,
 }
@@ -59,6 +81,22 @@ pub struct Controller {
 struct Election {
     name: Key,
     value: Value,
+}
+
+/// Tells a reconciler that its process leads, until this is dropped.
+struct Leading<'a, R: Reconcile>(&'a R);
+
+impl<'a, R: Reconcile> Leading<'a, R> {
+    fn new(reconciler: &'a R) -> Leading<'a, R> {
+        reconciler.leads(true);
+        Leading(reconciler)
+    }
+}
+
+impl<R: Reconcile> Drop for Leading<'_, R> {
+    fn drop(&mut self) {
+        self.0.leads(false);
+    }
 }
 
 impl fmt::Debug for Controller {
@@ -82,6 +120,8 @@ impl Controller {
             resync: Duration::from_secs(10 * 3600),
             backoff: Backoff::default(),
             drain: Duration::from_secs(30),
+            limits: Limits { slow_after: Duration::from_secs(10), timeout: Duration::MAX },
+            deletions: Arc::default(),
             election: None,
             takeover: Duration::from_secs(15),
         }
@@ -89,6 +129,9 @@ impl Controller {
 
     /// Adds an informer whose objects are owned by keys of the first informer. When such an object changes or is
     /// deleted, its owners are processed. `owner` returns the keys of the owners, if there are any.
+    ///
+    /// The owners of all existing objects are processed at the start, even if they no longer exist. This is how a
+    /// controller cleans up after a key that was deleted while it was not running.
     pub fn owns<T, I, K>(
         mut self,
         informer: &Informer<T>,
@@ -113,6 +156,26 @@ impl Controller {
         self
     }
 
+    /// Sets a time limit for each call of [`Reconcile::reconcile`]. A call that exceeds it is dropped, fails with
+    /// [`TimedOut`](crate::TimedOut), and is retried. There is no limit by default, so calls that hang can occupy all
+    /// workers. A call that blocks its thread cannot be cancelled.
+    ///
+    /// ```no_run
+    /// # fn example(jobs: &mainstay_controller::Informer<String>) -> mainstay_controller::Controller {
+    /// mainstay_controller::Controller::new(jobs).timeout(std::time::Duration::from_secs(60))
+    /// # }
+    /// ```
+    pub fn timeout(mut self, limit: Duration) -> Controller {
+        self.limits.timeout = limit;
+        self
+    }
+
+    /// Sets after which time a running call is reported to [`Reconcile::slow`]; the default is 10 seconds.
+    pub fn slow_after(mut self, time: Duration) -> Controller {
+        self.limits.slow_after = time;
+        self
+    }
+
     /// Sets the interval at which keys without changes are processed again; the default is 10 hours.
     pub fn resync(mut self, every: Duration) -> Controller {
         self.resync = every;
@@ -133,7 +196,8 @@ impl Controller {
     }
 
     /// Elects one of several processes to do the work. `value` identifies this process to observers. If the
-    /// leader dies, another process takes over ([`Controller::takeover`]).
+    /// leader dies, another process takes over ([`Controller::takeover`]). The new leader processes all keys, and the
+    /// last 10,000 that it has seen deleted, because the former leader may have missed them.
     pub fn elected(self, name: impl Into<Key>, value: impl Into<Value>) -> Controller {
         Controller { election: Some(Election { name: name.into(), value: value.into() }), ..self }
     }
@@ -147,7 +211,8 @@ impl Controller {
     /// Processes keys until `stop` completes, and then waits for the running tasks.
     ///
     /// # Errors
-    /// Fails if an informer stops, or if the store refuses an election. An unreachable store is not an error.
+    /// Fails if an informer stops, if a function of [`Controller::owns`] panics, or if the store refuses an election.
+    /// An unreachable store is not an error.
     pub async fn run<R: Reconcile>(
         self,
         reconciler: R,
@@ -159,16 +224,17 @@ impl Controller {
             let term = Term::new(&self, Arc::clone(&reconciler), None);
             return term.run(stop, std::future::pending()).await.map(drop);
         };
+        let _recording = self.sources[0].record(Arc::clone(&self.deletions));
         loop {
             let leader = tokio::select! {
                 () = &mut stop => return Ok(()),
                 error = ended(&self.sources) => return Err(error),
                 leader = self.campaign(election) => leader?,
             };
-            reconciler.leads(true);
+            let leading = Leading::new(&*reconciler);
             let term = Term::new(&self, Arc::clone(&reconciler), Some(leader.fence()));
             let end = term.run(stop.as_mut(), leader.lost()).await;
-            reconciler.leads(false);
+            drop(leading);
             if let End::Stopped = end? {
                 // If this fails, it is retried in the background.
                 let _ = leader.resign().await;

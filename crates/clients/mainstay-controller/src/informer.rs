@@ -3,10 +3,11 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 
-use mainstay_cache::{Cache, Follower};
+use mainstay_cache::{Cache, Follower, Snapshot, panics::panicked};
 use mainstay_client::{Client, Entry, Error, Key, Revision};
 use tokio::{sync::watch, task::AbortHandle};
 
@@ -108,10 +109,10 @@ impl<T: Send + Sync + 'static> Options<T> {
         let shared = Arc::new(Shared {
             store: Mutex::new(store),
             handlers: Mutex::default(),
-            seen: watch::channel(all.revision()).0,
+            seen: watch::channel(Position::of(&all)).0,
             over: watch::channel(None).0,
         });
-        let follower = cache.follow(all.revision()).with_progress();
+        let follower = cache.follow_from(&all).with_progress();
         let task = tokio::spawn(follow(cache.clone(), follower, Ending(Arc::clone(&shared))));
         Informer(Arc::new(Inner { cache: cache.clone(), shared, task: task.abort_handle() }))
     }
@@ -120,16 +121,36 @@ impl<T: Send + Sync + 'static> Options<T> {
 /// Applies the changes from the cache.
 async fn follow<T>(cache: Cache, mut follower: Follower, shared: Ending<T>) {
     loop {
+        let restores = shared.0.seen.borrow().restores;
         match follower.next().await {
-            Ok(changes) => shared.0.change(changes.revision, |store| store.apply(&changes)),
+            Ok(changes) => {
+                let position = Position { restores, revision: changes.revision };
+                shared.0.change(position, |store| store.apply(&changes));
+            }
             // The next changes are no longer in the cache, so resume from the cache's current state.
             Err(Error::Compacted { .. }) => {
                 let all = cache.any();
-                follower = cache.follow(all.revision()).with_progress();
-                shared.0.change(all.revision(), |store| store.replace(all.revision(), all.iter()));
+                follower = cache.follow_from(&all).with_progress();
+                shared.0.change(Position::of(&all), |store| match all.restores() == restores {
+                    true => store.replace(all.revision(), all.iter()),
+                    false => store.restore(all.revision(), all.iter()),
+                });
             }
             Err(error) => return shared.0.end(error),
         }
+    }
+}
+
+/// A state of the cache. Later states are greater, even if a restore has lowered the revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    restores: u64,
+    revision: Revision,
+}
+
+impl Position {
+    fn of(snapshot: &Snapshot) -> Position {
+        Position { restores: snapshot.restores(), revision: snapshot.revision() }
     }
 }
 
@@ -138,47 +159,71 @@ struct Ending<T>(Arc<Shared<T>>);
 
 impl<T> Drop for Ending<T> {
     fn drop(&mut self) {
-        let reason = "a handler or an index of the informer panicked".to_owned();
-        self.0.end(Error::Unavailable { reason });
+        self.0.end(match std::thread::panicking() {
+            true => {
+                Error::Panicked { reason: "the informer panicked while it replaced an object".to_owned() }
+            }
+            false => Error::Unavailable { reason: "the runtime of the informer has shut down".to_owned() },
+        });
     }
 }
 
-type Handle<T> = Arc<dyn Fn(&Change<T>) + Send + Sync>;
+type Callback<T> = Box<dyn Fn(&Change<T>) + Send + Sync>;
+
+/// A handler, and its first panic.
+struct Handle<T> {
+    call: Callback<T>,
+    panic: watch::Sender<Option<Error>>,
+}
+
+impl<T> Handle<T> {
+    /// A panic must not stop the informer, which other handlers and readers share.
+    fn call(&self, change: &Change<T>) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| (self.call)(change))) {
+            let reason = panicked(&format!("the handler of {}", change.key), &*panic);
+            keep_first(&self.panic, Error::Panicked { reason });
+        }
+    }
+}
+
+fn keep_first(errors: &watch::Sender<Option<Error>>, error: Error) {
+    errors.send_if_modified(|kept| {
+        let is_first = kept.is_none();
+        kept.get_or_insert(error);
+        is_first
+    });
+}
 
 struct Shared<T> {
     store: Mutex<Store<T>>,
     /// Locked while handlers are called, so that each handler gets every change once and in order.
     handlers: Mutex<BTreeMap<u64, Handle<T>>>,
-    /// All changes up to this revision have been applied to `store`, and all handlers were called for them.
-    seen: watch::Sender<Revision>,
+    /// All changes up to this position have been applied to `store`, and all handlers were called for them.
+    seen: watch::Sender<Position>,
     /// The error that stopped the informer.
     over: watch::Sender<Option<Error>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<T> Shared<T> {
-    fn change(&self, revision: Revision, change: impl FnOnce(&mut Store<T>) -> Vec<Change<T>>) {
+    fn change(&self, position: Position, change: impl FnOnce(&mut Store<T>) -> Vec<Change<T>>) {
         let handlers = lock(&self.handlers);
         let told = change(&mut lock(&self.store));
         for change in &told {
-            handlers.values().for_each(|handle| handle(change));
+            handlers.values().for_each(|handle| handle.call(change));
         }
         self.seen.send_if_modified(|seen| {
-            let later = *seen < revision;
-            *seen = revision.max(*seen);
+            let later = *seen < position;
+            *seen = position.max(*seen);
             later
         });
     }
 
     fn end(&self, error: Error) {
-        self.over.send_if_modified(|over| {
-            let first = over.is_none();
-            over.get_or_insert(error);
-            first
-        });
+        keep_first(&self.over, error);
     }
 }
 
@@ -187,6 +232,29 @@ impl<T> Shared<T> {
 pub struct Handler {
     number: u64,
     from: Weak<dyn Remove>,
+    panic: watch::Receiver<Option<Error>>,
+}
+
+impl Handler {
+    /// Waits until the function has panicked, and returns `Panicked` with the first panic. The function has missed
+    /// that change, but is still called for later ones.
+    ///
+    /// ```no_run
+    /// # async fn example(jobs: mainstay_controller::Informer<String>) -> mainstay_client::Error {
+    /// let handler = jobs.handle(|change| println!("{}", change.key));
+    /// tokio::select! {
+    ///     error = handler.panicked() => error,
+    ///     error = jobs.ended() => error,
+    /// }
+    /// # }
+    /// ```
+    pub async fn panicked(&self) -> Error {
+        match first(self.panic.clone()).await {
+            Some(error) => error,
+            // The informer is gone, so the function is never called again.
+            None => std::future::pending().await,
+        }
+    }
 }
 
 impl fmt::Debug for Handler {
@@ -238,15 +306,18 @@ impl<T: Send + Sync + 'static> Informer<T> {
     /// # Errors
     /// As for [`Cache::at_least`].
     pub async fn at_least(&self, revision: Revision) -> Result<View<T>, Error> {
-        let (mut seen, over) = (self.0.shared.seen.subscribe(), self.0.shared.over.subscribe());
-        if *seen.borrow_and_update() < revision {
-            self.0.cache.at_least(revision).await?;
-            let come = seen.wait_for(|seen| *seen >= revision);
-            tokio::select! {
-                // Both senders live as long as the informer, which `self` keeps alive.
-                _ = come => {}
-                error = ended(over) => return Err(error),
-            }
+        let reached = self.0.cache.at_least(revision).await?;
+        self.reach(Position { restores: reached.restores(), revision }).await
+    }
+
+    /// Waits until the changes up to a position of the cache have been applied.
+    async fn reach(&self, position: Position) -> Result<View<T>, Error> {
+        let mut seen = self.0.shared.seen.subscribe();
+        tokio::select! {
+            biased;
+            // The sender lives as long as the informer, which `self` keeps alive.
+            _ = seen.wait_for(|seen| *seen >= position) => {}
+            error = self.ended() => return Err(error),
         }
         Ok(self.view())
     }
@@ -257,26 +328,31 @@ impl<T: Send + Sync + 'static> Informer<T> {
     /// As for [`Cache::latest`].
     pub async fn latest(&self) -> Result<View<T>, Error> {
         let latest = self.0.cache.latest().await?;
-        self.at_least(latest.revision()).await
+        self.reach(Position::of(&latest)).await
     }
 
     /// Calls a function for each existing key, and then for each change, in order. The function blocks the
     /// informer and all other handlers, so it should only record the necessary work. It must not add or
-    /// remove a handler.
+    /// remove a handler. If it panics, the informer and the other handlers continue: see [`Handler::panicked`].
+    ///
+    /// After the store was restored to an earlier revision, the function is called for all keys.
     pub fn handle(&self, handler: impl Fn(&Change<T>) + Send + Sync + 'static) -> Handler {
         let shared = &self.0.shared;
         let mut handlers = lock(&shared.handlers);
-        self.view().initial().for_each(|change| handler(&change));
+        let (sender, panic) = watch::channel(None);
+        let handle = Handle { call: Box::new(handler), panic: sender };
+        self.view().initial().for_each(|change| handle.call(&change));
         let number = handlers.last_key_value().map_or(0, |(last, _)| last + 1);
-        handlers.insert(number, Arc::new(handler));
+        handlers.insert(number, handle);
         let from: Arc<dyn Remove> = Arc::clone(shared) as _;
-        Handler { number, from: Arc::downgrade(&from) }
+        Handler { number, from: Arc::downgrade(&from), panic }
     }
 
     /// Waits until the informer can no longer follow the store, and returns the reason. The informer keeps running
     /// while the store is unreachable, but stops if the store rejects its requests.
     pub async fn ended(&self) -> Error {
-        ended(self.0.shared.over.subscribe()).await
+        let error = first(self.0.shared.over.subscribe()).await;
+        error.unwrap_or_else(|| Error::Unavailable { reason: "the informer has ended".to_owned() })
     }
 
     /// The underlying cache.
@@ -286,10 +362,7 @@ impl<T: Send + Sync + 'static> Informer<T> {
     }
 }
 
-async fn ended(mut over: watch::Receiver<Option<Error>>) -> Error {
-    match over.wait_for(Option::is_some).await {
-        Ok(error) => error.clone(),
-        Err(_) => None,
-    }
-    .unwrap_or_else(|| Error::Unavailable { reason: "the informer has ended".to_owned() })
+/// Waits for an error; `None` if the sender is dropped without one.
+async fn first(mut errors: watch::Receiver<Option<Error>>) -> Option<Error> {
+    errors.wait_for(Option::is_some).await.ok()?.clone()
 }

@@ -12,6 +12,7 @@
 //! /// For each text below `texts/`, stores its length below `lengths/`.
 //! struct Lengths {
 //!     texts: Informer<String>,
+//!     lengths: Informer<Option<usize>>,
 //! }
 //!
 //! impl Reconcile for Lengths {
@@ -19,8 +20,13 @@
 //!         let name = work.key().to_str()?.strip_prefix("texts/").ok_or("not a text")?;
 //!         let length = format!("lengths/{name}");
 //!         match self.texts.view().get(work.key())? {
-//!             Some(text) => work.put(length, text.len().to_string()).await.map(drop)?,
 //!             None => work.delete(length).await.map(drop)?,
+//!             Some(text) => {
+//!                 // Each write of a length causes another call, so only a wrong one is written.
+//!                 if self.lengths.view().get(&length)?.is_none_or(|known| known.value != Some(text.len())) {
+//!                     work.put(length, text.len().to_string()).await?;
+//!                 }
+//!             }
 //!         }
 //!         Ok(Next::Change)
 //!     }
@@ -29,8 +35,13 @@
 //! # async fn example() -> Result<(), mainstay_client::Error> {
 //! let client = Client::connect("http://127.0.0.1:2379").await?;
 //! let texts = Informer::open(&client, "texts/", |entry| entry.value.to_str().map(str::to_owned)).await?;
-//! let controller = Controller::new(&texts).elected("controllers/lengths", "me");
-//! controller.run(Lengths { texts }, async { drop(tokio::signal::ctrl_c().await) }).await
+//! // A length leads to its text, so it is removed even if the text was deleted while no controller was running.
+//! let lengths = Informer::open(&client, "lengths/", |entry| Ok::<_, Failure>(entry.value.to_string().parse().ok())).await?;
+//! let controller = Controller::new(&texts)
+//!     .owns(&lengths, |length| Some(length.key.to_str().ok()?.replacen("lengths/", "texts/", 1)))
+//!     .timeout(std::time::Duration::from_secs(60))
+//!     .elected("controllers/lengths", "me");
+//! controller.run(Lengths { texts, lengths }, async { drop(tokio::signal::ctrl_c().await) }).await
 //! # }
 //! ```
 //!
@@ -42,9 +53,12 @@
 //! - **No work with stale data**: a key is only processed again after the informers have received the
 //!   previous writes.
 //! - **A former leader cannot write**: each write of [`Work`] requires that its process is the leader.
-//! - **Invalid values** cause errors for their own keys only.
+//! - **Invalid values** cause errors for their own keys only, and so do panics of a decoder, an index or a reconciler.
+//! - **After a restore** of the store to an earlier revision, all keys are processed again.
 
+mod attempt;
 mod controller;
+mod deletions;
 mod informer;
 mod own;
 mod queue;
@@ -53,6 +67,7 @@ mod store;
 mod term;
 mod work;
 
+pub use attempt::TimedOut;
 pub use controller::{Controller, Failure, Next, Reconcile};
 pub use informer::{Handler, Informer, Options};
 pub use queue::{Backoff, Priority, Queue};

@@ -1,11 +1,15 @@
 //! An interface to informers of any type: it reports keys that need processing, and waits for revisions.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use mainstay_client::{Error, Key};
 use tokio::time::sleep;
 
-use crate::{Change, Handler, Informer, Priority, own::Own};
+use crate::{Change, Handler, Informer, Priority, deletions::Deletions, informer::lock, own::Own};
 
 type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Called for each key that needs processing.
@@ -19,6 +23,8 @@ const AGAIN: Duration = Duration::from_millis(100);
 pub(crate) trait Source: Send + Sync {
     /// Reports all existing keys, and then each change.
     fn listen(&self, enqueue: Enqueue) -> Handler;
+    /// Records each key that is deleted.
+    fn record(&self, deletions: Arc<Mutex<Deletions>>) -> Handler;
     /// Whether the key exists.
     fn has(&self, key: &Key) -> bool;
     /// Waits until the informer has received these writes.
@@ -41,6 +47,14 @@ impl<T: Send + Sync + 'static> Source for Of<T> {
         })
     }
 
+    fn record(&self, deletions: Arc<Mutex<Deletions>>) -> Handler {
+        self.informer.handle(move |change| {
+            if matches!(change.now, Ok(None)) {
+                lock(&deletions).add(change.key.clone());
+            }
+        })
+    }
+
     fn has(&self, key: &Key) -> bool {
         !matches!(self.informer.view().get(key), Ok(None))
     }
@@ -49,7 +63,13 @@ impl<T: Send + Sync + 'static> Source for Of<T> {
         Box::pin(async move {
             loop {
                 match sees(&self.informer, own).await {
-                    Err(Error::Unavailable { .. }) => sleep(AGAIN).await,
+                    Err(Error::Unavailable { .. }) => {
+                        // A write that a restore has undone never arrives. The latest state has all others.
+                        if self.informer.latest().await.is_ok() {
+                            return Ok(());
+                        }
+                        sleep(AGAIN).await;
+                    }
                     // Old servers only report changes, not progress: see `Cache::trusts_progress`.
                     Err(Error::Unsupported { .. }) => return Ok(()),
                     done => return done,

@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use mainstay_cache::panics::panicked;
 use mainstay_client::{Changes, Entry, Key, LeaseId, Revision};
 use rpds::RedBlackTreeMapSync as Map;
 
@@ -40,7 +41,7 @@ pub struct Undecodable {
     pub key: Key,
     /// Revision of the last write.
     pub mod_revision: Revision,
-    /// The error of the decoder.
+    /// The error of the decoder, or the panic of the decoder or of an index.
     pub reason: String,
 }
 
@@ -194,11 +195,13 @@ impl<T> View<T> {
         object.or_else(|| self.undecodable.get(key).map(|wrong| wrong.mod_revision))
     }
 
-    /// Replaces the object of a key. Returns the previous one.
+    /// Replaces the object of a key. `terms` has the terms of the new object for each index. Returns the previous
+    /// object.
     fn set(
         &mut self,
         key: &Key,
         now: &Result<Option<Arc<Object<T>>>, Arc<Undecodable>>,
+        terms: Vec<Vec<Key>>,
     ) -> Option<Arc<Object<T>>> {
         let before = self.objects.get(key).cloned();
         self.undecodable.remove_mut(key);
@@ -209,8 +212,8 @@ impl<T> View<T> {
         }
         match now {
             Ok(Some(object)) => {
-                for (index, found) in &mut self.indexes {
-                    for term in (index.0)(object) {
+                for ((_, found), terms) in self.indexes.iter_mut().zip(terms) {
+                    for term in terms {
                         found.insert_mut((term, key.clone()), Arc::clone(object));
                     }
                 }
@@ -264,12 +267,31 @@ impl<T> Store<T> {
         revision: Revision,
         entries: impl Iterator<Item = &'a Entry>,
     ) -> Vec<Change<T>> {
+        self.load(revision, entries, |old, entry| old.mod_revision(&entry.key) != Some(entry.mod_revision))
+    }
+
+    /// Like [`Store::replace`], for the entries of a restored store. All of them count as changed: the same revision may
+    /// now have another value, and the work that was done for a key may be lost.
+    pub(crate) fn restore<'a>(
+        &mut self,
+        revision: Revision,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Vec<Change<T>> {
+        self.load(revision, entries, |_, _| true)
+    }
+
+    fn load<'a>(
+        &mut self,
+        revision: Revision,
+        entries: impl Iterator<Item = &'a Entry>,
+        has_changed: impl Fn(&View<T>, &Entry) -> bool,
+    ) -> Vec<Change<T>> {
         // The old state is still needed to find deleted keys.
         let old = self.view.clone();
         let (mut told, mut kept) = (Vec::new(), Map::<Key, ()>::new_sync());
         for entry in entries {
             kept.insert_mut(entry.key.clone(), ());
-            if old.mod_revision(&entry.key) != Some(entry.mod_revision) {
+            if has_changed(&old, entry) {
                 told.extend(self.set(&entry.key, Some(entry)));
             }
         }
@@ -285,21 +307,33 @@ impl<T> Store<T> {
         if !key.starts_with(&self.prefix) {
             return None;
         }
-        let now = entry.map(|entry| self.read(entry)).transpose();
-        let before = self.view.set(key, &now);
+        let (now, terms) = match entry.map(|entry| self.read(entry)) {
+            Some(Ok(Decoded { object, terms })) => (Ok(Some(Arc::new(object))), terms),
+            Some(Err(wrong)) => (Err(Arc::new(wrong)), Vec::new()),
+            None => (Ok(None), Vec::new()),
+        };
+        let before = self.view.set(key, &now, terms);
         Some(Change { key: key.clone(), before, now, initial: false })
     }
 
-    fn read(&self, entry: &Entry) -> Result<Arc<Object<T>>, Arc<Undecodable>> {
-        // A panic in the decoder must not stop the informer.
-        let decoded = catch_unwind(AssertUnwindSafe(|| (self.decode)(entry)));
-        let decoded = decoded.unwrap_or_else(|_| Err("the decoder panicked".to_owned()));
+    /// A panic in the decoder or in an index only affects this key.
+    fn read(&self, entry: &Entry) -> Result<Decoded<T>, Undecodable> {
         let Entry { key, create_revision, mod_revision, lease, .. } = entry.clone();
-        match decoded {
-            Ok(value) => Ok(Arc::new(Object { key, value, create_revision, mod_revision, lease })),
-            Err(reason) => Err(Arc::new(Undecodable { key, mod_revision, reason })),
-        }
+        let wrong = |reason| Undecodable { key: entry.key.clone(), mod_revision, reason };
+        let value = catch_unwind(AssertUnwindSafe(|| (self.decode)(entry)));
+        let value = value.unwrap_or_else(|panic| Err(panicked("the decoder", &*panic))).map_err(wrong)?;
+        let object = Object { key, value, create_revision, mod_revision, lease };
+        let terms = || self.view.indexes.iter().map(|(index, _)| (index.0)(&object)).collect();
+        let terms =
+            catch_unwind(AssertUnwindSafe(terms)).map_err(|panic| wrong(panicked("an index", &*panic)))?;
+        Ok(Decoded { object, terms })
     }
+}
+
+/// An object, and its terms for each index.
+struct Decoded<T> {
+    object: Object<T>,
+    terms: Vec<Vec<Key>>,
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use mainstay_cache::panics::panicked;
 use mainstay_client::{Compare, Error, Key};
 use tokio::{
     sync::{Notify, watch},
@@ -16,7 +17,10 @@ use tokio::{
 };
 
 use crate::{
-    Controller, Failure, Next, Priority, Queue, Reconcile, Undecodable, Work,
+    Controller, Failure, Handler, Next, Priority, Queue, Reconcile, Undecodable, Work,
+    attempt::attempt,
+    deletions::Sequence,
+    informer::lock,
     own::Own,
     source::{Enqueue, Source},
 };
@@ -33,7 +37,8 @@ pub(crate) struct Term<'a, R> {
     fence: Option<Compare>,
     feed: Arc<Feed>,
     running: JoinSet<Result<Next, Failure>>,
-    keys: HashMap<Id, Key>,
+    /// The key of each task, and the last deletion before it began.
+    keys: HashMap<Id, (Key, Sequence)>,
     /// Set when the controller stops: tasks no longer wait until the informers have seen their writes.
     stopping: watch::Sender<bool>,
 }
@@ -53,7 +58,15 @@ impl Feed {
 
 /// Waits until one of the informers has stopped.
 pub(crate) async fn ended(sources: &[Arc<dyn Source>]) -> Error {
-    let mut ended: Vec<_> = sources.iter().map(|source| source.ended()).collect();
+    first_error(sources.iter().map(|source| source.ended()).collect()).await
+}
+
+/// Waits until a function of [`Controller::owns`] has panicked. The controller has then missed work.
+async fn any_panicked(handlers: &[Handler]) -> Error {
+    first_error(handlers.iter().map(|handler| Box::pin(handler.panicked())).collect()).await
+}
+
+async fn first_error<F: Future<Output = Error> + ?Sized>(mut ended: Vec<Pin<Box<F>>>) -> Error {
     std::future::poll_fn(|context| {
         let over = ended.iter_mut().find_map(|ended| match ended.as_mut().poll(context) {
             Poll::Ready(error) => Some(error),
@@ -105,8 +118,13 @@ impl<'a, R: Reconcile> Term<'a, R> {
                 seen = all_see(sources, &before) => seen?,
             }
         }
-        let _handlers: Vec<_> = sources.iter().map(|source| source.listen(self.enqueue())).collect();
+        let enqueue = self.enqueue();
+        let handlers: Vec<_> = sources.iter().map(|source| source.listen(Arc::clone(&enqueue))).collect();
+        // This follows `listen`, so that no deletion falls between the two.
+        let deleted = lock(&controller.deletions).keys();
+        deleted.into_iter().for_each(|key| enqueue(key, Priority::Low));
         let mut over = pin!(ended(sources));
+        let mut broken = pin!(any_panicked(&handlers));
         loop {
             self.begin();
             let due = self.wait();
@@ -114,6 +132,7 @@ impl<'a, R: Reconcile> Term<'a, R> {
                 () = &mut stop => break,
                 () = &mut lost => return Ok(End::Lost),
                 error = &mut over => return Err(error),
+                error = &mut broken => return Err(error),
                 Some(ended) = self.running.join_next_with_id() => self.finish(ended),
                 () = self.feed.added.notified() => {}
                 () = sleep(due) => {}
@@ -156,8 +175,10 @@ impl<'a, R: Reconcile> Term<'a, R> {
             let work = Work::new(key.clone(), self.controller.client.clone(), self.fence.clone());
             let (reconciler, sources) = (Arc::clone(&self.reconciler), self.controller.sources.clone());
             let mut stopping = self.stopping.subscribe();
+            let limits = self.controller.limits;
+            let last_deletion = lock(&self.controller.deletions).last();
             let task = self.running.spawn(async move {
-                let done = reconciler.reconcile(&work).await;
+                let done = attempt(&*reconciler, &work, limits).await;
                 // The key stays reserved until the informers have received the writes of this task. Otherwise
                 // the next task might use stale data.
                 let own = work.into_own();
@@ -167,16 +188,27 @@ impl<'a, R: Reconcile> Term<'a, R> {
                 }
                 done
             });
-            self.keys.insert(task.id(), key);
+            self.keys.insert(task.id(), (key, last_deletion));
         }
     }
 
     fn finish(&mut self, ended: Result<(Id, Result<Next, Failure>), JoinError>) {
         let (id, done) = match ended {
             Ok(ended) => ended,
-            Err(error) => (error.id(), Err("the reconciler panicked".into())),
+            Err(error) => {
+                let id = error.id();
+                let reason = match error.try_into_panic() {
+                    Ok(panic) => panicked("the reconciler", &*panic),
+                    Err(error) => error.to_string(),
+                };
+                (id, Err(Error::Panicked { reason }.into()))
+            }
         };
-        let Some(key) = self.keys.remove(&id) else { return };
+        let Some((key, last_deletion)) = self.keys.remove(&id) else { return };
+        // A key that asks to be processed again is not finished, and the queue ends with the term.
+        if matches!(done, Ok(Next::Change)) {
+            lock(&self.controller.deletions).remove(&key, last_deletion);
+        }
         let (now, mut queue) = (self.feed.begun.elapsed(), self.feed.queue());
         match done {
             Ok(next) => {
