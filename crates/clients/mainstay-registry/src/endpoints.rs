@@ -100,7 +100,7 @@ async fn follow(cache: Cache, tell: &mpsc::Sender<Result<Change<Key, Endpoint>, 
     let (mut known, mut all) = (Known::default(), cache.any());
     'anew: loop {
         let mut told = known.replace(&all);
-        let mut follower = cache.follow(all.revision());
+        let mut follower = cache.follow_from(&all);
         loop {
             for change in told {
                 if tell.send(Ok(change)).await.is_err() {

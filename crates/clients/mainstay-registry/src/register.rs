@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use mainstay_client::{Client, Error, Key, Session};
+use mainstay_client::{Client, Error, Event, Key, Session};
 use tokio::{sync::oneshot, task::JoinHandle, time::sleep};
 
 use crate::{Endpoint, Endpoints};
 
-/// How long an address remains after its process has died or was disconnected.
+/// The default of [`Service::ttl`].
 const TTL: Duration = Duration::from_secs(10);
 /// Pause before a lost address is registered again.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -17,17 +17,34 @@ const AGAIN: Duration = Duration::from_millis(500);
 pub struct Service {
     client: Client,
     name: Key,
+    ttl: Duration,
 }
 
 impl Service {
     /// The service with this name, such as `services/greeter`.
     #[must_use]
     pub fn new(client: &Client, name: impl Into<Key>) -> Service {
-        Service { client: client.clone(), name: name.into() }
+        Service { client: client.clone(), name: name.into(), ttl: TTL }
+    }
+
+    /// Sets how long a registered address remains after its process has died or was disconnected; the default is 10
+    /// seconds. The store raises a value below its minimum, which is usually 2 seconds.
+    ///
+    /// ```no_run
+    /// # async fn example(client: mainstay_client::Client) -> Result<(), mainstay_client::Error> {
+    /// let greeter = mainstay_registry::Service::new(&client, "services/greeter");
+    /// let registration = greeter.ttl(std::time::Duration::from_secs(3)).register("10.0.0.7:80").await?;
+    /// # registration.withdraw().await
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn ttl(self, ttl: Duration) -> Service {
+        Service { ttl, ..self }
     }
 
     /// Registers an address until the returned `Registration` is dropped. If the address is lost, for example because
-    /// the store was unreachable for a while, it is registered again.
+    /// the store was unreachable for a while or its key was deleted, it is registered again. A later registration of
+    /// the same address replaces this one, until that one ends.
     ///
     /// # Errors
     /// As for any write.
@@ -37,6 +54,7 @@ impl Service {
             client: self.client.clone(),
             key: [&self.name[..], b"/", endpoint.address.as_bytes()].concat().into(),
             value: endpoint.to_json(),
+            ttl: self.ttl,
         };
         let session = offer.make().await?;
         let (stop, stopped) = oneshot::channel();
@@ -73,7 +91,7 @@ impl Registration {
     /// Removes the address, and waits for the result. After that, new clients no longer use the address.
     ///
     /// # Errors
-    /// As for any write. If the write fails, the address expires after 10 seconds.
+    /// As for any write. If the write fails, the address expires after its [TTL](Service::ttl).
     pub async fn withdraw(self) -> Result<(), Error> {
         drop(self.stop);
         self.task.await.unwrap_or(Ok(()))
@@ -84,11 +102,12 @@ struct Offer {
     client: Client,
     key: Key,
     value: String,
+    ttl: Duration,
 }
 
 impl Offer {
     async fn make(&self) -> Result<Session, Error> {
-        let session = self.client.session(TTL).await?;
+        let session = self.client.session(self.ttl).await?;
         if let Err(error) = self.client.put(&self.key, &self.value).lease(&session).await {
             // The put may still arrive later. Revoking the lease first ensures that it then has no effect.
             session.close().await?;
@@ -97,12 +116,34 @@ impl Offer {
         Ok(session)
     }
 
+    /// Waits until the key does not exist. A key that another registration has overwritten is left alone, or the two
+    /// would overwrite each other forever.
+    async fn missing(&self) {
+        loop {
+            match self.deleted().await {
+                Ok(()) => return,
+                Err(Error::Compacted { .. } | Error::Unavailable { .. }) => sleep(AGAIN).await,
+                // The user may only have the permission to write.
+                Err(_) => sleep(self.ttl.max(AGAIN)).await,
+            }
+        }
+    }
+
+    async fn deleted(&self) -> Result<(), Error> {
+        let list = self.client.range(&self.key).await?;
+        let Some(entry) = list.entries.first() else { return Ok(()) };
+        let mut watch = self.client.watch(&self.key).after(list.revision, Some(entry)).await?;
+        while !matches!(watch.next().await?.events.last(), Some(Event::Delete { .. })) {}
+        Ok(())
+    }
+
     /// Keeps the address registered until the registration is dropped or withdrawn.
     async fn keep(self, mut session: Session, mut stopped: oneshot::Receiver<()>) -> Result<(), Error> {
         loop {
             tokio::select! {
                 _ = &mut stopped => return session.close().await,
                 () = session.lost() => {}
+                () = self.missing() => {}
             }
             // `make` is not interrupted when the registration ends: its write cannot be cancelled, and the
             // address of the lost session may still exist.
