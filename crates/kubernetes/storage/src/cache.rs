@@ -44,6 +44,13 @@ pub struct Cache {
     running: Arc<Running>,
 }
 
+/// How far a cache has followed the store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Position {
+    lists: u64,
+    revision: Revision,
+}
+
 impl Cache {
     /// Reads the keys, at a revision or in their current state, and then follows their changes in a task on the current
     /// runtime.
@@ -96,7 +103,13 @@ impl Cache {
     /// `Unavailable` if that state does not arrive in time. `Unsupported` if the store cannot report reliably that a
     /// watch is complete: etcd before 3.5.13 may report it too early, and etcd's gRPC proxy never does.
     pub async fn latest(&self) -> Result<Snapshot, Error> {
-        self.catch_up(self.source.backend.revision(&self.source.prefix).await?).await
+        let before = self.position();
+        self.catch_up(before, self.source.backend.revision(&self.source.prefix).await?).await
+    }
+
+    pub(crate) fn position(&self) -> Position {
+        let state = self.shared().state();
+        Position { lists: state.lists, revision: state.newest.revision }
     }
 
     /// Filters out the objects of other nodes, if a list across all namespaces selects one node. The first call for a
@@ -116,8 +129,11 @@ impl Cache {
         }
     }
 
-    /// The second half of [`Cache::latest`]. `revision` is the store's current revision.
-    pub(crate) async fn catch_up(&self, revision: Revision) -> Result<Snapshot, Error> {
+    /// The second half of [`Cache::latest`]. `revision` is the store's current revision, and was read after `known`.
+    pub(crate) async fn catch_up(&self, known: Position, revision: Revision) -> Result<Snapshot, Error> {
+        if revision < known.revision {
+            self.relist(known).await?;
+        }
         let Source { backend, prefix, .. } = &self.source;
         let before = *self.shared().seen.borrow();
         if before < revision {
@@ -133,6 +149,28 @@ impl Cache {
             }
             latest => latest,
         }
+    }
+
+    /// Has the objects of a restored store listed again, unless that has happened since `known`.
+    async fn relist(&self, known: Position) -> Result<(), Error> {
+        let mut seen = self.shared().seen.subscribe();
+        let listed = timeout(WAIT_MAX, async {
+            loop {
+                {
+                    let mut state = self.shared().state();
+                    if state.lists != known.lists {
+                        return Ok(());
+                    }
+                    state.over.clone().map_or(Ok(()), Err)?;
+                    state.is_outdated = true;
+                }
+                self.shared().ask.notify_one();
+                // This cannot fail, because `self` keeps the sender alive.
+                let _ = seen.changed().await;
+            }
+        });
+        let reason = "it was restored to an earlier revision, and the cache is being filled again";
+        listed.await.unwrap_or_else(|_| Err(Error::Unavailable { reason: reason.to_owned() }))
     }
 
     fn can_tell(&self) -> Result<(), Error> {

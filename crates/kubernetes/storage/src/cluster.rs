@@ -36,7 +36,7 @@ impl Backend for Cluster {
     }
 
     fn watch(&self, prefix: &str, after: Revision, with_previous: bool) -> Answer<Box<dyn Feed>> {
-        let watch = self.0.watch(Keys::prefix(prefix)).from(after.next()).with_progress();
+        let watch = self.0.watch(Keys::prefix(prefix)).after(after, None).with_progress();
         let watch = if with_previous { watch.with_previous() } else { watch };
         Box::pin(async move { Ok(Box::new(watch.await?) as Box<dyn Feed>) })
     }

@@ -31,6 +31,19 @@ struct Data {
     leases_granted: i64,
 }
 
+#[cfg(test)]
+impl Memory {
+    /// Undoes the writes after a revision, as the restore of a snapshot does. Watches are not told.
+    pub(crate) fn restore(&self, revision: Revision) {
+        self.0.send_modify(|data| {
+            let all = Span { start: Vec::new(), end: vec![0xff], at: Some(revision), limit: usize::MAX };
+            let (_, entries) = data.list(&all).unwrap();
+            data.entries = entries.into_iter().map(|entry| (entry.key.clone(), entry)).collect();
+            data.log.retain(|changes| changes.revision <= revision);
+        });
+    }
+}
+
 impl Data {
     fn revision(&self) -> Revision {
         self.log.last().map_or(Revision(1), |changes| changes.revision)

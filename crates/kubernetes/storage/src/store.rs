@@ -186,7 +186,13 @@ impl Store {
             return Ok(Outcome::Outdated);
         }
         let (key, operation) = (write.seen.0.clone(), if write.seen.1.0 == 0 { "create" } else { "update" });
-        self.observed(operation, &key, self.of(&key).backend.commit(write)).await
+        let store = self.of(&key);
+        let outcome = self.observed(operation, &key, store.backend.commit(write)).await;
+        if matches!(outcome, Err(Error::LeaseNotFound)) {
+            // A restored store does not have the shared lease.
+            *store.lease.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
+        outcome
     }
 
     /// Replaces a key that was last written at `revision`.
@@ -288,6 +294,7 @@ impl Store {
             entries.into_iter().for_each(|entry| drop(objects.tree.insert(Object::new(entry))));
             return Ok((revision, objects));
         }
+        let known = self.cache.position();
         let current = match at {
             At::Latest => {
                 self.observed("getCurrentResourceVersion", prefix, self.backend.revision(prefix)).await?
@@ -297,7 +304,7 @@ impl Store {
         let (begun, own) = (Instant::now(), |state: Snapshot| (state.revision, state.objects(prefix)));
         let listed = match at {
             At::Any => Ok(own(self.cache.any())),
-            At::Latest => self.cache.catch_up(current).await.map(own),
+            At::Latest => self.cache.catch_up(known, current).await.map(own),
             At::NotOlder(revision) => self.cache.at_least(Revision(revision)).await.map(own),
             At::Exactly(revision) => self
                 .cache

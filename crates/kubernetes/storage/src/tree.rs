@@ -127,7 +127,14 @@ impl Tree {
                 side.truncate(side.len() - usize::from(node.is_some()));
             }
             let [old, new] = [old, new].map(|node| node.map(|node| &*node.object));
-            if old.map(|old| old.mod_revision) != new.map(|new| new.mod_revision) {
+            let is_same = match (old, new) {
+                // After a restore of the store, a revision can have another value.
+                (Some(old), Some(new)) => {
+                    std::ptr::eq(old, new) || (old.mod_revision == new.mod_revision && old.value == new.value)
+                }
+                _ => old.is_none() && new.is_none(),
+            };
+            if !is_same {
                 changed(old, new);
             }
         }

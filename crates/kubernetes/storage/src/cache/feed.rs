@@ -60,7 +60,7 @@ impl Source {
 }
 
 /// Applies the changes from the watch, which handles broken connections itself. If the next revisions were compacted,
-/// the keys are listed again.
+/// or the store was restored to an earlier revision, the keys are listed again.
 pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Shared>) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -70,18 +70,23 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
             changes = watch.next() => {
                 match changes {
                     Ok(changes) => shared.change(|state, now| state.apply(changes, now)),
-                    Err(Error::Compacted { .. }) => match source.begin_again().await {
-                        Ok((list, next)) => {
-                            watch = next;
-                            shared.change(|state, _| state.replace(list));
-                        }
+                    Err(Error::Compacted { .. }) => match relist(&source, &shared).await {
+                        Ok(next) => watch = next,
                         Err(error) => break error,
                     },
                     Err(error) => break error,
                 }
                 shared.silent.store(false, Ordering::Relaxed);
             }
-            () = shared.ask.notified() => watch.ask_progress(),
+            () = shared.ask.notified() => {
+                if shared.state().is_outdated {
+                    match relist(&source, &shared).await {
+                        Ok(next) => watch = next,
+                        Err(error) => break error,
+                    }
+                }
+                watch.ask_progress();
+            }
             _ = ticks.tick() => {
                 shared.change(State::tick);
                 shared.by_node.drop_unused();
@@ -92,4 +97,11 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
         state.over = Some(error);
         state.end_readers();
     });
+}
+
+/// Fills the cache from a new list, and returns the watch that continues from there.
+async fn relist(source: &Source, shared: &Shared) -> Result<Box<dyn Feed>, Error> {
+    let (list, watch) = source.begin_again().await?;
+    shared.change(|state, _| state.replace(list));
+    Ok(watch)
 }

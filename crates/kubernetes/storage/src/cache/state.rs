@@ -47,6 +47,10 @@ pub(super) struct State {
     pub(super) followers: BTreeMap<u64, Backlog>,
     /// The last id of a watcher or follower.
     pub(super) last_id: u64,
+    /// How often the cache was filled from a list.
+    pub(super) lists: u64,
+    /// Whether a reader has found the store at a revision before that of the cache, which means that it was restored.
+    pub(super) is_outdated: bool,
     /// The error that ended the watch of the store.
     pub(super) over: Option<Error>,
 }
@@ -113,6 +117,8 @@ impl State {
             without_history,
             followers: BTreeMap::new(),
             last_id: 0,
+            lists: 0,
+            is_outdated: false,
             over: None,
         }
     }
@@ -137,6 +143,13 @@ impl State {
     pub(super) fn replace(&mut self, list: Snapshot) {
         self.end_readers();
         let revision = list.revision;
+        self.lists += 1;
+        self.is_outdated = false;
+        if revision <= self.newest.revision {
+            // The store was restored, and uses these revisions again.
+            self.ticks.clear();
+            self.expired = Revision(0);
+        }
         (self.applied, self.empty_since) = (revision, revision);
         for prefix in list.resources.keys() {
             self.resource(prefix);

@@ -296,3 +296,27 @@ async fn a_watcher_of_a_node_passes_over_the_history_of_others() {
     );
     assert!(watcher.next().await.unwrap().iter().map(|event| event.revision).eq([came, left]));
 }
+
+#[tokio::test]
+async fn a_cache_that_is_ahead_of_a_restored_store_lists_again() {
+    use crate::{Write, backend::Backend, memory::Memory};
+
+    let memory = Arc::new(Memory::default());
+    let create = |name: &str| memory.commit(Write::new((format!("/r/pods/{name}"), Revision(0)), "{}"));
+    let source = Source { backend: Arc::clone(&memory) as _, root: 3, prefix: "/r/".to_owned() };
+    let cache = Cache::open(source, None, Vec::new()).await.unwrap();
+    for name in ["kept", "lost1", "lost2", "lost3"] {
+        create(name).await.unwrap();
+    }
+    assert_eq!(cache.latest().await.unwrap().iter().count(), 4);
+    let (_, mut follower) = cache.follow(&[]);
+    cache.shared().state().expired = Revision(5);
+
+    memory.restore(Revision(2));
+    create("new").await.unwrap();
+    let latest = cache.latest().await.unwrap();
+    let keys: Vec<String> = latest.iter().map(|entry| entry.key.to_string()).collect();
+    assert_eq!(keys, ["/r/pods/kept", "/r/pods/new"]);
+    assert!(cache.exactly("/r/pods/", Revision(3)).await.is_ok());
+    assert!(matches!(follower.next().await, Err(Error::Compacted { .. })));
+}
