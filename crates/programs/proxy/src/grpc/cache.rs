@@ -48,6 +48,8 @@ pub(crate) struct RangeCache {
     doubts: VecDeque<(Instant, Bytes, Bytes)>,
     /// Revisions below this one are compacted.
     compacted: i64,
+    /// When that was recorded. It expires like an entry, because a restore undoes a compaction.
+    compacted_at: Option<Instant>,
     /// Whether a serializable range was ever requested. Nothing is cached until then, since most clients never send
     /// any.
     wanted: bool,
@@ -84,7 +86,11 @@ impl RangeCache {
             // Writes were not tracked before this point, so replies to requests in flight must not be cached.
             self.clear();
         }
-        if request.revision > 0 && request.revision < self.compacted {
+        let is_recent = |at| now.duration_since(at) <= AGE_MAX;
+        if request.revision > 0
+            && request.revision < self.compacted
+            && self.compacted_at.is_some_and(is_recent)
+        {
             return Err(Compacted);
         }
         let question = question(token, request);
@@ -202,8 +208,29 @@ impl RangeCache {
     }
 
     /// Records that revisions below `revision` are compacted.
-    pub(crate) fn compact(&mut self, revision: i64) {
-        self.compacted = self.compacted.max(revision);
+    pub(crate) fn compact(&mut self, revision: i64, now: Instant) {
+        self.compacted = revision;
+        self.compacted_at = Some(now);
+    }
+
+    /// A revision that the cluster has reached.
+    pub(crate) fn reached(&self) -> i64 {
+        self.written.max(self.compacted)
+    }
+
+    /// Records the revision of a linearizable reply to a request that was sent after [`RangeCache::reached`] had
+    /// returned `reached`. If it is lower, the cluster was restored.
+    pub(crate) fn confirm(&mut self, reached: i64, revision: i64) {
+        if (1..reached).contains(&revision) {
+            self.restored();
+        }
+    }
+
+    /// Forgets all replies and revisions, after the cluster was restored to an earlier revision.
+    pub(crate) fn restored(&mut self) {
+        self.clear();
+        self.written = 0;
+        self.compacted = 0;
     }
 
     /// Number of cached replies.
@@ -281,7 +308,7 @@ mod tests {
         assert_eq!(kept("d", ""), [true, true, false, true]);
         assert_eq!(kept("b", ""), [true, false, false, true]);
         assert_eq!(kept("0", "b"), [false, false, false, true], "a fixed revision stays as it is");
-        cache.compact(8);
+        cache.compact(8, now);
         assert_eq!(cache.get(None, &ranges[3], now), Err(Compacted));
     }
 

@@ -101,10 +101,15 @@ impl Proxy {
             }
         }
         let ticket = self.cache().ticket();
+        let reached = self.cache().reached();
         let reply = match &self.leasing {
             Some(leasing) => leasing.range(&self.store, caller, &request, message).await?,
             None => self.store.range(caller, message).await?,
         };
+        // With leasing, a linearizable reply can be an old one.
+        if !request.serializable && self.leasing.is_none() {
+            self.cache().confirm(reached, revision(&reply));
+        }
         self.cache().add(ticket, token, &request, &reply, Instant::now());
         self.count_cached();
         Ok(reply)
@@ -120,6 +125,7 @@ impl Proxy {
         written: Vec<(Bytes, Bytes)>,
     ) -> Result<Bytes, Status> {
         let mut writing = Writing::new(self, &written);
+        let reached = self.cache().reached();
         let reply = match (&self.leasing, path) {
             (Some(leasing), _) => leasing.write(&self.store, caller, path, message, &written).await,
             (None, PUT) => self.store.put(caller, message).await,
@@ -128,7 +134,12 @@ impl Proxy {
         };
         writing.answered = is_certain(&reply);
         if let Ok(reply) = &reply {
-            self.cache().wrote(revision(reply));
+            let mut cache = self.cache();
+            // A transaction that only reads may be serializable.
+            if !written.is_empty() {
+                cache.confirm(reached, revision(reply));
+            }
+            cache.wrote(revision(reply));
         }
         reply
     }
@@ -136,7 +147,7 @@ impl Proxy {
     async fn compact(&self, caller: &Caller, message: Bytes) -> Result<Bytes, Status> {
         let request: CompactionRequest = decode(message.clone())?;
         let reply = self.store.upstream.unary(caller, COMPACT, false, message).await?;
-        self.cache().compact(request.revision);
+        self.cache().compact(request.revision, Instant::now());
         Ok(reply)
     }
 

@@ -2,8 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use client::Reason;
-use proto::etcdserverpb::WatchRequest;
+use prost::Message;
+use proto::etcdserverpb::{RangeRequest, WatchRequest};
 use serve::{Call, Code, End, Status};
 use telemetry::{log, metrics};
 use tokio::{
@@ -14,6 +16,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use super::{
     Proxy,
+    store::RANGE,
     upstream::Caller,
     watch::{ClientId, Next, SessionId},
 };
@@ -96,7 +99,10 @@ async fn run_session(proxy: Arc<Proxy>, session: SessionId) {
 
 /// Passes the replies of members to the hub. When a stream ends, opens a new one.
 async fn feed(proxy: &Proxy, session: SessionId) {
+    // The newest revision of the earlier streams, until the cluster has shown that it still has that revision.
+    let mut unconfirmed = 0;
     loop {
+        unconfirmed = proxy.hub().revision(session).max(unconfirmed);
         let Some(identity) = proxy.hub().identity(session) else { return };
         let caller = Caller::of_identity(&identity, proxy.store.upstream.background());
         let requests = || {
@@ -110,16 +116,15 @@ async fn feed(proxy: &Proxy, session: SessionId) {
             Ok(mut replies) => loop {
                 match replies.next().await {
                     Ok(Some(reply)) => {
-                        let mut hub = proxy.hub();
-                        let shared = hub.replies_shared();
-                        if let Err(error) = hub.receive(session, reply) {
-                            break Some(Status::new(
-                                Code::Internal,
-                                format!("a member's reply cannot be read: {error}"),
-                            ));
+                        if let Err(status) = receive(proxy, session, reply) {
+                            break Some(status);
                         }
-                        metrics().grpc_proxy_events_coalescing_total.add(hub.replies_shared() - shared);
-                        count(&hub);
+                        if unconfirmed > 0 {
+                            match check_history(proxy, &caller, session, unconfirmed).await {
+                                Ok(()) => unconfirmed = 0,
+                                Err(status) => break Some(status),
+                            }
+                        }
                     }
                     Ok(None) => break None,
                     Err(status) => break Some(status),
@@ -134,5 +139,46 @@ async fn feed(proxy: &Proxy, session: SessionId) {
             log!(Debug, "a watch stream to a member has ended", "error" => status.message.to_string());
         }
         sleep(PAUSE).await;
+    }
+}
+
+fn receive(proxy: &Proxy, session: SessionId, reply: Bytes) -> Result<(), Status> {
+    let mut hub = proxy.hub();
+    let shared = hub.replies_shared();
+    hub.receive(session, reply)
+        .map_err(|error| Status::new(Code::Internal, format!("a member's reply cannot be read: {error}")))?;
+    metrics().grpc_proxy_events_coalescing_total.add(hub.replies_shared() - shared);
+    count(&hub);
+    Ok(())
+}
+
+/// Ends the watchers of a session with a new stream, if the cluster was restored to a state before `revision`.
+///
+/// # Errors
+/// If the cluster cannot tell now.
+async fn check_history(
+    proxy: &Proxy,
+    caller: &Caller,
+    session: SessionId,
+    revision: i64,
+) -> Result<(), Status> {
+    if proxy.hub().revision(session) >= revision {
+        return Ok(());
+    }
+    let Some(key) = proxy.hub().watched_key(session) else { return Ok(()) };
+    // The member may only be lagging. It then catches up before it answers a linearizable read.
+    let request = RangeRequest { key, revision, count_only: true, ..RangeRequest::default() };
+    match proxy.store.upstream.unary(caller, RANGE, true, request.encode_to_vec().into()).await {
+        Err(status) if Reason::of(&status.message) == Some(Reason::FutureRevision) => {
+            log!(Warn, "the cluster was restored to an earlier revision: canceling watches", "old-revision" => revision);
+            proxy.cache().restored();
+            let mut hub = proxy.hub();
+            hub.restored(session);
+            count(&hub);
+            Ok(())
+        }
+        Err(status) if status.code == Code::Unavailable => Err(status),
+        // If a compaction or a lost permission affects the watches too, the member reports it on the stream.
+        Ok(_) | Err(_) => Ok(()),
     }
 }

@@ -197,6 +197,34 @@ impl Hub {
         }
     }
 
+    /// The revision in the last reply on a session's stream.
+    pub(crate) fn revision(&self, id: SessionId) -> i64 {
+        self.sessions.get(&id).map_or(0, |session| session.header.revision)
+    }
+
+    /// A key that the identity of a session may read, including the namespace.
+    pub(crate) fn watched_key(&self, id: SessionId) -> Option<Bytes> {
+        let source = self.sources.values().find(|source| source.session == id && source.created)?;
+        Some(source.range.0.clone())
+    }
+
+    /// Ends the watchers of a session as after a compaction, because the cluster was restored to an earlier revision.
+    /// They would stay silent until it reaches their revisions again, and their clients have seen no reconnection.
+    pub(crate) fn restored(&mut self, id: SessionId) {
+        let Some(session) = self.sessions.get(&id) else { return };
+        let compact_revision = session.header.revision.max(1);
+        for client in session.clients.clone() {
+            let watchers = self.clients.get(&client).into_iter().flat_map(|client| &client.watchers);
+            let watchers: Vec<i64> =
+                watchers.filter(|(_, watcher)| watcher.acknowledged).map(|(id, _)| *id).collect();
+            for watcher in watchers {
+                self.detach(client, watcher);
+                let canceled = WatchResponse { canceled: true, compact_revision, ..WatchResponse::default() };
+                self.end_watcher(client, watcher, canceled);
+            }
+        }
+    }
+
     /// Whether the client's queue has room for the reply to another request.
     pub(crate) fn takes_requests(&self, id: ClientId) -> bool {
         self.clients.get(&id).is_none_or(|client| client.has_room(0))
