@@ -22,6 +22,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Time after which the wait is logged again.
 const AGAIN: Duration = Duration::from_secs(30);
+/// Maximum number of files in plaintext that are named in the log.
+const NAMED_MAX: usize = 20;
 
 /// The disk of a member. It stays valid across a restart in this process, so the restart needs no key source.
 #[derive(Clone)]
@@ -39,7 +41,7 @@ impl Storage {
     }
 
     /// Gets the keys of the directory, or makes keys for a new one. Writes nothing. Waits while the key source does not
-    /// answer, because a plugin may start after the member. Returns `None` if `pause` requests a stop.
+    /// answer or fails, because a plugin may start after the member. Returns `None` if `pause` requests a stop.
     ///
     /// # Errors
     /// Fails if the key is wrong, missing for an encrypted directory, or given for an unencrypted directory.
@@ -77,6 +79,19 @@ impl Storage {
         if encryption.is_some() && backup_in_clear {
             log!(Warn, "the data directory is encrypted, but the backup is not: set --backup-encrypt-to");
         }
+        if encryption.is_some() {
+            warn_of_plaintext(config);
+        }
         Ok(Some(Storage { disk, encryption, backup_in_clear }))
     }
+}
+
+fn warn_of_plaintext(config: &node::Config) {
+    let files = node::plaintext_files(config);
+    if files.is_empty() {
+        return;
+    }
+    let named: Vec<String> = files.iter().take(NAMED_MAX).map(|path| path.display().to_string()).collect();
+    log!(Warn, "the data directory is encrypted, but other files in it may have data in plaintext: remove them if you can",
+        "paths" => named.join(", "), "count" => files.len());
 }

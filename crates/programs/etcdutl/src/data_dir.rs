@@ -1,6 +1,9 @@
 //! Opens data directories as a starting server would, with the user's key, and converts them.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use cipher::KeySource;
 pub use node::Conversion;
@@ -69,4 +72,9 @@ pub fn convert(
         }
         _ => Failure::new(error.to_string()),
     })
+}
+
+/// What may still hold data in plaintext in the directories of an encrypted member.
+pub fn plaintext_files(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<PathBuf> {
+    node::plaintext_files(&self::member(data_dir, wal_dir))
 }

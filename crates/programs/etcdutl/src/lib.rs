@@ -32,6 +32,6 @@ pub use cli::{
     check_words, migrate_check, repair, run, run_bbolt, snapshot_restore_flags, snapshot_restore_with,
     snapshot_status_with,
 };
-pub use data_dir::{Conversion, convert, stored_status};
+pub use data_dir::{Conversion, convert, plaintext_files, stored_status};
 pub use snapshots::{Code, Failure};
 pub use survivor::{Peer, Renewal, Survivor, are_alike};

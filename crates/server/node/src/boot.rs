@@ -15,6 +15,7 @@ mod keys;
 mod lock;
 mod membership;
 mod outgrown;
+mod plaintext;
 mod repair;
 
 use std::{
@@ -65,6 +66,7 @@ use founding::Founding;
 pub(crate) use founding::HasPeers;
 pub use founding::check_founding;
 pub use keys::open_disk;
+pub use plaintext::plaintext_files;
 pub use repair::Repairs;
 
 /// Why a member does not start.

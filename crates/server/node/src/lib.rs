@@ -41,7 +41,7 @@ pub use api::{
 pub use auth::Rejection as AuthRejection;
 pub use boot::{
     BootError, Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption,
-    is_new, open_disk, start, start_among,
+    is_new, open_disk, plaintext_files, start, start_among,
 };
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};

@@ -87,7 +87,9 @@ fn convert(context: &Context, encrypt: bool) -> Done {
     let name = context.arg(0);
     let wal_dir = Some(context.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty()).map(path_of);
     let conversion = etcdutl::convert(&path_of(name), wal_dir.as_deref(), source, encrypt)?;
-    for left in leftovers(&path_of(name), wal_dir.as_deref()).iter().filter(|_| encrypt) {
+    let leftovers =
+        if encrypt { etcdutl::plaintext_files(&path_of(name), wal_dir.as_deref()) } else { Vec::new() };
+    for left in leftovers {
         let left = shown(left.as_os_str().as_encoded_bytes());
         output::tell(&format!(
             "Warning: {left} was not converted, and may have data in plaintext: remove it if you can\n"
@@ -108,30 +110,6 @@ fn convert(context: &Context, encrypt: bool) -> Done {
     };
     let fields = [("directory", json!(name)), ("key_id", json!(key_id)), ("changed", json!(changed))];
     output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
-}
-
-/// Leftovers next to a member's files: directories that a replacement or a recovery has set aside, and copies that
-/// users have made.
-fn leftovers(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<PathBuf> {
-    let entries =
-        |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    // The size check skips the member's marker files, which are smaller than any database.
-    let may_have_data =
-        |path: &PathBuf| path.metadata().is_ok_and(|about| about.is_dir() || about.len() > 4096);
-    let is_own = |path: &PathBuf| {
-        ["member", "fixtures", "lost+found"].iter().any(|name| path.ends_with(name))
-            || wal_dir.is_some_and(|dir| dir.canonicalize().ok() == path.canonicalize().ok())
-    };
-    let old_logs = wal_dir.into_iter().flat_map(|dir| {
-        (1..)
-            .map(|number| dir.with_added_extension(format!("lost-{number}")))
-            .take_while(|path| path.exists())
-    });
-    let mut found: Vec<PathBuf> =
-        entries(data_dir).filter(may_have_data).filter(|path| !is_own(path)).chain(old_logs).collect();
-    found.sort_unstable();
-    found.dedup();
-    found
 }
 
 pub(crate) async fn status(context: Context) -> Done {

@@ -27,7 +27,7 @@ use crate::{config::Config, database_facts::DbFacts, received};
 /// The name of the note, in the member's directory.
 const NOTE: &str = "converting";
 /// The name of the directories with the new files. The log has its own, because it may be on another disk.
-const STAGING: &str = "converted.tmp";
+pub(super) const STAGING: &str = "converted.tmp";
 /// Size of each copied chunk, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
@@ -43,7 +43,7 @@ pub enum Conversion {
 }
 
 /// Encrypts the directory of `config`. `now` is in seconds since 1970. The log is shortened to what a restart
-/// needs, and copies of damaged files are removed.
+/// needs, and copies of damaged files and of interrupted defragmentations are removed.
 ///
 /// # Errors
 /// [`BootError::is_locked`] when it is in use; `Keys`; or any error that would also keep the member from starting.
@@ -56,6 +56,8 @@ pub fn enable_encryption(
 ) -> Result<Conversion, BootError> {
     let (_locks, resumed) = lock_and_resume(config, &*disk)?;
     if Keys::load(Arc::clone(&disk), &config.member_dir(), source.clone())?.is_some() {
+        // Earlier releases have left these files behind.
+        remove_files(&*disk, &config.snap_dir(), is_unfinished_defrag)?;
         return Ok(if resumed { Conversion::Resumed } else { Conversion::Unchanged });
     }
     if stored(config, &*disk)? == Stored::Encrypted {
@@ -254,7 +256,9 @@ fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<
         remove_files(disk, &log, |name| [".wal", ".broken", ".tmp"].iter().any(|end| name.ends_with(end)))?;
         remove_files(disk, &config.wal_side_dir(), |_| true)?;
         remove_files(disk, &config.side_dir(), |name| name == bolt::SUMS_FILE_NAME || name == SET_ASIDE)?;
-        remove_files(disk, &config.snap_dir(), received::is_received)?;
+        remove_files(disk, &config.snap_dir(), |name| {
+            received::is_received(name) || is_unfinished_defrag(name)
+        })?;
         Note { is_old_log_removed: true, ..note }.write(config, disk)?;
     }
     let (staged, mut lock) = (staged_db(config), None);
@@ -284,6 +288,12 @@ fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<
     remove_files(disk, &member, |name| name == NOTE)?;
     remove_unfinished(config, disk)?;
     Ok(lock)
+}
+
+/// Whether `name` is that of the copy that etcd builds during a defragmentation. It never replaces the database once
+/// etcd has stopped.
+fn is_unfinished_defrag(name: &str) -> bool {
+    name.strip_prefix("db.tmp.").is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 fn open_locked_by_us(disk: &Arc<dyn Disk>, path: &Path, side_dir: Option<PathBuf>) -> Result<Db, BootError> {
