@@ -9,14 +9,17 @@ mod calls;
 mod controllers;
 mod etcd;
 mod lists;
+mod outages;
+mod panics;
 mod proxies;
 mod recipes;
+mod restores;
 mod services;
 mod sessions;
 mod tls;
 mod watches;
 
-use e2e::PATIENCE;
+use e2e::{PATIENCE, cluster::Cluster, server::Server};
 use mainstay_client::{Client, Settings};
 use mainstay_server::{Config, TestCluster};
 
@@ -36,6 +39,9 @@ fn has_clusters() -> bool {
 
 /// Runs a test with a server.
 fn with_server<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String) -> F) {
+    if e2e::binary::is_etcd() {
+        return with_process(flags, test);
+    }
     let with_flags = |_, config: Config| {
         flags.iter().fold(config, |config, flag| {
             let (name, value) = flag.split_once('=').expect("a flag has its value after =");
@@ -46,6 +52,17 @@ fn with_server<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String)
     let cluster = TestCluster::start_with(members, with_flags).unwrap();
     let follower = (cluster.leader().unwrap() + 1) % members;
     run(test(cluster.endpoints()[follower].trim_start_matches("http://").to_owned()));
+}
+
+/// Like [`with_server`], with processes of the binary under test. A `TestCluster` is always Mainstay.
+fn with_process<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String) -> F) {
+    if has_clusters() {
+        let cluster = Cluster::start(3, flags);
+        let follower = cluster.leader().1[0];
+        return run(test(cluster.members[follower].address().to_string()));
+    }
+    let server = Server::start(flags);
+    run(test(server.address().to_string()));
 }
 
 fn run(test: impl Future<Output = ()>) {

@@ -1,7 +1,7 @@
 //! A proxy whose connections can be broken.
 
 use std::sync::{
-    Arc,
+    Arc, Mutex,
     atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
@@ -20,6 +20,7 @@ pub(crate) struct Relay {
 }
 
 struct State {
+    server: Mutex<String>,
     /// Whether the next data from the server breaks the connection instead of being forwarded.
     lose: AtomicBool,
     lost: AtomicUsize,
@@ -35,19 +36,21 @@ impl Relay {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let state = Arc::new(State {
+            server: Mutex::new(server.to_owned()),
             lose: AtomicBool::new(false),
             lost: AtomicUsize::new(0),
             refuse: AtomicBool::new(false),
             old: AtomicBool::new(false),
             cut: broadcast::channel(1).0,
         });
-        let (server, shared) = (server.to_owned(), Arc::clone(&state));
+        let shared = Arc::clone(&state);
         let task = tokio::spawn(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
                 if shared.refuse.load(Ordering::Relaxed) {
                     continue;
                 }
+                let server = shared.server.lock().unwrap().clone();
                 let server = TcpStream::connect(&server).await.unwrap();
                 tokio::spawn(pass(client, server, Arc::clone(&shared)));
             }
@@ -76,6 +79,12 @@ impl Relay {
         if refuse {
             self.cut();
         }
+    }
+
+    /// Breaks all connections, and forwards new ones to another server.
+    pub(crate) fn switch_to(&self, server: &str) {
+        server.clone_into(&mut self.state.server.lock().unwrap());
+        self.cut();
     }
 
     /// Changes the server's version to etcd 3.4.

@@ -9,15 +9,15 @@ use std::{
 };
 
 use mainstay_client::{Client, Error, Key};
-use mainstay_controller::{Backoff, Controller, Failure, Informer, Next, Reconcile, Work};
-use tokio::sync::{Notify, Semaphore, oneshot};
+use mainstay_controller::{Backoff, Controller, Failure, Informer, Next, Reconcile, TimedOut, Work};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 use crate::{
     library::{connect, with_server},
     relay::Relay,
 };
 
-async fn numbers(client: &Client, prefix: &str) -> Informer<u32> {
+pub(super) async fn numbers(client: &Client, prefix: &str) -> Informer<u32> {
     Informer::open(client, prefix, |entry| entry.value.to_string().parse::<u32>()).await.unwrap()
 }
 
@@ -208,5 +208,110 @@ fn another_controller_continues_when_the_leader_fails() {
         assert!(!first.is_finished() && !second.is_finished());
         first.abort();
         second.abort();
+    });
+}
+
+/// Reports each call as a line. It hangs for the value 0, and panics for 13.
+pub(super) struct Report {
+    keys: Informer<u32>,
+    lines: mpsc::UnboundedSender<String>,
+}
+
+/// The lines of a [`Report`].
+pub(super) struct Lines(mpsc::UnboundedReceiver<String>);
+
+impl Lines {
+    /// Waits until all these lines have come, in any order, and skips others.
+    pub(super) async fn expect(&mut self, wanted: &[&str]) {
+        let mut wanted = wanted.to_vec();
+        while !wanted.is_empty() {
+            let line = self.0.recv().await.unwrap_or_else(|| panic!("{wanted:?} did not come"));
+            wanted.retain(|wanted| *wanted != line);
+        }
+    }
+}
+
+impl Report {
+    pub(super) fn of(keys: &Informer<u32>) -> (Report, Lines) {
+        let (lines, received) = mpsc::unbounded_channel();
+        (Report { keys: keys.clone(), lines }, Lines(received))
+    }
+
+    fn say(&self, line: String) {
+        // The test may be over.
+        let _ = self.lines.send(line);
+    }
+}
+
+impl Reconcile for Report {
+    async fn reconcile(&self, work: &Work) -> Result<Next, Failure> {
+        let value = self.keys.view().get(work.key())?.map(|number| number.value);
+        match value {
+            Some(0) => std::future::pending().await,
+            Some(13) => crate::library::panics::unwind(),
+            Some(value) => self.say(format!("{} is {value}", work.key())),
+            None => self.say(format!("{} is gone", work.key())),
+        }
+        Ok(Next::Change)
+    }
+
+    fn failed(&self, key: &Key, error: &Failure, _: Duration) {
+        self.say(if error.is::<TimedOut>() { format!("{key} timed out") } else { format!("{key}: {error}") });
+    }
+
+    fn slow(&self, key: &Key, _: Duration) {
+        self.say(format!("{key} is slow"));
+    }
+
+    fn leads(&self, leads: bool) {
+        self.say(format!("leads: {leads}"));
+    }
+}
+
+#[test]
+fn a_new_leader_processes_a_deletion_that_the_former_one_has_missed() {
+    with_server(&[], async |address| {
+        let client = connect(&address).await;
+        client.put("n/a", "1").await.unwrap();
+        // This leader does nothing, like one that is cut off.
+        let session = client.session(Duration::from_secs(600)).await.unwrap();
+        let former = session.campaign("lead", "former").await.unwrap();
+        let keys = numbers(&client, "n/").await;
+        let (report, mut lines) = Report::of(&keys);
+        let standby =
+            tokio::spawn(Controller::new(&keys).elected("lead", "next").run(report, std::future::pending()));
+        tokio::task::yield_now().await;
+        client.delete("n/a").await.unwrap();
+        assert!(keys.latest().await.unwrap().is_empty());
+        former.resign().await.unwrap();
+        lines.expect(&["leads: true", "n/a is gone"]).await;
+
+        standby.abort();
+        lines.expect(&["leads: false"]).await;
+    });
+}
+
+#[test]
+fn calls_that_hang_are_reported_and_cancelled() {
+    with_server(&[], async |address| {
+        let client = connect(&address).await;
+        for key in ["n/a", "n/b", "n/c", "n/d"] {
+            client.put(key, "0").await.unwrap();
+        }
+        let keys = numbers(&client, "n/").await;
+        let (report, mut lines) = Report::of(&keys);
+        let patient = Controller::new(&keys).slow_after(Duration::from_millis(10));
+        let patient = tokio::spawn(patient.run(report, std::future::pending()));
+        lines.expect(&["n/a is slow", "n/d is slow"]).await;
+        patient.abort();
+
+        let (report, mut lines) = Report::of(&keys);
+        let strict = Controller::new(&keys).timeout(Duration::from_millis(50));
+        let strict = tokio::spawn(strict.run(report, std::future::pending()));
+        lines.expect(&["n/a timed out", "n/d timed out"]).await;
+        client.put("n/e", "1").await.unwrap();
+        client.delete("n/a").await.unwrap();
+        lines.expect(&["n/e is 1", "n/a is gone"]).await;
+        strict.abort();
     });
 }

@@ -13,9 +13,9 @@ use mainstay_client::Error;
 use crate::library::{connect, etcd::upstream, with_server};
 
 /// A running proxy. Dropping it kills the process.
-struct Proxy {
+pub(super) struct Proxy {
     child: Child,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Drop for Proxy {
@@ -27,7 +27,7 @@ impl Drop for Proxy {
 
 impl Proxy {
     /// Starts a proxy, and waits until it listens.
-    async fn start(binary: &Path, server: &str) -> Proxy {
+    pub(super) async fn start(binary: &Path, server: &str) -> Proxy {
         loop {
             let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
             let mut command = Command::new(binary);

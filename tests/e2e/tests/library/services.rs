@@ -6,7 +6,10 @@ use mainstay_cache::{Cache, Configuration, Snapshot};
 use mainstay_registry::{Endpoint, Endpoints, Service};
 use proto::etcdserverpb as pb;
 
-use crate::library::{connect, sessions::beside, with_server};
+use crate::{
+    library::{connect, sessions::beside, with_server},
+    relay::Relay,
+};
 
 fn limit(keys: &Snapshot) -> Result<u32, String> {
     let Some(entry) = keys.get("app/limit") else { return Ok(100) };
@@ -44,7 +47,7 @@ fn the_last_valid_configuration_stays() {
 }
 
 /// The next change, as text.
-async fn next(endpoints: &mut Endpoints) -> String {
+pub(super) async fn next(endpoints: &mut Endpoints) -> String {
     use tower::discover::Change;
     match endpoints.next().await.unwrap().unwrap() {
         Change::Insert(key, endpoint) => format!("{key} is at {}", endpoint.address),
@@ -94,5 +97,53 @@ fn services_are_found_while_they_are_registered() {
         assert!(!is_there(), "withdrawn too early");
         assert_eq!(next(&mut endpoints).await, "services/greeter/10.0.0.2:80 is at 10.0.0.2:80");
         assert_eq!(next(&mut endpoints).await, "services/greeter/10.0.0.2:80 is gone");
+    });
+}
+
+#[test]
+fn an_address_whose_key_is_gone_is_registered_again() {
+    with_server(&[], async |address| {
+        let client = connect(&address).await;
+        // No session is lost or renewed during the test.
+        let ttl = Duration::from_secs(600);
+        let service = Service::new(&client, "svc").ttl(ttl);
+        let first = service.register("a:1").await.unwrap();
+        let lease = client.get("svc/a:1").await.unwrap().unwrap().lease.unwrap();
+        assert_eq!(client.lease_times(lease).await.unwrap().unwrap().granted, ttl);
+        let mut endpoints = service.follow().await.unwrap();
+        assert_eq!(next(&mut endpoints).await, "svc/a:1 is at a:1");
+
+        client.delete("svc/a:1").await.unwrap();
+        assert_eq!(next(&mut endpoints).await, "svc/a:1 is gone");
+        assert_eq!(next(&mut endpoints).await, "svc/a:1 is at a:1");
+
+        service.register("a:1").await.unwrap().withdraw().await.unwrap();
+        assert_eq!(next(&mut endpoints).await, "svc/a:1 is gone");
+        assert_eq!(next(&mut endpoints).await, "svc/a:1 is at a:1");
+        first.withdraw().await.unwrap();
+        assert!(client.get("svc/a:1").await.unwrap().is_none());
+    });
+}
+
+#[test]
+fn a_configuration_whose_watch_ends_is_not_called_rejected() {
+    with_server(&[], async |address| {
+        let relay = Relay::to(&address).await;
+        let cache = Cache::open(&connect(relay.address()).await, "app/").await.unwrap();
+        let mut followed = Configuration::new(&cache, limit).unwrap();
+        assert!(followed.ended().is_none());
+        beside(&address, |direct| {
+            direct.ok(pb::AuthUserAddRequest {
+                name: "root".into(),
+                password: "x".into(),
+                ..Default::default()
+            });
+            direct.ok(pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() });
+            direct.ok(pb::AuthEnableRequest {});
+        });
+        relay.cut();
+        let text = followed.next().await.unwrap_err().to_string();
+        assert!(text.contains("no longer being watched") && !text.contains("rejected"), "{text}");
+        assert!(followed.ended().is_some() && *followed.current() == 100);
     });
 }
