@@ -6,7 +6,7 @@ mod remotes;
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, UdpSocket},
     time::Duration,
 };
 
@@ -102,10 +102,10 @@ async fn check_loop(listen_addr: &str, targets: &[Target]) -> Result<(), Failure
         let theirs = addresses(&target.host).await;
         let theirs = theirs
             .ok_or_else(|| Failure::stdout(format!("failed to resolve endpoint host: {}", target.host)))?;
-        if target.port.to_string() != port {
+        if port.parse() != Ok(target.port) {
             continue;
         }
-        if let Some(same) = theirs.intersection(&own).next() {
+        if let Some(same) = theirs.iter().find(|theirs| own.iter().any(|own| reaches(**theirs, *own))) {
             let (host, port) = (&target.host, target.port);
             return Err(Failure::stdout(format!(
                 "SRV or endpoint ({host}:{port}->{same}:{port}) should not resolve to the gateway listen addr ({listen_addr})"
@@ -113,6 +113,19 @@ async fn check_loop(listen_addr: &str, targets: &[Target]) -> Result<(), Failure
         }
     }
     Ok(())
+}
+
+/// Whether a connection to `target` arrives at a socket of this machine that listens on `own`.
+fn reaches(target: IpAddr, own: IpAddr) -> bool {
+    let target = target.to_canonical();
+    if own.is_unspecified() {
+        // A socket for all IPv6 addresses also takes IPv4.
+        return (own.is_ipv6() || target.is_ipv4()) && UdpSocket::bind((target, 0)).is_ok();
+    }
+    // A connection to the unspecified address goes to localhost.
+    let localhost =
+        if target.is_ipv4() { IpAddr::from(Ipv4Addr::LOCALHOST) } else { Ipv6Addr::LOCALHOST.into() };
+    own.to_canonical() == if target.is_unspecified() { localhost } else { target }
 }
 
 /// Returns the addresses of a host, or `None` if it has none.

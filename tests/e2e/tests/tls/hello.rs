@@ -222,6 +222,17 @@ fn disabled_versions_and_suites_are_refused() {
     picky.assert_refused("another suite", &listeners, &other, "peer is incompatible");
 }
 
+#[test]
+fn weak_suites_are_refused_even_if_the_flag_lists_them() {
+    const ECDHE_RC4: u16 = 0xc007;
+    const ECDHE_3DES: u16 = 0xc008;
+    let suites = ["RC4_128_SHA", "3DES_EDE_CBC_SHA", "AES_128_CBC_SHA", "AES_128_GCM_SHA256"];
+    let suites = suites.map(|suite| format!("TLS_ECDHE_ECDSA_WITH_{suite}")).join(",");
+    let secure = Secure::new(&[&format!("--cipher-suites={suites}")]);
+    let weak = TestClient::Raw(Hello::with_suites(&[ECDHE_RC4, ECDHE_3DES, ECDHE_AES_CBC]).bytes());
+    secure.assert_refused("weak suites", &secure.listeners(), &weak, "peer is incompatible");
+}
+
 /// Clients that send nothing, or only part of a handshake, are disconnected after a timeout. Other clients do
 /// not wait for them.
 #[test]

@@ -1,4 +1,9 @@
-//! One test for each published advisory about etcd's authorization. Each tries a bypass that used to work.
+//! Tests of the guards that etcd's advisories are about. `contract/advisories-etcd.tsv` lists all of them.
+
+use std::{
+    io::{ErrorKind, Write},
+    net::TcpStream,
+};
 
 use e2e::client::{Client, Status};
 use proto::{authpb::permission::Type, etcdserverpb as pb};
@@ -16,6 +21,7 @@ e2e::cases! { KNOWN_GAPS;
     watches_from_a_key_on => "grpc" [];
     key_names_of_leases => "grpc" [];
     names_of_the_gateway => "grpc" [];
+    headers_without_an_end => "grpc" [];
 }
 
 fn denied() -> Status {
@@ -182,4 +188,22 @@ fn names_of_the_gateway() {
     let gateway = client.with("grpcgateway-accept", b"application/json");
     assert_eq!(gateway.fails(range("k")), promised("ErrGRPCUserEmpty"));
     assert_eq!(gateway.fails(pb::AuthUserListRequest {}), promised("ErrGRPCUserEmpty"));
+}
+
+/// CVE-2023-45288: a header block that goes on and on ends its connection.
+fn headers_without_an_end() {
+    const HEADERS: u8 = 1;
+    const CONTINUATION: u8 = 9;
+    // On stream 1, without the flag that ends the block. Each byte is the field `:method: GET`.
+    let frame = |kind: u8| [&[0, 0x40, 0, kind, 0, 0, 0, 0, 1][..], &[0x82; 0x4000]].concat();
+    let server = server();
+    let mut socket = TcpStream::connect(server.address()).unwrap();
+    socket.set_write_timeout(Some(e2e::PATIENCE)).unwrap();
+    socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
+    socket.write_all(&frame(HEADERS)).unwrap();
+    // 64 MiB, which is more than the buffers of the sockets hold.
+    let more = frame(CONTINUATION);
+    let error = (0..4096).find_map(|_| socket.write_all(&more).err()).expect("the server has read it all");
+    assert!(matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset), "{error}");
+    put_ok(&server.client(), "k", "v");
 }

@@ -13,6 +13,7 @@ e2e::cases! { KNOWN_GAPS;
     endpoints_come_back => "flags" ["etcd gateway start --retry-delay"];
     bad_addresses_are_refused => "flags" [];
     bad_command_lines_are_refused => "flags" [];
+    no_spelling_of_its_own_address_is_an_endpoint => "flags" [];
 }
 
 fn start(flags: &[&str]) -> Proxy {
@@ -85,6 +86,25 @@ fn bad_addresses_are_refused() {
     let exit = ends("gateway", &[&format!("--listen-addr={taken}")]);
     assert_eq!(exit.code, Some(1));
     assert!(exit.stderr.contains(&format!("listen tcp {taken}: ")), "{exit:?}");
+}
+
+/// An intended difference: etcd only compares the addresses, and then forwards each connection to itself without end.
+fn no_spelling_of_its_own_address_is_an_endpoint() {
+    // The port is taken, so a gateway that misses the loop cannot listen either.
+    let (_silent, taken) = silent_port();
+    let port = taken.port();
+    for (listen, endpoint) in
+        [("0.0.0.0:", "127.0.0.1"), ("127.0.0.1:", "0.0.0.0"), ("127.0.0.1:0", "127.0.0.1")]
+    {
+        let exit = ends(
+            "gateway",
+            &[&format!("--listen-addr={listen}{port}"), &format!("--endpoints={endpoint}:{port}")],
+        );
+        assert!(
+            exit.stdout.contains("should not resolve to the gateway listen addr"),
+            "{listen} {endpoint}: {exit:?}"
+        );
+    }
 }
 
 fn bad_command_lines_are_refused() {
