@@ -14,11 +14,11 @@ use cluster::InitialCluster;
 use config::Settings;
 use node::{BootError, RunningCluster};
 use peer::Presence;
-use serve::{Routes, Streamed, Traffic};
+use serve::Traffic;
 use telemetry::log;
 use vfs::RealDisk;
 
-use crate::{peers, plan, spelling};
+use crate::{peer_port, peers, plan, spelling};
 
 /// How long a new member waits for the answers of the others. A busy member with data must not count as absent.
 const LOOK_AROUND: Duration = Duration::from_secs(3);
@@ -151,8 +151,5 @@ pub(crate) fn confirm(
 fn answer_others(settings: &Settings) -> Result<serve::Server> {
     let mut listen = plan::plan(settings)?.network.listen;
     listen.listeners.retain(|listener| listener.traffic == Traffic::Peer);
-    let routes = Routes::default().page(&[Traffic::Peer], "/members", |_, _| async {
-        peer::waiting_page().map(|body| Box::pin(body) as Streamed).into()
-    });
-    routes.serve(serve::Config::default(), serve::open(&listen)?).context("cannot start the network threads")
+    peer_port::answer_founders(serve::open(&listen)?).context("cannot start the network threads")
 }

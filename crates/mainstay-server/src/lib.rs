@@ -40,6 +40,7 @@ mod memory;
 mod network;
 mod others;
 mod pause;
+mod peer_port;
 mod peers;
 mod plan;
 mod port;

@@ -98,6 +98,7 @@ impl Prepared {
             let superseded = OnceCell::new();
             let is_stopped = stop.wait(|| {
                 host.idle();
+                running.check_peer_port();
                 running.has_ended() || running.superseded().is_some_and(|why| superseded.set(why).is_ok())
             });
             // The backup is a client, so it must stop before the server does.

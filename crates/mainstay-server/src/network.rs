@@ -11,6 +11,10 @@ use telemetry::log;
 
 use crate::{pause::Threads, scrape::Scraper};
 
+/// The flags of backups that take no value.
+const BACKUP_SWITCHES: [&str; 2] = ["backup-compress", "backup-instance-credentials"];
+const LEFT_OUT: &str = "left out";
+
 /// The part of the servers' configuration that depends on the settings.
 pub(crate) struct Network {
     /// The listeners with their protocols and certificates.
@@ -95,7 +99,8 @@ pub(crate) fn rpc_config(
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
 ) -> rpc::Config {
     let scraper = Scraper::new(counters, network.extensive_metrics);
-    let (versions, vars, arguments) = (handle.summary(), handle.summary(), command_line.to_vec());
+    let versions = handle.summary();
+    let vars = handle.summary();
     rpc::Config {
         limits: network.limits.clone(),
         network_threads: network.network_threads,
@@ -111,14 +116,16 @@ pub(crate) fn rpc_config(
                 cluster: versions.cluster_version(),
                 storage: versions.storage_version(),
             }),
-            debug_vars: Arc::new(move || debug_vars(&vars, &arguments)),
+            debug_vars: Arc::new(move |command_line| debug_vars(&vars, command_line)),
             profiles: network.profiles,
             command_line: command_line.to_vec(),
+            public_command_line: without_backup_settings(command_line),
             cors: network.cors.clone(),
             host_whitelist: network.host_whitelist.clone(),
             gateway: network.gateway,
         },
         routes: Routes::default(),
+        peer_guard: None,
         notify: Arc::new(log_notice),
         audit: None,
         tracer: None,
@@ -126,6 +133,27 @@ pub(crate) fn rpc_config(
         page_calls: None,
         insight: None,
     }
+}
+
+/// The command line without the location and the other settings of backups, which are reserved for users who may read
+/// every key.
+fn without_backup_settings(command_line: &[String]) -> Vec<String> {
+    let is_reserved = |flag: &str| {
+        let name = flag.trim_start_matches('-');
+        flag.starts_with('-') && name.starts_with("backup-") && !BACKUP_SWITCHES.contains(&name)
+    };
+    let mut shown = Vec::new();
+    let mut is_value = false;
+    for argument in command_line {
+        let parts = argument.split_once('=');
+        shown.push(match parts {
+            _ if is_value => LEFT_OUT.to_owned(),
+            Some((flag, _)) if is_reserved(flag) => format!("{flag}={LEFT_OUT}"),
+            _ => argument.clone(),
+        });
+        is_value = parts.is_none() && is_reserved(argument);
+    }
+    shown
 }
 
 /// The variables of `/debug/vars` by name.
@@ -173,5 +201,21 @@ fn log_network_notice(notice: serve::Notice) {
         Notice::TlsReloadFailed { error } => {
             log!(Warn, "changed TLS files cannot be used; the old ones stay in force", "error" => error);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_of_backups_are_left_out_in_every_spelling() {
+        let given =
+            "etcd --backup-to=s3://a/b=c -backup-to /a=b --backup-compress --name m --backup-login-file f";
+        let given: Vec<String> = given.split(' ').map(str::to_owned).collect();
+        assert_eq!(
+            without_backup_settings(&given).join(" "),
+            "etcd --backup-to=left out -backup-to left out --backup-compress --name m --backup-login-file left out"
+        );
     }
 }

@@ -4,6 +4,7 @@
 use std::{
     io,
     net::IpAddr,
+    path::PathBuf,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -13,15 +14,16 @@ use cluster::Rejection;
 use config::{Gate, Settings};
 use node::{NodeHandle, Peers};
 use proto::etcdserverpb as pb;
+use routes::{Mount, Route};
 use rpc::errors::Reason;
 use rustls::ClientConfig;
-use serve::{Answer, DirectBody, Routes, Streamed, Traffic};
+use serve::{Answer, DirectBody, Routes, Sockets, Streamed};
 use telemetry::log;
 use tls::{CertNames, ClientTls};
 use types::MemberId;
 use vfs::{Disk, RealDisk};
 
-use crate::{donor::Donation, founding, spelling};
+use crate::{donor::Donation, founding, peer_port, spelling};
 
 /// Connecting may take this much longer than an election timeout (upstream: `config.PeerDialTimeout`).
 const DIAL_SLACK: Duration = Duration::from_secs(1);
@@ -34,6 +36,8 @@ pub(crate) struct PeerPlan {
     pub(crate) way: peer::DialOptions,
     /// `--raft-read-timeout`.
     pub(crate) read_timeout: Duration,
+    /// The certificate that this member shows to the others.
+    pub(crate) certificate: Option<PathBuf>,
 }
 
 /// The TLS settings for a member that is a client of its own cluster.
@@ -51,11 +55,12 @@ pub(crate) fn client_tls(settings: &Settings) -> client::Tls {
 /// The settings for connections to other members.
 pub(crate) fn plan(settings: &Settings) -> PeerPlan {
     let tls = settings.peer_tls.clone();
+    let certificate = tls.client_cert.clone().or(tls.cert.clone());
     let secure = tls.cert.is_some() || tls.client_cert.is_some() || tls.trusted_ca.is_some();
     // The files are read for each connection, because certificates may be replaced at any time.
     let tls = secure.then(|| -> peer::TlsSource { Arc::new(move || client_config(&tls).map(Arc::new)) });
     let way = peer::DialOptions { tls, source: source(settings) };
-    PeerPlan { read_timeout: settings.raft.read_timeout, way }
+    PeerPlan { read_timeout: settings.raft.read_timeout, way, certificate }
 }
 
 /// With the feature gate `SetMemberLocalAddr`, connections use the first suitable advertised address as their
@@ -129,7 +134,11 @@ pub(crate) fn start(
     mut config: node::Config,
     plan: PeerPlan,
     disk: Arc<dyn Disk>,
+    sockets: &Sockets,
 ) -> Result<(node::RunningMember, peer::Server, peer::Questions)> {
+    let secret = peer::Secret::generate()?;
+    // Dropped after the start, so that the port closes when its server stops. The configuration lives longer.
+    let sockets = Arc::new(sockets.try_clone()?);
     let ways = Arc::new(OnceLock::new());
     let slot = Arc::clone(&ways);
     let (urls, snap_dir) = (config.advertise_peer_urls.clone(), config.snap_dir());
@@ -141,6 +150,8 @@ pub(crate) fn start(
         patience: REPAIR_PATIENCE,
         release: config.release,
         disk: Arc::clone(&disk),
+        secret: secret.clone(),
+        answer_donors: peer_port::answer_donors(Arc::downgrade(&sockets), secret.clone()),
     }));
     let settings = Arc::new(config.clone());
     let connect = move |handle: NodeHandle| -> io::Result<Box<dyn Peers>> {
@@ -156,6 +167,7 @@ pub(crate) fn start(
             dial_timeout,
             read_timeout: plan.read_timeout,
             way: plan.way,
+            secret,
             disk: receiving,
             snap_dir,
             check: Arc::new(move |path, index| node::check_received(Arc::clone(&checking), path, index)),
@@ -175,13 +187,12 @@ pub(crate) fn start(
 
 /// The HTTP routes of raft, for the peer listeners.
 pub(crate) fn routes(server: &peer::Server) -> Routes {
-    peer::Server::PATHS.iter().fold(Routes::default(), |routes, path| {
+    peer::Server::ROUTES.into_iter().fold(Routes::default(), |routes, route| {
         let server = server.clone();
-        routes.page(&[Traffic::Peer], path, move |peer, request| {
+        routes.mount(route, move |peer, request| {
             let server = server.clone();
             async move {
-                let is_stream = request.uri().path().starts_with(peer::Server::STREAMS)
-                    && request.version() == http::Version::HTTP_11;
+                let is_stream = route == Route::RaftStream && request.version() == http::Version::HTTP_11;
                 let request = request.map(|body| Box::pin(body) as peer::Posted);
                 let response = server.answer(&peer.remote, request).await;
                 if is_stream && response.status() == http::StatusCode::OK {
@@ -273,7 +284,11 @@ mod tests {
             learners_max: 0,
             ..node::Config::new("new", dir.path())
         };
-        let plan = PeerPlan { way: peer::DialOptions::default(), read_timeout: peer::READ_TIMEOUT };
+        let plan = PeerPlan {
+            way: peer::DialOptions::default(),
+            read_timeout: peer::READ_TIMEOUT,
+            certificate: None,
+        };
         let refused = ask_cluster(&mut config, &plan).unwrap_err();
         assert_eq!(refused.to_string(), "membership: too many learner members in cluster");
         config.learners_max = 1;

@@ -16,6 +16,7 @@ use crate::{
     lookout::{Lookout, Phase},
     network::{Network, announce, rpc_config, serve},
     pause::Threads,
+    peer_port::{self, Exposure},
     peers::{self, ToLeader},
     plan::{self, Plan},
     replace,
@@ -50,6 +51,7 @@ pub struct Running {
     traces: Option<traces::Exporter>,
     /// `None` if the directory is unencrypted.
     keys: Option<KeyThread>,
+    exposure: Arc<Exposure>,
 }
 
 impl Running {
@@ -95,14 +97,17 @@ impl Running {
         let patience = config.request_timeout();
         let names = site::names(&config, &network.listen);
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
-        let (member, routes, questions) = match peers {
-            None => (node::start(config, Arc::clone(&storage.disk))?, Routes::default(), None),
+        let exposure =
+            Exposure::new(&network.listen, peers.as_ref().and_then(|plan| plan.certificate.clone()));
+        let (member, peer_server, questions) = match peers {
+            None => (node::start(config, Arc::clone(&storage.disk))?, None, None),
             Some(plan) => {
                 if config.join_existing {
                     peers::ask_cluster(&mut config, &plan)?;
                 }
-                let (member, server, questions) = peers::start(config, plan, Arc::clone(&storage.disk))?;
-                (member, peers::routes(&server), Some(questions))
+                let (member, server, questions) =
+                    peers::start(config, plan, Arc::clone(&storage.disk), &peer_sockets)?;
+                (member, Some(server), Some(questions))
             }
         };
         let handle = member.handle();
@@ -114,9 +119,15 @@ impl Running {
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
         let site =
             site::start(&handle, questions.clone(), names, Arc::clone(&counters), setup, encryption.clone())?;
-        let routes = site.mount_for_members(routes);
+        exposure.warn(handle.summary().auth_enabled());
         let mut config = server_config();
-        config.routes = routes;
+        config.routes =
+            site.mount_for_members(peer_server.as_ref().map_or_else(Routes::default, peers::routes));
+        if let Some(server) = peer_server {
+            let guard =
+                peer_port::Guard { exposure: Arc::clone(&exposure), summary: handle.summary(), server };
+            config.peer_guard = Some(Arc::new(guard));
+        }
         config.network_threads = 1;
         // Requests from other members are not forwarded, because they concern this member.
         let for_members = handle.clone();
@@ -190,9 +201,10 @@ impl Running {
         // For `mainstay top`. The metrics page contains this histogram only if the settings enable it.
         config.handling_histogram = true;
         config.insight = Some(site::insight(site.clone()));
-        config.routes = site.mount_backup_answer(config.routes, backup::MemberAnswer::PATH);
+        config.routes = site.mount_backup_answer(config.routes);
         config.routes = site.mount_events(config.routes);
         config.routes = encryption.mount(config.routes, &site);
+        config.routes = exposure.mount(config.routes);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));
@@ -229,6 +241,7 @@ impl Running {
             audit,
             traces,
             keys,
+            exposure,
         }))
     }
 
@@ -239,6 +252,11 @@ impl Running {
 
     fn has_lost_server(&self) -> bool {
         [&self.peers, &self.clients].into_iter().chain(&self.metrics).any(rpc::Server::has_ended)
+    }
+
+    /// Warns if authentication was enabled since the start, and the peer port undoes it.
+    pub(crate) fn check_peer_port(&self) {
+        self.exposure.warn(self.member.handle().summary().auth_enabled());
     }
 
     /// The reason to stop if another cluster has replaced this member's cluster.

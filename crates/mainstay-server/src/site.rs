@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use routes::Route;
 use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
@@ -25,7 +26,7 @@ impl ui::Others for Others {
 
     fn ask(&self, id: MemberId) -> Asked {
         let questions = self.0.clone();
-        Box::pin(async move { questions.page(id, ui::FACTS, PATIENCE).await })
+        Box::pin(async move { questions.page(id, Route::Facts.path(), PATIENCE).await })
     }
 }
 
@@ -106,12 +107,10 @@ pub(crate) fn insight(site: Site) -> rpc::Insight {
             rpc::Shown::Busy { with_keys } => site.top(peer, request, with_keys),
             rpc::Shown::Space(totals) => site.space(peer, request, totals.count, totals.framed_bytes),
         }),
-        guarded: ui::BACKUPS,
-        for_root: keysource::Report::ROTATE_PATH,
     }
 }
 
 /// The calls that the page makes itself.
 pub(crate) fn calls(site: Site) -> rpc::PageCalls {
-    rpc::PageCalls { prefix: ui::API, refuse: Arc::new(move |peer, request| site.refuse(peer, request)) }
+    rpc::PageCalls { refuse: Arc::new(move |peer, request| site.refuse(peer, request)) }
 }

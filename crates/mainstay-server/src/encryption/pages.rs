@@ -1,22 +1,21 @@
 //! The HTTP endpoints that `mainstay encryption` uses to read a member's report and to start a rotation.
 
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
-use keysource::Report;
+use routes::{Mount, Route};
 use serde_json::json;
-use serve::{Answer, Routes, Traffic};
+use serve::{Answer, Routes};
 use ui::Site;
 
 use super::Handle;
 
 impl Handle {
-    /// Adds both endpoints. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses cross-site browser
-    /// requests.
+    /// Adds both endpoints. `site` refuses cross-site browser requests.
     pub(crate) fn mount(&self, routes: Routes, site: &Site) -> Routes {
-        [(Report::PATH, Method::GET), (Report::ROTATE_PATH, Method::POST)].into_iter().fold(
+        [(Route::Encryption, Method::GET), (Route::Rotate, Method::POST)].into_iter().fold(
             routes,
-            |routes, (path, method)| {
+            |routes, (route, method)| {
                 let (handle, site) = (self.clone(), site.clone());
-                routes.page(&[Traffic::All, Traffic::Http], path, move |peer, request| {
+                routes.mount(route, move |peer, request| {
                     let (request, _) = request.into_parts();
                     let refusal = match site.refuse_other_sites(&peer, &request) {
                         None if request.method != method => {
@@ -28,7 +27,7 @@ impl Handle {
                     async move {
                         match refusal {
                             Some(refusal) => refusal,
-                            None => handle.answer(path == Report::ROTATE_PATH).await,
+                            None => handle.answer(route == Route::Rotate).await,
                         }
                     }
                 })

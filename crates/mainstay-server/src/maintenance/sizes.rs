@@ -5,6 +5,7 @@ use std::{fmt, time::Duration};
 
 use client::Endpoint;
 use proto::etcdserverpb::Member;
+use routes::Route;
 use types::MemberId;
 
 use super::rules::Size;
@@ -47,7 +48,7 @@ impl Others {
     }
 
     pub(super) async fn ask(&self, member: &Member) -> Answer {
-        let page = match self.questions.page(MemberId(member.id), ui::FACTS, PATIENCE).await {
+        let page = match self.questions.page(MemberId(member.id), Route::Facts.path(), PATIENCE).await {
             Ok(page) => page,
             Err(error) => return Answer::Silent(error.to_string()),
         };

@@ -6,6 +6,7 @@ mod encryption;
 mod finding;
 mod metrics;
 mod pages;
+mod peer_port;
 mod seen;
 
 pub use cluster::{of_backup, of_cluster, of_lag};
@@ -13,4 +14,5 @@ pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
 pub use metrics::Metrics;
 pub use pages::from_metrics;
+pub use peer_port::PeerPort;
 pub use seen::{Quorum, Seen, states};

@@ -278,7 +278,7 @@ impl App for ProxyApp {
     }
 
     async fn answer(self: Rc<Self>, peer: Rc<Peer>, request: http::Request<RequestBody>) -> Answer {
-        self.routes.answer(peer, request).await
+        routes::answer_open(routes::Program::Proxy, &self.routes, peer, request).await
     }
 
     async fn run(self: Rc<Self>) {

@@ -144,6 +144,8 @@ enum Stop {
 impl Core {
     /// Must be called once, before the first turn.
     pub(crate) fn begin(&mut self) {
+        // Before the transport learns of any member, because the guard of the peer port depends on it.
+        self.local.summary.set_auth_enabled(self.state.auth().is_enabled());
         self.membership.refresh(&self.state, &mut *self.peers, &self.local);
         // Applies entries that are already committed, which also restores the membership.
         self.advance();

@@ -28,6 +28,11 @@ pub(crate) const WAITING: &str = "x-mainstay-waiting";
 /// ([`node::Peers::fails_over`]). Only Mainstay sends it.
 pub(crate) const FAILOVER: &str = "x-mainstay-failover";
 
+/// A value that only the sender of a request can confirm (`confirm`). Only Mainstay sends it.
+pub(crate) const PROOF: &str = "x-mainstay-proof";
+/// Set in the response that confirms a proof.
+pub(crate) const CONFIRMED: &str = "x-mainstay-confirmed";
+
 /// The oldest cluster version that this member can be part of.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
 /// Assumed version of a member that sends no version header.

@@ -13,6 +13,8 @@ use rustls::ClientConfig;
 use types::{ClusterId, MemberId, raft::Entry};
 use vfs::Disk;
 
+use crate::confirm::Secret;
+
 /// Creates the settings for one TLS connection. It is called for each connection, so that changed
 /// certificates take effect.
 pub type TlsSource = Arc<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + Sync>;
@@ -47,6 +49,8 @@ pub struct Config {
     pub read_timeout: Duration,
     /// How to connect to the others.
     pub way: DialOptions,
+    /// Lets the others confirm that a request comes from this member.
+    pub secret: Secret,
     /// The disk that received snapshot files are written to.
     pub disk: Arc<dyn Disk>,
     /// The directory of snapshot files: `member/snap`.

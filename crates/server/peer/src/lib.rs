@@ -23,11 +23,15 @@
 //!
 //! [`RepairSource`] and [`Donor`] restore data that a member's disk has lost.
 //!
+//! [`Server::confirm`] asks a member whether it has sent a request. The owner of the listeners decides which requests
+//! need that.
+//!
 //! Outside of this crate: the meaning of messages (`consensus`), the membership (the core reports it),
 //! listeners and their TLS (`serve`), and the other pages of the peer port.
 
 mod compat;
 mod config;
+mod confirm;
 mod dial;
 mod download;
 mod families;
@@ -64,11 +68,12 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
 pub use config::{Config, DialOptions, Donor, SnapshotCheck, TlsSource};
+pub use confirm::{Confirmation, Secret};
 pub use join::{Listing, Presence, running_cluster, survey, waiting_page};
 pub use joinable::check_joinable;
 pub use outgoing::Image;
 pub use questions::{HashAnswer, HashRefusal, PromoteRefusal, Questions};
-pub use repair::RepairSource;
+pub use repair::{AnswerDonors, RepairSource};
 pub use server::{Posted, Server};
 pub use stranger::Stranger;
 pub use transport::Transport;

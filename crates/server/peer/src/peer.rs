@@ -9,6 +9,7 @@ use types::MemberId;
 
 use crate::{
     Stream,
+    confirm::Confirmations,
     queue::{Pushed, Queue},
     status::Status,
     stranger::Stranger,
@@ -31,6 +32,7 @@ pub(crate) struct Peer {
     local: MemberId,
     pub(crate) picker: Picker,
     pub(crate) status: Status,
+    pub(crate) confirmations: Confirmations,
     msgapp: Queue,
     message: Queue,
     pub(crate) pipeline: Queue,
@@ -46,6 +48,7 @@ impl Peer {
             local,
             picker,
             status: Status::new(local, id),
+            confirmations: Confirmations::new(),
             msgapp: Queue::new(STREAM_MESSAGES_MAX, STREAM_BYTES_MAX),
             message: Queue::new(STREAM_MESSAGES_MAX, STREAM_BYTES_MAX),
             pipeline: Queue::new(PIPELINE_MESSAGES_MAX, PIPELINE_BYTES_MAX),

@@ -15,7 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{Request, StatusCode};
+use http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::{sync::Semaphore, task::JoinHandle};
 use types::MemberId;
@@ -23,7 +23,7 @@ use types::MemberId;
 pub use hash::{HashAnswer, HashRefusal};
 pub use promote::PromoteRefusal;
 
-use crate::{Body, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
+use crate::{Body, compat, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
 
 /// Maximum number of concurrent requests of the rare and expensive kinds: hashes, promotions, and the keys of
 /// a lease.
@@ -85,9 +85,15 @@ impl Questions {
         &self,
         lane: &Arc<Lane>,
         url: &Url,
-        request: Request<Body>,
+        mut request: Request<Body>,
         bytes_max: usize,
     ) -> io::Result<(StatusCode, Bytes)> {
+        if let Some(receiver) = self.shared.member_at(url) {
+            let config = &self.shared.config;
+            let own = HeaderValue::try_from(config.id.to_string()).map_err(io::Error::other)?;
+            request.headers_mut().insert(compat::SERVER_FROM, own);
+            request.headers_mut().insert(compat::PROOF, config.secret.proof(receiver));
+        }
         let (shared, lane, url) = (Arc::clone(&self.shared), Arc::clone(lane), url.clone());
         self.on_thread(async move {
             let _permit = lane.under_way.acquire().await.map_err(io::Error::other)?;

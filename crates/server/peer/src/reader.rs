@@ -148,6 +148,7 @@ async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result
 async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Download, DialError> {
     let local = shared.config.id;
     let request = Request::get(format!("{}/{local}", stream.path())).header(RAFT_TO, peer.id.to_string());
+    let request = request.header(compat::PROOF, shared.config.secret.proof(peer.id));
     let request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
     let response = Download::begin(&shared.dialer, url, &request).await?;
     if !compat::can_stream(response.headers()) {

@@ -1,5 +1,5 @@
-//! Requests with which a member fetches its lost data from its peers (`node::donors`). The paths under
-//! [`PREFIX`] exist only in Mainstay. etcd's members respond with 404, which means that they cannot help.
+//! Requests with which a member fetches its lost data from its peers (`node::donors`). These paths
+//! exist only in Mainstay. etcd's members respond with 404, which means that they cannot help.
 //!
 //! `POST /mainstay/repair/entries` with `{"entries":[{"index":7,"term":2},...]}` returns whichever of these entries
 //! this member has, each as a four-byte big-endian length and a `raftpb.Entry`. `GET /mainstay/repair/database`
@@ -13,13 +13,8 @@ use node::EntryName;
 use serde::Deserialize;
 use types::raft::Entry;
 
-pub use asking::RepairSource;
-pub(crate) use giving::page;
-
-/// Path prefix of the pages that only Mainstay has.
-pub(crate) const PREFIX: &str = "/mainstay/repair/";
-const ENTRIES: &str = "/mainstay/repair/entries";
-const DATABASE: &str = "/mainstay/repair/database";
+pub use asking::{AnswerDonors, RepairSource};
+pub(crate) use giving::{database, entries};
 
 /// Maximum number of entries named in one request.
 const NAMES_MAX: usize = 4096;

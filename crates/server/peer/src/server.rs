@@ -1,4 +1,4 @@
-//! Serves requests of other members under `/raft` and [`repair::PREFIX`], with etcd's checks and refusals
+//! Serves requests of other members for raft and for repairs, with etcd's checks and refusals
 //! (upstream: rafthttp/http.go).
 
 mod snapshot;
@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::Message;
 use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use http_body_util::BodyExt;
+use routes::{Port, Program, Route};
 use telemetry::{log, metrics};
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use types::MemberId;
@@ -16,6 +17,8 @@ use types::MemberId;
 use crate::{
     Body, Stream,
     compat::{self, CLUSTER_ID, RAFT_TO, SERVER_VERSION},
+    confirm::{self, Confirmation},
+    peer::Peer,
     refusal::{self, Refusal, refuse},
     repair,
     shared::Shared,
@@ -60,10 +63,49 @@ impl Server {
         Server { shared }
     }
 
-    /// The paths that are served here. A path that ends with `/` includes everything below it.
-    pub const PATHS: [&str; 4] = ["/raft", "/raft/snapshot", Server::STREAMS, repair::PREFIX];
-    /// The path below which other members dial their streams.
-    pub const STREAMS: &str = "/raft/stream/";
+    /// The routes that are served here.
+    pub const ROUTES: [Route; 6] = [
+        Route::Raft,
+        Route::RaftSnapshot,
+        Route::RaftStream,
+        Route::RepairEntries,
+        Route::RepairDatabase,
+        Route::Confirm,
+    ];
+
+    /// The other member that a request claims to come from; `None` if it names none.
+    ///
+    /// # Errors
+    /// The refusal, if the route needs a sender and the request has no valid one. Other members act on these refusals,
+    /// such as that of a removed member, so they come before any confirmation.
+    pub fn sender(&self, route: Route, head: &Parts) -> Result<Option<MemberId>, Box<Response<Body>>> {
+        let named = compat::parse_id(compat::text(&head.headers, compat::SERVER_FROM));
+        let member = named.and_then(|id| self.shared.peer(id)).map(|peer| peer.id);
+        let sender = match route {
+            Route::RaftStream => match self.dialer_of(head) {
+                Ok((peer, _)) => Ok(Some(peer.id)),
+                Err(refusal) => Err(self.stream_page(head, refusal.page())),
+            },
+            Route::RepairEntries | Route::RepairDatabase => {
+                let unknown = || refuse(StatusCode::FORBIDDEN, "the sender is not a member of the cluster");
+                self.check(head).and_then(|()| member.ok_or_else(unknown)).map(Some).map_err(Refusal::page)
+            }
+            _ => Ok(member),
+        };
+        sender.map_err(|page| Box::new(self.with_cluster(page)))
+    }
+
+    /// Asks `sender` at its peer URLs whether it has sent the request. Without a sender, finds out whether a member
+    /// that names none could have sent it.
+    pub async fn confirm(&self, sender: Option<MemberId>, head: &Parts) -> Confirmation {
+        match sender.map(|id| self.shared.peer(id.0)) {
+            Some(Some(peer)) => {
+                confirm::by_member(&self.shared, &peer, head.headers.get(compat::PROOF)).await
+            }
+            Some(None) => Confirmation::Denied,
+            None => confirm::by_anyone(&self.shared).await,
+        }
+    }
 
     /// Answers one request from `remote` (`host:port`). The response to a dial continues until the member is
     /// removed or the connection closes. The owner of the connection must close it if nothing can be written
@@ -80,14 +122,19 @@ impl Server {
 
     async fn page(&self, remote: &str, request: Request<Posted>) -> Response<Body> {
         let (head, body) = request.into_parts();
-        let mut page = match head.uri.path() {
-            "/raft" => self.message(remote, &head, body).await,
-            "/raft/snapshot" => self.snapshot(remote, &head, body).await,
-            path if path.starts_with(Server::STREAMS) => self.stream(&head),
-            path if path.starts_with(repair::PREFIX) => repair::page(&self.shared, &head, body).await,
+        let page = match Route::find(Program::Member, Port::Peer, head.uri.path()) {
+            Some(Route::Raft) => self.message(remote, &head, body).await,
+            Some(Route::RaftSnapshot) => self.snapshot(remote, &head, body).await,
+            Some(Route::RaftStream) => Ok(self.stream(&head)),
+            Some(Route::RepairEntries) => repair::entries(&self.shared, &head, body).await,
+            Some(Route::RepairDatabase) => repair::database(&self.shared, &head).await,
+            Some(Route::Confirm) => Ok(self.shared.config.secret.answer(&head.headers)),
             _ => return refuse(StatusCode::NOT_FOUND, "404 page not found").page(),
-        }
-        .unwrap_or_else(|refusal| refusal.page());
+        };
+        self.with_cluster(page.unwrap_or_else(Refusal::page))
+    }
+
+    fn with_cluster(&self, mut page: Response<Body>) -> Response<Body> {
         if page.status() != StatusCode::METHOD_NOT_ALLOWED {
             let cluster = HeaderValue::from_str(&self.shared.config.cluster.to_string());
             page.headers_mut().insert(CLUSTER_ID, cluster.expect("digits are plain"));
@@ -100,12 +147,19 @@ impl Server {
             .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))
     }
 
-    fn stream(&self, head: &Parts) -> Result<Response<Body>, Refusal> {
-        allow_only(head, Method::GET, "GET")?;
-        let mut page = match self.check(head).and_then(|()| self.open(head)) {
-            Ok(writing) => Response::new(writing.boxed_unsync()),
+    fn stream(&self, head: &Parts) -> Response<Body> {
+        let page = match self.dialer_of(head) {
+            Ok((peer, stream)) => Response::new(Writing::begin(&self.shared, peer, stream).boxed_unsync()),
             Err(refusal) => refusal.page(),
         };
+        self.stream_page(head, page)
+    }
+
+    /// Adds the headers of the response to a dial.
+    fn stream_page(&self, head: &Parts, mut page: Response<Body>) -> Response<Body> {
+        if page.status() == StatusCode::METHOD_NOT_ALLOWED {
+            return page;
+        }
         page.headers_mut()
             .insert(SERVER_VERSION, HeaderValue::from_static(self.shared.config.release.text()));
         page.headers_mut().insert(compat::FAILOVER, HeaderValue::from_static("true"));
@@ -114,10 +168,13 @@ impl Server {
         if is_refused && sender.is_some_and(|id| self.shared.is_removed(id)) {
             page.headers_mut().insert(compat::SUCCESSOR, HeaderValue::from_static("true"));
         }
-        Ok(page)
+        page
     }
 
-    fn open(&self, head: &Parts) -> Result<Writing, Refusal> {
+    /// The member in whose name a stream is dialed, and the stream.
+    fn dialer_of(&self, head: &Parts) -> Result<(Arc<Peer>, Stream), Refusal> {
+        allow_only(head, Method::GET, "GET")?;
+        self.check(head)?;
         let local = || self.shared.config.id.to_string();
         let (dir, from) = head.uri.path().rsplit_once('/').unwrap_or_default();
         let streams = [Stream::MsgApp, Stream::Message];
@@ -148,7 +205,7 @@ impl Server {
                 "cluster-id" => self.shared.config.cluster.to_string());
             return Err(refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch"));
         }
-        Ok(Writing::begin(&self.shared, peer, stream))
+        Ok((peer, stream))
     }
 
     async fn message(&self, remote: &str, head: &Parts, body: Posted) -> Result<Response<Body>, Refusal> {

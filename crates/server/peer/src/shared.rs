@@ -17,7 +17,7 @@ use crate::{
     dial::Dialer,
     lookup::Lookups,
     peer::Peer,
-    urls::Picker,
+    urls::{Picker, Url},
     wire::Decoded,
 };
 
@@ -139,6 +139,11 @@ impl Shared {
     /// The other members of the configuration.
     pub(crate) fn peer_ids(&self) -> Vec<MemberId> {
         self.read().peers.keys().copied().map(MemberId).collect()
+    }
+
+    /// The member of the configuration that has this address.
+    pub(crate) fn member_at(&self, url: &Url) -> Option<MemberId> {
+        self.read().peers.values().find(|peer| peer.picker.has(url)).map(|peer| peer.id)
     }
 
     /// The receiver of messages to `id`: a member of the configuration, or a stored sender.

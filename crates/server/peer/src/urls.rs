@@ -100,6 +100,10 @@ impl Picker {
         self.state().0.clone()
     }
 
+    pub(crate) fn has(&self, url: &Url) -> bool {
+        self.state().0.contains(url)
+    }
+
     /// Switches to the next address after `url` has failed, unless another caller has already done so.
     pub(crate) fn unreachable(&self, url: &Url) {
         let (urls, picked) = &mut *self.state();

@@ -9,7 +9,7 @@ use types::defaults;
 
 use crate::{
     audit::AuditLog, insight::Insight, metrics::Metrics, page_calls::PageCalls, passwords::Passwords,
-    slow::Slow, tokens::Tokens,
+    peer_guard::PeerGuard, slow::Slow, tokens::Tokens,
 };
 
 /// The settings of this crate.
@@ -31,8 +31,10 @@ pub struct Config {
     pub handling_histogram: bool,
     /// The contents of the HTTP pages.
     pub pages: Pages,
-    /// Additional pages and gRPC services. Pages for [`serve::Traffic::Peer`] answer other members.
+    /// Additional pages and gRPC services. A page is only reached if it has a row in [`routes::Route`].
     pub routes: Routes,
+    /// Checks callers at the peer port; `None` if there are no other members.
+    pub peer_guard: Option<Arc<dyn PeerGuard>>,
     /// Receives events for the log.
     pub notify: Arc<dyn Fn(Notice) + Send + Sync>,
     /// The audit log, if it is enabled.
@@ -99,6 +101,9 @@ impl Default for Limits {
     }
 }
 
+/// See [`Pages::debug_vars`].
+pub type DebugVars = Arc<dyn Fn(&[String]) -> Vec<(String, String)> + Send + Sync>;
+
 /// The contents of the HTTP pages. The functions may block for some milliseconds.
 #[derive(Clone)]
 pub struct Pages {
@@ -106,12 +111,14 @@ pub struct Pages {
     pub metrics: Arc<dyn Fn(&str) -> MetricsPage + Send + Sync>,
     /// Body of `/version`.
     pub versions: Arc<dyn Fn() -> Versions + Send + Sync>,
-    /// Body of `/debug/vars`: the expvar names with their JSON values, sorted by name.
-    pub debug_vars: Arc<dyn Fn() -> Vec<(String, String)> + Send + Sync>,
+    /// Body of `/debug/vars` for a command line: the expvar names with their JSON values, sorted by name.
+    pub debug_vars: DebugVars,
     /// `--enable-pprof`: profiles under `/debug/pprof/`, for clients.
     pub profiles: bool,
     /// The command line that the profile `cmdline` shows.
     pub command_line: Vec<String>,
+    /// The same, without what is reserved for users who may read every key.
+    pub public_command_line: Vec<String>,
     /// `--cors`: allowed origins; `*` or an empty list allows all.
     pub cors: Vec<String>,
     /// `--host-whitelist`: allowed hosts for plain HTTP; `*` or an empty list allows all.
@@ -193,6 +200,7 @@ pub(crate) struct Common {
     pub(crate) handling_histogram: bool,
     pub(crate) pages: Pages,
     pub(crate) routes: Routes,
+    pub(crate) peer_guard: Option<Arc<dyn PeerGuard>>,
     pub(crate) notify: Arc<dyn Fn(Notice) + Send + Sync>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) audit: Option<Arc<AuditLog>>,
@@ -212,6 +220,7 @@ impl Common {
             handling_histogram: config.handling_histogram,
             pages: config.pages,
             routes: config.routes,
+            peer_guard: config.peer_guard,
             notify: config.notify,
             metrics: Arc::clone(metrics),
             audit: config.audit,

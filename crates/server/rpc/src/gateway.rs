@@ -31,7 +31,6 @@ mod metadata;
 mod routes;
 pub(crate) mod websocket;
 
-pub(crate) use routes::is_ours;
 #[cfg(test)]
 pub(crate) use routes::route_of;
 

@@ -47,8 +47,4 @@ pub struct Insight {
     pub sample: Arc<dyn Fn(&Sampled<'_>) + Send + Sync>,
     /// The pages at `/mainstay/top` and `/mainstay/space` for clients.
     pub page: InsightPage,
-    /// The path of a page in [`crate::Config::routes`] that requires permission to read every key.
-    pub guarded: &'static str,
-    /// The path of a page that requires the role root.
-    pub for_root: &'static str,
 }

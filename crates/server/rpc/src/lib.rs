@@ -42,6 +42,7 @@ pub mod metrics;
 mod page_calls;
 mod pages;
 mod passwords;
+mod peer_guard;
 mod port;
 mod refusals;
 mod response;
@@ -57,13 +58,14 @@ pub mod validate;
 mod tests;
 
 pub use audit::{AuditLog, AuditOutput};
-pub use config::{Config, Limits, MESSAGE_OVERHEAD, MetricsPage, Notice, Pages, Versions};
+pub use config::{Config, DebugVars, Limits, MESSAGE_OVERHEAD, MetricsPage, Notice, Pages, Versions};
 pub use forward::{AskLeader, Asked};
 pub use insight::{Insight, InsightPage, SAMPLED_EVERY, Sampled, Shown};
 pub use member::MemberClient;
 pub use method::{Kind, Method};
 pub use metrics::Metrics;
 pub use page_calls::{PageCalls, Refuse};
+pub use peer_guard::{Admission, PeerGuard};
 pub use serve::{
     Address, Bound, Keepalive, Listen, Listener, OpenError, Sockets, Tls, TlsError, TlsSetting, TlsSide,
     TlsVersion, Traffic, UrlError, open,

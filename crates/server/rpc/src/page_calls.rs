@@ -13,11 +13,9 @@ use serve::Peer;
 /// Checks a request before it becomes a call. Returns the answer if the request is refused.
 pub type Refuse = Arc<dyn Fn(&Peer, &Parts) -> Option<Response<Bytes>> + Send + Sync>;
 
-/// The paths and the rules of such calls.
+/// The rules of such calls. Below the path of [`routes::Route::UiCalls`], their paths are the same as below `/v3/`.
 #[derive(Clone)]
 pub struct PageCalls {
-    /// The prefix of their paths, such as `/ui/api/`. The rest is the same as after `/v3/`.
-    pub prefix: &'static str,
     /// Checks each request first.
     pub refuse: Refuse,
 }

@@ -1,4 +1,4 @@
-//! The HTTP pages (contract/http.tsv).
+//! The HTTP pages (contract/http.tsv). Each request is looked up in the table of routes, and passes its guard.
 
 use std::{borrow::Cow, io::Write, rc::Rc, sync::atomic::Ordering::Relaxed};
 
@@ -12,9 +12,11 @@ use http::{
     },
     request::Parts,
 };
-use serve::{Answer, Peer, RequestBody, Traffic, Upgrade, whole};
+use routes::{Port, Program, Route};
+use serve::{Answer, Peer, RequestBody, Upgrade, whole};
 use types::go_json::quote;
 
+use self::guard::Extent;
 use crate::{
     config::Notice,
     documents::Inbound,
@@ -27,6 +29,7 @@ use crate::{
 };
 
 mod calls;
+mod guard;
 mod health;
 mod insight;
 mod peer;
@@ -38,32 +41,55 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Answers a request that is not a gRPC call.
 pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
-    let is_for_clients = !matches!(peer.traffic, Traffic::Metrics | Traffic::Peer);
-    if is_for_clients
+    let port = Port::of(peer.traffic);
+    let (parts, body) = request.into_parts();
+    if port == Port::Client
         && !peer.secure
-        && let Some(refusal) = refuse_host(&thread.common.pages.host_whitelist, request.headers())
+        && let Some(refusal) = refuse_host(&thread.common.pages.host_whitelist, &parts.headers)
     {
         return refusal.into();
     }
-    if is_for_clients && let Some(rules) = calls::of(&thread.common.page_calls, &request) {
-        return calls::answer(&thread, &peer, request, rules).await;
+    let Some(route) = Route::find(Program::Member, port, parts.uri.path()) else {
+        return for_browsers(&thread, port, &parts, async { not_found() }).await.into();
+    };
+    let extent = match guard::admit(&thread, &peer, route, &parts).await {
+        Ok(extent) => extent,
+        Err(refusal) => return refusal,
+    };
+    let common = &thread.common;
+    if route == Route::UiCalls
+        && let Some(rules) = &common.page_calls
+    {
+        return calls::answer(&thread, &peer, parts, body, rules).await;
     }
-    if is_for_clients && let Some(answer) = insight::answer(&thread, &peer, &request).await {
-        return answer;
+    if let Some(insight) = &common.insight {
+        if route == Route::Top {
+            return insight::top(insight, &peer, &parts, extent);
+        }
+        if route == Route::Space {
+            return insight::space(&thread, insight, &peer, &parts).await;
+        }
     }
-    let routes = &thread.common.routes;
-    if routes.has_page(peer.traffic, request.uri().path()) {
-        return routes.answer(peer, request).await;
+    if common.routes.has_page(peer.traffic, parts.uri.path()) {
+        return common.routes.answer(peer, Request::from_parts(parts, body)).await;
     }
-    let (parts, body) = request.into_parts();
-    if peer.traffic == Traffic::Peer {
-        return peer::page_of(&thread, &parts, peer::PeerBody(body)).await.into();
+    if port == Port::Peer {
+        return peer::page_of(&thread, route, &parts, peer::PeerBody(body)).await.into();
     }
-    match respond(&thread, &peer, &parts).await {
-        // Pages ignore request bodies.
-        Turn::Page(page) => page.into(),
-        Turn::Gateway(cors) => translated(thread, peer, parts, body, cors).await,
+    if common.pages.gateway && matches!(route, Route::Gateway | Route::GatewayBeta) {
+        if let Some(text) = gateway::refuses(&thread, &peer) {
+            return error_page(StatusCode::BAD_REQUEST, text).into();
+        }
+        if let Some(text) = gateway::refuses_site(&thread, &peer, &parts) {
+            return error_page(StatusCode::FORBIDDEN, text).into();
+        }
+        if parts.method != Method::OPTIONS {
+            let cors = cors_headers(&common.pages.cors, &parts.headers);
+            return translated(Rc::clone(&thread), peer, parts, body, cors).await;
+        }
     }
+    // Pages ignore request bodies.
+    for_browsers(&thread, port, &parts, built_in(&thread, route, &parts, extent)).await.into()
 }
 
 /// An answer of the JSON gateway, with additional headers.
@@ -95,57 +121,40 @@ async fn translated(
     Answer { response, in_time, upgrade: None }
 }
 
-/// Where an answer comes from.
-pub(crate) enum Turn {
-    /// A complete page.
-    Page(Page),
-    /// The JSON gateway, whose answers get these headers.
-    Gateway(HeaderMap),
+/// At client listeners, answers preflight requests in place of `make`, and adds the headers of CORS.
+async fn for_browsers(
+    thread: &Thread,
+    port: Port,
+    request: &Parts,
+    make: impl Future<Output = Page>,
+) -> Page {
+    if port != Port::Client {
+        return make.await;
+    }
+    let mut page =
+        if request.method == Method::OPTIONS { page(StatusCode::OK, None, "") } else { make.await };
+    page.headers_mut().extend(cors_headers(&thread.common.pages.cors, &request.headers));
+    page
 }
 
-/// The answer to a request from a client.
-pub(crate) async fn respond(thread: &Thread, peer: &Peer, request: &Parts) -> Turn {
-    match peer.traffic {
-        Traffic::Metrics => {
-            return Turn::Page(common_page(thread, request).await.unwrap_or_else(not_found));
-        }
-        Traffic::Peer => return Turn::Page(not_found()),
-        Traffic::All | Traffic::Grpc | Traffic::Http => {}
-    }
-    let translated = thread.common.pages.gateway && gateway::is_ours(request.uri.path());
-    if translated && let Some(text) = gateway::refuses(thread, peer) {
-        return Turn::Page(error_page(StatusCode::BAD_REQUEST, text));
-    }
-    if translated && let Some(text) = gateway::refuses_site(thread, peer, request) {
-        return Turn::Page(error_page(StatusCode::FORBIDDEN, text));
-    }
-    let cors = cors_headers(&thread.common.pages.cors, &request.headers);
-    let mut page = if request.method == Method::OPTIONS {
-        page(StatusCode::OK, None, "")
-    } else if translated {
-        return Turn::Gateway(cors);
-    } else if let Some(page) = common_page(thread, request).await {
-        page
-    } else {
-        match request.uri.path() {
-            "/version" => get_only(request, || version(thread)),
-            "/debug/vars" => get_only(request, || debug_vars(thread)),
-            path if thread.common.pages.profiles && path.starts_with(profile::PREFIX) => {
-                let path = &path[profile::PREFIX.len()..];
-                profile::respond(request, path, &thread.common.pages.command_line).await
-            }
-            _ => not_found(),
-        }
+/// The pages that etcd has at its client and metrics listeners.
+async fn built_in(thread: &Thread, route: Route, request: &Parts, extent: Extent) -> Page {
+    let pages = &thread.common.pages;
+    let path = request.uri.path();
+    let command_line = match extent {
+        Extent::Whole => &pages.command_line,
+        Extent::Public => &pages.public_command_line,
     };
-    page.headers_mut().extend(cors);
-    Turn::Page(page)
-}
-
-/// Pages that are served on every client listener.
-async fn common_page(thread: &Thread, request: &Parts) -> Option<Page> {
-    match request.uri.path() {
-        "/metrics" => Some(metrics(thread, request).await),
-        path => health::page(thread, request, path).await,
+    match route {
+        Route::Metrics => metrics(thread, request).await,
+        Route::Health | Route::Live | Route::LiveCheck | Route::Ready | Route::ReadyCheck => {
+            health::page(thread, request, path).await.unwrap_or_else(not_found)
+        }
+        Route::Version => get_only(request, || version(thread)),
+        Route::Vars => get_only(request, || debug_vars(thread, command_line)),
+        Route::CommandLine if pages.profiles => profile::respond(request, command_line).await,
+        Route::Profiles if pages.profiles => profile::respond(request, &[]).await,
+        _ => not_found(),
     }
 }
 
@@ -187,8 +196,8 @@ fn version(thread: &Thread) -> Page {
     page(StatusCode::OK, Some(JSON), body)
 }
 
-fn debug_vars(thread: &Thread) -> Page {
-    let vars = (thread.common.pages.debug_vars)();
+fn debug_vars(thread: &Thread, command_line: &[String]) -> Page {
+    let vars = (thread.common.pages.debug_vars)(command_line);
     let lines: Vec<_> = vars.iter().map(|(name, value)| format!("{}: {value}", quote(name))).collect();
     let body = format!("{{\n{}\n}}\n", lines.join(",\n"));
     page(StatusCode::OK, Some(HeaderValue::from_static("application/json; charset=utf-8")), body)

@@ -26,7 +26,7 @@ pub type Asked = Pin<Box<dyn Future<Output = io::Result<Option<Bytes>>> + Send>>
 pub trait Others: Send + Sync {
     /// The ids of the other members.
     fn ids(&self) -> Vec<MemberId>;
-    /// Requests the page [`crate::FACTS`] from a member, with a short timeout.
+    /// Requests the page [`routes::Route::Facts`] from a member, with a short timeout.
     fn ask(&self, id: MemberId) -> Asked;
 }
 

@@ -13,8 +13,12 @@ use http::{
     header::{CONTENT_TYPE, HOST, ORIGIN},
     request::Parts,
 };
+use routes::Route;
 
-use crate::{assets::protect, site::API};
+use crate::assets::protect;
+
+/// The prefix of API calls. The rest of the path is the same as after `/v3/`.
+const API: &str = Route::UiCalls.path();
 
 /// The header that the page adds to every call.
 const FROM_PAGE: &str = "x-mainstay-page";

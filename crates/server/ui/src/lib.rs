@@ -6,7 +6,7 @@
 //!   [`Site::refuse`] allows only the calls that the page makes. The binary passes this check to the gateway
 //!   (`rpc::PageCalls`).
 //! - `/ui/data/…`: figures that this crate records or collects ([`Site`]). Like `/metrics`, they contain no
-//!   keys. The state of the backups ([`BACKUPS`]) is only for users who may read every key.
+//!   keys. The state of the backups (`/ui/data/backups`) is only for users who may read every key.
 //! - `/mainstay/top`: the load of the member ([`Site::top`]), which `mainstay top` shows too. Key prefixes
 //!   and clients are included only for users who may read every key.
 //! - `/mainstay/events`: the recent events of all members ([`Site::mount_events`]), for `mainstay status`.
@@ -30,4 +30,4 @@ pub use cluster::{Asked, Others, Seen};
 pub use events::Event;
 pub use facts::{Alarm, Facts};
 pub use guard::Names;
-pub use site::{API, BACKUPS, Backups, Doctor, FACTS, Methods, Site, Sources};
+pub use site::{Backups, Doctor, Methods, Site, Sources};

@@ -14,8 +14,9 @@ use http::{
     request::Parts,
 };
 use node::Summary;
+use routes::{Mount, Route};
 use serde_json::{Value, json};
-use serve::{Answer, Peer, RequestBody, Routes, Traffic};
+use serve::{Answer, Peer, RequestBody, Routes};
 
 use crate::{
     assets::{Assets, protect},
@@ -26,14 +27,6 @@ use crate::{
     guard::{Names, refuse_call, refuse_name, refuse_script, refuse_site},
     history::{History, STEP},
 };
-
-/// The prefix of API calls. The rest of the path is the same as after `/v3/`.
-pub const API: &str = "/ui/api/";
-/// The path of the state of the backups. The binary must refuse callers who may not read every key, because
-/// the location of the backups and the texts of errors are confidential.
-pub const BACKUPS: &str = "/ui/data/backups";
-/// The path, at a member's peer URL, where other members read its figures.
-pub const FACTS: &str = "/mainstay/facts";
 
 /// Returns the findings about members: objects with `weight`, `what`, `at`, `why` and `next`.
 pub type Doctor = Box<dyn Fn(&[Seen]) -> Value + Send + Sync>;
@@ -65,10 +58,10 @@ pub struct Sources {
     pub encryption: Box<dyn Fn() -> Value + Send + Sync>,
 }
 
-const EVENTS: &str = "/mainstay/events";
-const ROOT: &str = "/ui/";
-const DATA: &str = "data/";
-const FOR_CLIENTS: [Traffic; 2] = [Traffic::All, Traffic::Http];
+const ROOT: &str = Route::UiFiles.path();
+/// The routes of the page, except its API calls.
+const PAGE: [Route; 5] =
+    [Route::UiFiles, Route::UiCluster, Route::UiChecks, Route::UiHistory, Route::UiBackups];
 
 /// The pages of a member. Clones share their state.
 #[derive(Clone)]
@@ -115,28 +108,26 @@ impl Site {
     /// Adds the page for users.
     #[must_use]
     pub fn mount(&self, routes: Routes) -> Routes {
-        let site = Arc::clone(&self.0);
         let moved = |_: Rc<Peer>, _: Request<RequestBody>| async {
             let mut response = Response::new(Bytes::new());
             *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
             response.headers_mut().insert(LOCATION, HeaderValue::from_static(ROOT));
             Answer::from(response)
         };
-        routes.page(&FOR_CLIENTS, ROOT.trim_end_matches('/'), moved).page(
-            &FOR_CLIENTS,
-            ROOT,
-            move |peer, request| {
+        PAGE.into_iter().fold(routes.mount(Route::UiRedirect, moved), |routes, route| {
+            let site = Arc::clone(&self.0);
+            routes.mount(route, move |peer, request| {
                 let site = Arc::clone(&site);
-                async move { site.answer(peer, request).await }
-            },
-        )
+                async move { site.answer(route, peer, request).await }
+            })
+        })
     }
 
     /// Adds the page that other members request.
     #[must_use]
     pub fn mount_for_members(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
-        routes.page(&[Traffic::Peer], FACTS, move |_, _| {
+        routes.mount(Route::Facts, move |_, _| {
             let facts = json!(site.facts());
             async move { data(&facts).into() }
         })
@@ -144,9 +135,9 @@ impl Site {
 
     /// Adds the endpoint from which commands read [`Backups::own_answer`].
     #[must_use]
-    pub fn mount_backup_answer(&self, routes: Routes, path: &str) -> Routes {
+    pub fn mount_backup_answer(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
-        routes.page(&FOR_CLIENTS, path, move |peer, request| {
+        routes.mount(Route::Backup, move |peer, request| {
             let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
             let answer = refusal.unwrap_or_else(|| data(&json!((site.backups.own_answer)())));
             async move { answer.into() }
@@ -157,7 +148,7 @@ impl Site {
     #[must_use]
     pub fn mount_events(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
-        routes.page(&FOR_CLIENTS, EVENTS, move |peer, request| {
+        routes.mount(Route::Events, move |peer, request| {
             let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
             let site = Arc::clone(&site);
             async move {
@@ -195,7 +186,7 @@ impl Site {
         refuse_site(&self.0.names, peer.secure, request)
     }
 
-    /// The refusal of a call below [`API`]; `None` if the call is allowed.
+    /// The refusal of a call below [`Route::UiCalls`]; `None` if the call is allowed.
     pub fn refuse(&self, peer: &Peer, request: &Parts) -> Option<Response<Bytes>> {
         refuse_call(&self.0.names, peer.secure, request)
     }
@@ -218,29 +209,30 @@ impl Inner {
         self.begun.elapsed()
     }
 
-    async fn answer(&self, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
+    async fn answer(&self, route: Route, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
         // Request bodies are ignored.
         let (request, _) = request.into_parts();
         if request.method != http::Method::GET {
             return Answer::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
         }
-        let name = request.uri.path().strip_prefix(ROOT).unwrap_or_default();
-        let answered = match name.strip_prefix(DATA) {
-            Some(name) => match refuse_script(&self.names, peer.secure, &request) {
-                None => self.data(name).await,
-                refusal => refusal,
-            },
+        let answered = if route == Route::UiFiles {
+            let name = request.uri.path().strip_prefix(ROOT).unwrap_or_default();
             // Cross-site requests are allowed here: the files contain no cluster data, and other sites may
             // link to them.
-            None => refuse_name(&self.names, peer.secure, &request)
-                .or_else(|| self.assets.answer(name, &request.headers)),
+            refuse_name(&self.names, peer.secure, &request)
+                .or_else(|| self.assets.answer(name, &request.headers))
+        } else {
+            match refuse_script(&self.names, peer.secure, &request) {
+                None => self.data(route).await,
+                refusal => refusal,
+            }
         };
         answered.map_or_else(|| Answer::error(StatusCode::NOT_FOUND, "404 page not found"), Answer::from)
     }
 
-    async fn data(&self, name: &str) -> Option<Response<Bytes>> {
-        Some(match name {
-            "cluster" => {
+    async fn data(&self, route: Route) -> Option<Response<Bytes>> {
+        Some(match route {
+            Route::UiCluster => {
                 let seen = self.seen().await;
                 // The page needs only the merged events, and polls this endpoint every second.
                 let mut members = seen.to_vec();
@@ -258,9 +250,9 @@ impl Inner {
                     "backup": (self.backups.answer)(&seen),
                 }))
             }
-            "backups" => data(&(self.backups.page.as_ref()?)()),
-            "checks" => data(&json!({ "findings": (self.doctor)(&self.seen().await) })),
-            "history" => page(self.history.text()),
+            Route::UiBackups => data(&(self.backups.page.as_ref()?)()),
+            Route::UiChecks => data(&json!({ "findings": (self.doctor)(&self.seen().await) })),
+            Route::UiHistory => page(self.history.text()),
             _ => return None,
         })
     }

@@ -1,6 +1,7 @@
 //! `doctor`: finds current and upcoming problems, from the API and the metrics pages.
 
 mod certificates;
+mod peer_ports;
 
 use backup::{MemberAnswer, Summary, Verdict};
 use client::{Client, Endpoint};
@@ -43,6 +44,7 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     let mut found = doctor::of_cluster(&seen, &alarms);
     hashes(context, &seen, &mut found).await?;
     access(context, &client, &seen, &mut found).await;
+    peer_ports::look(&client, &seen, &mut found).await;
     certificates::look(context, &seen, &mut found).await?;
     let pages = pages(context, &seen).await?;
     let backup = keepers::ask(&context.settings()?, &seen).await.or_else(|| {

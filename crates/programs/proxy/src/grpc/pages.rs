@@ -9,7 +9,8 @@ use http::{
     header::{ALLOW, CONTENT_TYPE},
 };
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use serve::{Answer, Code, RequestBody, Routes, Status, Traffic};
+use routes::{Mount, Route};
+use serve::{Answer, Code, RequestBody, Routes, Status};
 use telemetry::{log, metrics, profile};
 use tokio::time::timeout;
 
@@ -27,10 +28,6 @@ const METRICS_PATIENCE: Duration = Duration::from_secs(3);
 /// The key that the health check reads. It need not exist.
 const KEY: &[u8] = b"a";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Profiles are below this path.
-const PROFILES: &str = "/debug/pprof/";
-/// Listeners that serve the other pages.
-const EVERYWHERE: &[Traffic] = &[Traffic::All, Traffic::Metrics];
 
 /// Adds the pages. `itself` contains the settings with which clients reach this proxy. Profiles are served
 /// only if they are enabled.
@@ -41,23 +38,23 @@ pub(crate) fn add(
     profiles: bool,
 ) -> Routes {
     if profiles {
-        routes = routes.page(&[Traffic::All], PROFILES, |_, request| async move { profile(&request).await });
+        routes = routes.mount(Route::ProxyProfiles, |_, request| async move { profile(&request).await });
     }
     let (metrics_of, health_of, calls_of) = (Arc::clone(proxy), Arc::clone(proxy), Arc::clone(proxy));
     let itself = Arc::new(itself.clone());
-    routes = routes.page(EVERYWHERE, "/metrics", move |_, _| {
+    routes = routes.mount(Route::ProxyMemberMetrics, move |_, _| {
         let proxy = Arc::clone(&metrics_of);
         async move { member_metrics(&proxy).await }
     });
-    routes = routes.page(EVERYWHERE, "/proxy/metrics", move |_, _| {
+    routes = routes.mount(Route::ProxyMetrics, move |_, _| {
         let page = telemetry::page() + &calls_of.calls.page();
         async move { prometheus(page) }
     });
-    routes = routes.page(EVERYWHERE, "/health", move |_, request| {
+    routes = routes.mount(Route::ProxyClusterHealth, move |_, request| {
         let proxy = Arc::clone(&health_of);
         async move { health(&request, async { read_key(&proxy).await }).await }
     });
-    routes.page(EVERYWHERE, "/proxy/health", move |_, request| {
+    routes.mount(Route::ProxyHealth, move |_, request| {
         let itself = Arc::clone(&itself);
         async move { health(&request, async { ask_itself(itself.as_ref().as_ref()).await }).await }
     })
@@ -70,7 +67,7 @@ async fn profile(request: &Request<RequestBody>) -> Answer {
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         pairs.into_iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
     };
-    let path = request.uri().path().strip_prefix(PROFILES).unwrap_or_default();
+    let path = request.uri().path().strip_prefix(Route::ProxyProfiles.path()).unwrap_or_default();
     let page = match profile::answer(path, &parameter, &config::command_line()) {
         profile::Answer::Page(page) => page,
         profile::Answer::Later(time, measurement) => {

@@ -1,6 +1,7 @@
 //! Fetches lost data from other members, before this member starts.
 
 use std::{
+    any::Any,
     collections::{BTreeMap, BTreeSet},
     fmt, io,
     path::Path,
@@ -12,6 +13,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header::TE};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use node::{Donors, EntryName, Release, RepairRequest};
+use routes::Route;
 use telemetry::log;
 use tokio::{
     runtime::{self, Runtime},
@@ -20,11 +22,14 @@ use tokio::{
 use types::{MemberId, raft::Entry};
 use vfs::{Disk, OpenMode};
 
-use super::{ANSWER_DATA_MAX, ANSWER_SLACK, DATABASE, ENTRIES, NAMES_MAX, answered, question};
+use super::{ANSWER_DATA_MAX, ANSWER_SLACK, NAMES_MAX, answered, question};
 use crate::{
     Stream,
-    compat::{CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, SERVER_FROM, SERVER_VERSION, SUCCESSOR},
+    compat::{
+        CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, PROOF, SERVER_FROM, SERVER_VERSION, SUCCESSOR,
+    },
     config::DialOptions,
+    confirm::Secret,
     dial::{Dialer, Link, refusal},
     incoming::compare,
     join,
@@ -37,6 +42,10 @@ use crate::{
 const PAUSE: Duration = Duration::from_secs(1);
 /// A member that sends nothing for this long is skipped.
 const SILENCE: Duration = Duration::from_secs(30);
+
+/// Starts to answer [`Route::Confirm`] at this member's peer URLs, with [`RepairSource::secret`], until the result is
+/// dropped.
+pub type AnswerDonors = Arc<dyn Fn() -> io::Result<Box<dyn Any>> + Send + Sync>;
 
 /// Connects to members that may have the data that this one has lost.
 #[derive(Clone)]
@@ -51,6 +60,10 @@ pub struct RepairSource {
     pub release: Release,
     /// The disk that received databases are written to.
     pub disk: Arc<dyn Disk>,
+    /// Lets the others confirm that the requests come from this member.
+    pub secret: Secret,
+    /// See [`AnswerDonors`].
+    pub answer_donors: AnswerDonors,
 }
 
 impl fmt::Debug for RepairSource {
@@ -100,8 +113,8 @@ impl Donors for RepairSource {
     fn entries(&self, request: &RepairRequest, named: &[EntryName]) -> Result<Vec<Entry>, String> {
         let mut missing: BTreeSet<EntryName> = named.iter().copied().collect();
         let mut found = BTreeMap::new();
-        let asked = self.ask_all(request, |asker, url| {
-            let got = asker.entries_of(url, &mut missing, &mut found);
+        let asked = self.ask_all(request, |asker, donor| {
+            let got = asker.entries_of(donor, &mut missing, &mut found);
             match got {
                 Ok(()) if missing.is_empty() => Asked::Got(()),
                 Ok(()) => Asked::Never(format!("it lacks {} of the entries", missing.len())),
@@ -118,8 +131,8 @@ impl Donors for RepairSource {
         to: &Path,
         judge: &mut dyn FnMut() -> Result<(), String>,
     ) -> Result<(), String> {
-        self.ask_all(request, |asker, url| {
-            let got = asker.database_of(url, &*self.disk, to);
+        self.ask_all(request, |asker, donor| {
+            let got = asker.database_of(donor, &*self.disk, to);
             let taken = got.and_then(|()| judge().map_err(Asked::NotNow));
             match taken {
                 Ok(()) => Asked::Got(()),
@@ -139,8 +152,10 @@ impl RepairSource {
     fn ask_all<T>(
         &self,
         request: &RepairRequest,
-        mut ask: impl FnMut(&Asker<'_>, &Url) -> Asked<T>,
+        mut ask: impl FnMut(&Asker<'_>, &Candidate) -> Asked<T>,
     ) -> Result<T, String> {
+        let _answering = (self.answer_donors)()
+            .map_err(|error| format!("the other members could not confirm the request: {error}"))?;
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -149,13 +164,20 @@ impl RepairSource {
         let _inside = runtime.enter();
         let dialer =
             Dialer { way: self.way.clone(), timeout: self.dial_timeout, lookups: Lookups::default() };
-        let asker = Asker { runtime: &runtime, dialer: &dialer, request, release: self.release };
+        let asker = Asker {
+            runtime: &runtime,
+            dialer: &dialer,
+            request,
+            release: self.release,
+            secret: &self.secret,
+        };
         let begun = Instant::now();
         loop {
             let mut told = Vec::new();
             let mut again = false;
-            for url in asker.others() {
-                let why = match ask(&asker, &url) {
+            for donor in asker.others() {
+                let url = &donor.url;
+                let why = match ask(&asker, &donor) {
                     Asked::Got(got) => return Ok(got),
                     Asked::Never(why) => why,
                     Asked::NotNow(why) => {
@@ -178,39 +200,50 @@ impl RepairSource {
     }
 }
 
+/// An address of a member that may have the data.
+struct Candidate {
+    /// `None` if no member has listed the cluster.
+    id: Option<MemberId>,
+    url: Url,
+}
+
 struct Asker<'a> {
     runtime: &'a Runtime,
     dialer: &'a Dialer,
     request: &'a RepairRequest,
     release: Release,
+    secret: &'a Secret,
 }
 
 impl Asker<'_> {
     /// URLs of the other members, as known locally and as reported by the first member that responds.
-    fn others(&self) -> Vec<Url> {
+    fn others(&self) -> Vec<Candidate> {
         let known: Vec<Url> = self.request.urls.iter().filter_map(|text| Url::parse(text)).collect();
         let told = known.iter().find_map(|url| {
             let asked = timeout(self.dialer.timeout, join::ask(self.dialer, url));
             let cluster = self.runtime.block_on(async { asked.await.ok()?.ok() })?;
             (cluster.id == self.request.cluster).then_some(cluster.members)
         });
-        let Some(members) = told else { return known };
+        let Some(members) = told else {
+            return known.into_iter().map(|url| Candidate { id: None, url }).collect();
+        };
         let others = members.iter().filter(|member| member.id != self.request.member);
-        others.flat_map(|member| &member.urls).filter_map(|text| Url::parse(text)).collect()
+        let urls = others.flat_map(|member| member.urls.iter().map(|text| (member.id, text)));
+        urls.filter_map(|(id, text)| Some(Candidate { id: Some(id), url: Url::parse(text)? })).collect()
     }
 
     fn send<T>(
         &self,
         link: &mut Option<Link>,
-        url: &Url,
+        donor: &Candidate,
         method: Method,
-        path: &str,
+        route: Route,
         body: String,
     ) -> Result<Response<Incoming>, Asked<T>> {
         let cannot = |error: io::Error| Asked::NotNow(error.to_string());
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
-            .uri(path)
+            .uri(route.path())
             .header(SERVER_FROM, self.request.member.to_string())
             .header(SERVER_VERSION, self.release.text())
             .header(MIN_CLUSTER_VERSION, CLUSTER_VERSION_MIN)
@@ -219,7 +252,10 @@ impl Asker<'_> {
             .header(TE, HeaderValue::from_static("trailers"))
             .body(body_of(body))
             .map_err(|error| cannot(io::Error::other(error)))?;
-        let asked = timeout(SILENCE, self.dialer.request(link, url, request));
+        if let Some(id) = donor.id {
+            request.headers_mut().insert(PROOF, self.secret.proof(id));
+        }
+        let asked = timeout(SILENCE, self.dialer.request(link, &donor.url, request));
         let response = match self.runtime.block_on(asked) {
             Ok(response) => response.map_err(cannot)?,
             Err(_) => return Err(Asked::NotNow("no answer".into())),
@@ -238,10 +274,10 @@ impl Asker<'_> {
         })
     }
 
-    /// Fetches missing entries from the member at `url` and moves them from `missing` to `found`.
+    /// Fetches missing entries from `donor` and moves them from `missing` to `found`.
     fn entries_of<T>(
         &self,
-        url: &Url,
+        donor: &Candidate,
         missing: &mut BTreeSet<EntryName>,
         found: &mut BTreeMap<EntryName, Entry>,
     ) -> Result<(), Asked<T>> {
@@ -249,7 +285,8 @@ impl Asker<'_> {
         let mut unasked: Vec<EntryName> = missing.iter().copied().collect();
         while !unasked.is_empty() {
             let names = &unasked[..unasked.len().min(NAMES_MAX)];
-            let response = self.send(&mut link, url, Method::POST, ENTRIES, question(names))?;
+            let response =
+                self.send(&mut link, donor, Method::POST, Route::RepairEntries, question(names))?;
             let body = Limited::new(response.into_body(), ANSWER_DATA_MAX + ANSWER_SLACK).collect();
             let body = self.runtime.block_on(async { timeout(SILENCE, body).await });
             let body = match body {
@@ -275,10 +312,11 @@ impl Asker<'_> {
         Ok(())
     }
 
-    /// Writes the database of the member at `url` to a file.
-    fn database_of<T>(&self, url: &Url, disk: &dyn Disk, to: &Path) -> Result<(), Asked<T>> {
+    /// Writes the database of `donor` to a file.
+    fn database_of<T>(&self, donor: &Candidate, disk: &dyn Disk, to: &Path) -> Result<(), Asked<T>> {
         let mut link = None;
-        let mut body = self.send(&mut link, url, Method::GET, DATABASE, String::new())?.into_body();
+        let mut body =
+            self.send(&mut link, donor, Method::GET, Route::RepairDatabase, String::new())?.into_body();
         let received = self.runtime.block_on(async {
             disk.open(to, OpenMode::Create)?.set_len(0)?;
             let file = cipher::open(disk, to, OpenMode::ReadWrite)?;

@@ -1,7 +1,7 @@
 //! Supplies data to members that have lost theirs.
 //!
-//! This does not disclose anything new. The peer listener has already checked the caller, in particular its
-//! client certificate, and such a caller could propose any change to the leader anyway.
+//! These pages give away all data. The owner of the listener must have checked that the caller is a member
+//! ([`routes::Access::MemberAlways`]).
 
 use std::{io, sync::Arc};
 
@@ -11,10 +11,10 @@ use http_body_util::{BodyExt, Limited};
 use telemetry::log;
 use tokio::time::timeout;
 
-use super::{ANSWER_DATA_MAX, DATABASE, ENTRIES, answer, asked};
+use super::{ANSWER_DATA_MAX, answer, asked};
 use crate::{
     Body, READ_TIMEOUT,
-    compat::{self, FILE_SUM, SERVER_FROM},
+    compat::FILE_SUM,
     config::Donor,
     outgoing,
     pipeline::body_of,
@@ -26,36 +26,14 @@ use crate::{
 /// Maximum size of a request body, in bytes.
 const QUESTION_BYTES_MAX: usize = 512 << 10;
 
-/// Answers a request under [`super::PREFIX`] from a member of this cluster.
-pub(crate) async fn page(
-    shared: &Arc<Shared>,
-    head: &Parts,
-    body: Posted,
-) -> Result<Response<Body>, Refusal> {
-    let not_found = || refuse(StatusCode::NOT_FOUND, "404 page not found");
-    let donor = shared.config.donor.clone().ok_or_else(not_found)?;
-    compat::check(&shared.config, &head.headers)
-        .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))?;
-    let from = compat::text(&head.headers, SERVER_FROM);
-    if compat::parse_id(from).is_none_or(|id| shared.peer(id).is_none()) {
-        return Err(refuse(StatusCode::FORBIDDEN, "the sender is not a member of the cluster"));
-    }
-    let path = head.uri.path();
-    log!(Info, "another member is requesting data that it lost", "remote-peer-id" => from, "path" => path);
-    match path {
-        ENTRIES => {
-            allow_only(head, Method::POST, "POST")?;
-            entries(shared, donor, body).await
-        }
-        DATABASE => {
-            allow_only(head, Method::GET, "GET")?;
-            database(shared, donor).await
-        }
-        _ => Err(not_found()),
-    }
+fn donor(shared: &Shared) -> Result<Arc<dyn Donor>, Refusal> {
+    shared.config.donor.clone().ok_or_else(|| refuse(StatusCode::NOT_FOUND, "404 page not found"))
 }
 
-async fn entries(shared: &Shared, donor: Arc<dyn Donor>, body: Posted) -> Result<Response<Body>, Refusal> {
+/// Answers a request for entries of the log.
+pub(crate) async fn entries(shared: &Shared, head: &Parts, body: Posted) -> Result<Response<Body>, Refusal> {
+    let donor = donor(shared)?;
+    allow_only(head, Method::POST, "POST")?;
     let unread = || refuse(StatusCode::BAD_REQUEST, "invalid request");
     let whole = timeout(READ_TIMEOUT, Limited::new(body, QUESTION_BYTES_MAX).collect()).await;
     let whole = whole.map_err(|_| unread())?.map_err(|_| unread())?.to_bytes();
@@ -70,7 +48,10 @@ async fn entries(shared: &Shared, donor: Arc<dyn Donor>, body: Posted) -> Result
     Ok(Response::new(body_of(answer(&found))))
 }
 
-async fn database(shared: &Shared, donor: Arc<dyn Donor>) -> Result<Response<Body>, Refusal> {
+/// Answers a request for the database.
+pub(crate) async fn database(shared: &Shared, head: &Parts) -> Result<Response<Body>, Refusal> {
+    let donor = donor(shared)?;
+    allow_only(head, Method::GET, "GET")?;
     let Ok(place) = Arc::clone(&shared.donations).try_acquire_owned() else {
         return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, "another member is already being repaired"));
     };

@@ -80,6 +80,7 @@ impl TestMember {
             snap_dir: dir.path().into(),
             check: Arc::new(|_, _| Ok(())),
             donor: None,
+            secret: crate::Secret::generate().unwrap(),
             deliver: Arc::new(deliver),
             on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
         })

@@ -106,6 +106,7 @@ impl Driver {
             snap_dir: snap_dir.clone(),
             check: Arc::new(|_, _| Ok(())),
             donor: None,
+            secret: peer::Secret::generate().unwrap(),
             deliver: Arc::new(move |input| inputs.send(Event::Peer(input)).is_ok()),
             on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
         })

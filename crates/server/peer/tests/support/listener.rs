@@ -107,7 +107,8 @@ async fn serve(
 }
 
 fn is_answered(path: &str) -> bool {
-    Server::PATHS.iter().any(|known| path == *known || known.ends_with('/') && path.starts_with(known))
+    routes::Route::find(routes::Program::Member, routes::Port::Peer, path)
+        .is_some_and(|route| Server::ROUTES.contains(&route))
 }
 
 fn page(status: StatusCode, text: String) -> Response<Body> {

@@ -14,9 +14,8 @@ use serve::budget::{Budget, Share};
 /// The head of a request.
 pub(crate) fn request(head: &Parts) {
     let _ = metadata::parse(&head.headers);
-    if routes::is_ours(head.uri.path()) {
-        let _ = routes::method_of(&head.method, head.uri.path());
-    }
+    let _ = ::routes::Route::find(::routes::Program::Member, ::routes::Port::Client, head.uri.path());
+    let _ = routes::method_of(&head.method, head.uri.path());
     let _ = serve::websocket::is_asked_for(head);
     if let Ok(opening) = Opening::of(head.clone()) {
         let _ = opening.response();

@@ -1,6 +1,7 @@
 //! Finds the method for a path (contract/grpc.tsv).
 
 use http::StatusCode;
+use routes::Route;
 
 use crate::{
     errors::{Code, Status},
@@ -8,17 +9,12 @@ use crate::{
 };
 
 /// The prefix of the gateway's paths. The second prefix is used by versions before 3.4.
-const PREFIX: &str = "/v3/";
-const PREFIX_BETA: &str = "/v3beta/";
+const PREFIX: &str = Route::Gateway.path();
+const PREFIX_BETA: &str = Route::GatewayBeta.path();
 
 /// All paths, without the prefix.
 fn routes() -> impl Iterator<Item = (&'static str, Method)> {
     Method::ALL.iter().flat_map(|method| method.routes().iter().map(|route| (*route, *method)))
-}
-
-/// Whether the gateway answers requests for that path, even if only with "not found".
-pub(crate) fn is_ours(path: &str) -> bool {
-    path.starts_with(PREFIX) || path.starts_with(PREFIX_BETA)
 }
 
 /// A path of a method, if there is one.
@@ -77,6 +73,11 @@ mod tests {
             let path = format!("/{}/{}", method.service(), method.name());
             assert!(proto::json::method(&path).is_some(), "{path}");
         }
+    }
+
+    fn is_ours(path: &str) -> bool {
+        let route = Route::find(::routes::Program::Member, ::routes::Port::Client, path);
+        matches!(route, Some(Route::Gateway | Route::GatewayBeta))
     }
 
     #[test]

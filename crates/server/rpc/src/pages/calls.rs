@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use http::{Request, Uri};
+use http::{Uri, request::Parts};
+use routes::Route;
 use serve::{Answer, Peer, RequestBody};
 
 use crate::{
@@ -12,23 +13,18 @@ use crate::{
     thread::Thread,
 };
 
-/// The rules for a request, if it is an API call from a built-in page.
-pub(crate) fn of(calls: &Option<PageCalls>, request: &Request<RequestBody>) -> Option<PageCalls> {
-    calls.clone().filter(|calls| request.uri().path().starts_with(calls.prefix))
-}
-
-/// Answers a request for which [`of`] has returned the rules.
+/// Answers a request for [`Route::UiCalls`].
 pub(crate) async fn answer(
     thread: &Rc<Thread>,
     peer: &Peer,
-    request: Request<RequestBody>,
-    calls: PageCalls,
+    mut parts: Parts,
+    body: RequestBody,
+    calls: &PageCalls,
 ) -> Answer {
-    let (mut parts, body) = request.into_parts();
     if let Some(refusal) = (calls.refuse)(peer, &parts) {
         return refusal.into();
     }
-    let route = &parts.uri.path()[calls.prefix.len()..];
+    let route = &parts.uri.path()[Route::UiCalls.path().len()..];
     match Uri::try_from(format!("/v3/{route}")) {
         Ok(uri) => parts.uri = uri,
         Err(error) => return Answer::error(http::StatusCode::BAD_REQUEST, &error.to_string()),

@@ -11,6 +11,7 @@ use http::{HeaderName, HeaderValue, StatusCode, header::ALLOW, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use node::Caller;
 use proto::etcdserverpb::{Member as Listed, MemberListRequest};
+use routes::Route;
 use serve::RequestBody;
 use types::go_json::quote;
 
@@ -53,20 +54,17 @@ impl PeerBody {
 }
 
 /// The answer to a request.
-pub(super) async fn page_of(thread: &Thread, request: &Parts, body: PeerBody) -> Page {
-    let path = request.uri.path();
-    if let Some(id) = path.strip_prefix("/members/promote/") {
-        return leader::promote(thread, request, id).await;
-    }
-    match path {
-        "/leases" => leader::renew(thread, request, body).await,
-        "/leases/internal" => leader::time_to_live(thread, request, body).await,
-        "/members/hashkv" => checks::hash_kv(thread, request, body).await,
-        "/downgrade/enabled" => checks::downgrade_enabled(thread, request).await,
-        "/version" => get_only(request, || version(thread)),
-        "/members" if request.method != http::Method::GET => method_not_allowed(),
-        "/members" => members(thread).await,
-        "/raft/probing" => page(StatusCode::OK, Some(TEXT), probe(SystemTime::now())),
+pub(super) async fn page_of(thread: &Thread, route: Route, request: &Parts, body: PeerBody) -> Page {
+    match route {
+        Route::Promote => leader::promote(thread, request, &request.uri.path()[route.path().len()..]).await,
+        Route::RenewLease => leader::renew(thread, request, body).await,
+        Route::LeaseKeys => leader::time_to_live(thread, request, body).await,
+        Route::Hash => checks::hash_kv(thread, request, body).await,
+        Route::Downgrade => checks::downgrade_enabled(thread, request).await,
+        Route::Version => get_only(request, || version(thread)),
+        Route::Members if request.method != http::Method::GET => method_not_allowed(),
+        Route::Members => members(thread).await,
+        Route::Probing => page(StatusCode::OK, Some(TEXT), probe(SystemTime::now())),
         _ => not_found(),
     }
 }

@@ -1,15 +1,14 @@
 //! Profiles of the process, under `/debug/pprof/`.
 
 use http::{HeaderValue, StatusCode, request::Parts};
+use routes::Route;
 use telemetry::profile::{self, Answer};
 
 use super::{Page, page, query_values};
 
-/// The path of the index, and the prefix of all others.
-pub(super) const PREFIX: &str = "/debug/pprof/";
-
-/// The page at `path`, relative to the prefix. For some profiles, the request says how long to measure.
-pub(super) async fn respond(request: &Parts, path: &str, command_line: &[String]) -> Page {
+/// A profile, or the index. For some profiles, the request says how long to measure.
+pub(super) async fn respond(request: &Parts, command_line: &[String]) -> Page {
+    let path = request.uri.path().strip_prefix(Route::Profiles.path()).unwrap_or_default();
     let parameter = |name: &str| query_values(request, name).into_iter().next();
     let answer = profile::answer(path, &parameter, command_line);
     let made = match answer {

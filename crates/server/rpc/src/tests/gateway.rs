@@ -202,8 +202,7 @@ async fn over_http2() {
     let files = Files::new();
     let tls = Tls { trusted_ca: Some(files.path("ca.pem")), client_cert_auth: true, ..files.tls() };
     let mut setup = files.config(tls);
-    setup.page_calls =
-        Some(crate::PageCalls { prefix: "/ui/api/", refuse: std::sync::Arc::new(|_, _| None) });
+    setup.page_calls = Some(crate::PageCalls { refuse: std::sync::Arc::new(|_, _| None) });
     let harness = Harness::start(setup);
     let alice = issue(&files.ca, "client", "alice");
     let stream = files.connect(harness.port(0), "h2", Some(alice), BOTH).await.unwrap();
@@ -252,7 +251,6 @@ async fn over_http2() {
 async fn calls_from_the_built_in_page_use_the_viewers_identity() {
     let mut setup = config();
     setup.page_calls = Some(crate::PageCalls {
-        prefix: "/ui/api/",
         refuse: std::sync::Arc::new(|_, parts| {
             let mut refusal = Response::new(Bytes::from_static(b"not from the page"));
             *refusal.status_mut() = http::StatusCode::FORBIDDEN;
@@ -275,22 +273,21 @@ async fn calls_from_the_built_in_page_use_the_viewers_identity() {
 #[tokio::test]
 async fn a_guarded_page_is_for_those_who_may_read_every_key() {
     let mut setup = config();
-    setup.insight = Some(crate::Insight {
-        sample: std::sync::Arc::new(|_| {}),
-        page: std::sync::Arc::new(|_, _, _| Response::new(Bytes::new())),
-        guarded: "/ui/secret",
-        for_root: "/ui/root",
-    });
     setup.routes = serve::Routes::default().page(&[crate::Traffic::All], "/ui/", |_, _| async {
         Response::new(Bytes::from_static(b"shown")).into()
     });
+    setup.routes = setup
+        .routes
+        .clone()
+        .page(&[crate::Traffic::All], "/without-a-row", |_, _| async { serve::Answer::text("shown") });
     let harness = Harness::start(setup);
     let get = async |path: &str| {
         ask(harness.port(0), &format!("GET {path} HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")).await
     };
-    assert_eq!(get("/ui/secret").await.2, "shown");
+    assert_eq!(get("/without-a-row").await.0, 404);
+    assert_eq!(get("/ui/data/backups").await.2, "shown");
     *harness.knobs.range_error.lock().unwrap() = Some(super::denied());
-    let (status, _, body) = get("/ui/secret").await;
+    let (status, _, body) = get("/ui/data/backups").await;
     assert!(status == 403 && body.contains("permission denied"), "{status} {body}");
     assert_eq!(get("/ui/other").await.2, "shown");
 }

@@ -13,6 +13,7 @@ use http::{
     HeaderValue, Request, Response, StatusCode,
     header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS},
 };
+use routes::{Mount, Open, Program, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Config, Listen, Listener, Peer, RequestBody, Routes, Traffic};
 
@@ -74,9 +75,8 @@ pub(super) async fn serve(address: &str, clusters: Vec<Cluster>) -> Done {
     let latest = Arc::new(Mutex::new(Latest::default()));
     let reports = look_at(&clusters).await;
     latest.lock().unwrap_or_else(PoisonError::into_inner).take(reports);
-    let routes = routes(&latest);
-    let server = routes
-        .serve(Config::default(), sockets)
+    let app = Open { program: Program::Fleet, routes: routes(&latest) };
+    let server = serve::start(Config::default(), sockets, move |_| app.clone())
         .map_err(|error| Failed::new(format!("the page cannot be served: {error}")))?;
     for bound in server.addresses() {
         output::say(format!(
@@ -105,25 +105,25 @@ type Write = fn(&Latest) -> String;
 
 fn routes(latest: &Arc<Mutex<Latest>>) -> Routes {
     let mut routes = Routes::default()
-        .page(&[Traffic::Http], "/style.css", |_, _| async {
+        .mount(Route::FleetStyle, |_, _| async {
             answer("text/css; charset=utf-8", [ui::STYLE, STYLE].concat())
         })
-        .page(&[Traffic::Http], "/icon.svg", |_, _| async { answer("image/svg+xml", ui::ICON.to_owned()) })
-        .page(&[Traffic::Http], "/page.js", |_, _| async {
+        .mount(Route::FleetIcon, |_, _| async { answer("image/svg+xml", ui::ICON.to_owned()) })
+        .mount(Route::FleetScript, |_, _| async {
             answer("text/javascript; charset=utf-8", SCRIPT.to_owned())
         });
-    let pages: [(&str, &'static str, Write); 3] = [
-        ("/", "text/html; charset=utf-8", |latest| {
+    let pages: [(Route, &'static str, Write); 3] = [
+        (Route::FleetPage, "text/html; charset=utf-8", |latest| {
             html::page(&latest.reports, backup::Time(latest.checked), INTERVAL)
         }),
-        ("/fleet.json", "application/json", |latest| {
+        (Route::FleetJson, "application/json", |latest| {
             latest.reports.iter().map(Report::json).collect::<Value>().to_string()
         }),
-        ("/discovery", "application/json", |latest| discovery(&latest.reports).to_string()),
+        (Route::FleetDiscovery, "application/json", |latest| discovery(&latest.reports).to_string()),
     ];
-    for (path, kind, write) in pages {
+    for (route, kind, write) in pages {
         let latest = Arc::clone(latest);
-        routes = routes.page(&[Traffic::Http], path, move |peer, request| {
+        routes = routes.mount(route, move |peer, request| {
             let text = write(&latest.lock().unwrap_or_else(PoisonError::into_inner));
             let misled = is_misled(&peer, &request);
             async move {

@@ -1,0 +1,225 @@
+//! Who may connect to the peer port, according to the member's settings.
+
+mod guard;
+mod waiting;
+
+use std::{
+    path::Path,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use config::certs_dir::MEMBERS;
+use doctor::PeerPort;
+use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
+use routes::{Mount, Route};
+use serve::{Answer, Listen, Routes, Traffic};
+use telemetry::log;
+use tls::der::{self, Certificate, SUBJECT_KEY_ID};
+
+pub(crate) use self::{
+    guard::Guard,
+    waiting::{answer_donors, answer_founders},
+};
+
+/// How long the result of reading the certificate files is used. They may be replaced at any time.
+const FRESH_FOR: Duration = Duration::from_secs(1);
+/// The extension that names the key of the issuer: 2.5.29.35.
+const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 0x23];
+/// The tag of the key's id in that extension (RFC 5280, 4.2.1.1).
+const KEY_ID_TAG: u8 = 0x80;
+
+/// What the certificates of the peer port say about a caller.
+#[derive(Clone, Copy, Debug)]
+struct Trust {
+    admits: PeerPort,
+    /// Whether this member's certificate is from `mainstay cert member`, whose authority marks members.
+    marks_members: bool,
+}
+
+/// The TLS settings of a member's ports.
+pub(crate) struct Exposure {
+    listen: Listen,
+    /// The certificate that this member shows to the others.
+    own_certificate: Option<std::path::PathBuf>,
+    cached: Mutex<Option<(Instant, Trust)>>,
+    has_warned: AtomicBool,
+}
+
+impl Exposure {
+    pub(crate) fn new(listen: &Listen, own_certificate: Option<std::path::PathBuf>) -> Arc<Exposure> {
+        Arc::new(Exposure {
+            listen: listen.clone(),
+            own_certificate,
+            cached: Mutex::default(),
+            has_warned: AtomicBool::new(false),
+        })
+    }
+
+    fn trust(&self) -> Trust {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, trust)) = cached.filter(|(at, _)| at.elapsed() < FRESH_FOR) {
+            return trust;
+        }
+        let own =
+            self.own_certificate.as_deref().and_then(|file| tls::certificates(file).ok()).unwrap_or_default();
+        let marks_members =
+            own.first().and_then(|leaf| der::names(leaf)).is_some_and(|names| is_marked(&names));
+        let trust = Trust { admits: admitted(&self.listen), marks_members };
+        *cached = Some((Instant::now(), trust));
+        trust
+    }
+
+    fn clients_need_certificates(&self) -> bool {
+        self.listen.client_tls.as_ref().is_some_and(|tls| tls.trusted_ca.is_some())
+    }
+
+    /// Warns once, as soon as clients have to identify themselves while the peer port does not keep them out.
+    pub(crate) fn warn(&self, auth_enabled: bool) {
+        let is_due = auth_enabled || self.clients_need_certificates();
+        if !is_due || self.has_warned.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        if let Some((what, advice)) = self.trust().admits.problem() {
+            log!(Warn, &format!("{what}, and cannot tell users from members"), "risk" => PeerPort::RISK, "advice" => advice);
+        }
+    }
+
+    /// Adds the page from which `mainstay doctor` learns whom the peer port admits.
+    pub(crate) fn mount(self: &Arc<Self>, routes: Routes) -> Routes {
+        let exposure = Arc::clone(self);
+        routes.mount(Route::PeerPort, move |_, request| {
+            let answer = if request.method() == Method::GET {
+                let json = serde_json::json!(exposure.trust().admits).to_string();
+                let mut response = Response::new(bytes::Bytes::from(json));
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+                response.into()
+            } else {
+                Answer::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")
+            };
+            async move { answer }
+        })
+    }
+}
+
+fn is_marked(names: &der::Names) -> bool {
+    names.organizations.iter().any(|organization| organization == MEMBERS)
+}
+
+fn admitted(listen: &Listen) -> PeerPort {
+    let mut listeners =
+        listen.listeners.iter().filter(|listener| listener.traffic == Traffic::Peer).peekable();
+    if listeners.peek().is_none() {
+        return PeerPort::Members;
+    }
+    let tls = listen.peer_tls.as_ref().filter(|_| listeners.all(|listener| listener.secure));
+    let Some((tls, of_members)) = tls.and_then(|tls| Some((tls, tls.trusted_ca.as_ref()?))) else {
+        return PeerPort::Anyone;
+    };
+    if listen.members.is_some() || !tls.allowed_common_names.is_empty() || !tls.allowed_hostnames.is_empty() {
+        return PeerPort::Members;
+    }
+    match listen.client_tls.as_ref().and_then(|tls| tls.trusted_ca.as_ref()) {
+        Some(of_clients) if !are_separate(of_members, of_clients) => PeerPort::ClientCertificates,
+        Some(_) | None => PeerPort::Members,
+    }
+}
+
+/// Whether no authority in one file is the same as one in the other, or has signed it. `false` if a file is unreadable.
+fn are_separate(one: &Path, other: &Path) -> bool {
+    let (Ok(ones), Ok(others)) = (tls::certificates(one), tls::certificates(other)) else { return false };
+    ones.iter().all(|one| others.iter().all(|other| are_related(one, other) == Some(false)))
+}
+
+/// `None` if a certificate cannot be parsed. Names alone do not decide: `mainstay cert init` gives all authorities the
+/// same one.
+fn are_related(one: &[u8], other: &[u8]) -> Option<bool> {
+    let has_same_key = public_key(one)? == public_key(other)?;
+    let one = Certificate::parse(one)?;
+    let other = Certificate::parse(other)?;
+    Some(has_same_key || may_have_signed(&one, &other) || may_have_signed(&other, &one))
+}
+
+fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+    let (_, _, after_subject) = der::element(der::from_subject(certificate)?)?;
+    Some(der::element(after_subject)?.1)
+}
+
+fn may_have_signed(authority: &Certificate<'_>, signed: &Certificate<'_>) -> bool {
+    if signed.issuer != authority.subject {
+        return false;
+    }
+    let own_id = authority.extension(SUBJECT_KEY_ID).and_then(|value| Some(der::element(value)?.1));
+    let issuer_id = signed.extension(AUTHORITY_KEY_ID).and_then(|value| {
+        let (tag, id, _) = der::element(der::element(value)?.1)?;
+        (tag == KEY_ID_TAG).then_some(id)
+    });
+    match (own_id, issuer_id) {
+        (Some(own_id), Some(issuer_id)) => own_id == issuer_id,
+        _ => signed.issuer != signed.subject,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+    use serve::{Listener, Tls};
+
+    use super::*;
+
+    fn authority(name: &str) -> (CertificateParams, KeyPair) {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params, KeyPair::generate().unwrap())
+    }
+
+    #[test]
+    fn only_a_port_that_keeps_users_out_counts_as_one_for_members() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name: &str, pem: String| {
+            std::fs::write(dir.path().join(name), pem).unwrap();
+            Some(Tls { trusted_ca: Some(dir.path().join(name)), ..Tls::default() })
+        };
+        let (params, key) = authority("root");
+        let root_pem = params.self_signed(&key).unwrap().pem();
+        let root = file("root", root_pem.clone());
+        let renewed = file("renewed", params.self_signed(&key).unwrap().pem());
+        let (below, below_key) = authority("below");
+        let below = file("below", below.signed_by(&below_key, &Issuer::new(params, key)).unwrap().pem());
+        let (params, key) = authority("root");
+        let other_pem = params.self_signed(&key).unwrap().pem();
+        let other = file("other", other_pem.clone());
+        let both = file("both", other_pem + &root_pem);
+        let broken = file("broken", "nothing".into());
+
+        let listen = |urls: &[&str], peer_tls: &Option<Tls>, client_tls: &Option<Tls>| Listen {
+            listeners: urls.iter().map(|url| Listener::parse(url, Traffic::Peer).unwrap()).collect(),
+            peer_tls: peer_tls.clone(),
+            client_tls: client_tls.clone(),
+            ..Listen::default()
+        };
+        let secure = ["https://127.0.0.1:1"];
+        for clients in [&root, &renewed, &below, &both, &broken] {
+            assert_eq!(
+                admitted(&listen(&secure, &root, clients)),
+                PeerPort::ClientCertificates,
+                "{clients:?}"
+            );
+        }
+        assert_eq!(admitted(&listen(&secure, &root, &other)), PeerPort::Members);
+        assert_eq!(admitted(&listen(&secure, &root, &None)), PeerPort::Members);
+        let named = root.clone().map(|tls| Tls { allowed_common_names: vec!["m1".into()], ..tls });
+        assert_eq!(admitted(&listen(&secure, &named, &root)), PeerPort::Members);
+        assert_eq!(
+            admitted(&Listen { members: Some(MEMBERS), ..listen(&secure, &root, &root) }),
+            PeerPort::Members
+        );
+
+        assert_eq!(admitted(&listen(&secure, &Some(Tls::default()), &root)), PeerPort::Anyone);
+        assert_eq!(admitted(&listen(&[secure[0], "http://127.0.0.1:2"], &named, &other)), PeerPort::Anyone);
+    }
+}

@@ -1,0 +1,50 @@
+//! Whether users can pose as members.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Finding, Weight};
+
+/// Whom the peer port of a member admits, from the safest to the most open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "admits", rename_all = "snake_case")]
+pub enum PeerPort {
+    /// Only certificates that users do not have.
+    Members,
+    /// Certificates of an authority that also signs those of clients.
+    ClientCertificates,
+    /// Callers without a certificate.
+    Anyone,
+}
+
+impl PeerPort {
+    /// The consequence of an open port.
+    pub const RISK: &str =
+        "a caller that poses as a member there is not bound by users and roles, and can change all data";
+
+    /// The problem and its remedy; `None` if only members are admitted.
+    pub fn problem(self) -> Option<(&'static str, &'static str)> {
+        match self {
+            PeerPort::Members => None,
+            PeerPort::ClientCertificates => Some((
+                "the peer port accepts certificates from the authority of clients",
+                "set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`",
+            )),
+            PeerPort::Anyone => Some((
+                "the peer port accepts callers without a certificate",
+                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members",
+            )),
+        }
+    }
+
+    /// The finding for a member of a cluster with authentication.
+    pub fn finding(self, member: String) -> Option<Finding> {
+        let (what, next) = self.problem()?;
+        Some(Finding {
+            weight: Weight::Fail,
+            what: format!("authentication is enabled, but {what}"),
+            at: vec![member],
+            why: PeerPort::RISK,
+            next: next.into(),
+        })
+    }
+}

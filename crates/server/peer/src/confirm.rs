@@ -1,0 +1,284 @@
+//! Tells a member from a caller that only uses its id, where certificates cannot.
+//!
+//! A member adds a proof to its requests: a MAC of the receiver's id, with a key that never leaves the process. The
+//! receiver sends the proof back to the peer URL that the cluster has registered for that member, and only the member
+//! itself confirms it. No key is shared, and a receiver cannot use the proof at a third member. This does not protect
+//! against somebody who can read the connections between members, or answer at a member's address.
+
+use std::{io, sync::Arc, time::Duration};
+
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use ring::{digest, hmac, rand::SystemRandom};
+use routes::Route;
+use tokio::{
+    sync::Semaphore,
+    task::JoinSet,
+    time::{Instant, timeout},
+};
+use types::MemberId;
+
+use crate::{
+    Body,
+    compat::{self, CONFIRMED, PROOF, SERVER_FROM},
+    join,
+    peer::Peer,
+    pipeline::body_of,
+    refusal::{no_content, refuse},
+    shared::Shared,
+    urls::Url,
+};
+
+/// How long a member that cannot confirm is not asked again. It may be replaced by one that can.
+const UNSUPPORTED_FOR: Duration = Duration::from_secs(5);
+
+/// The key from which a member derives its proofs.
+#[derive(Clone, Debug)]
+pub struct Secret(hmac::Key);
+
+impl Secret {
+    /// A new random key.
+    ///
+    /// # Errors
+    /// Fails if the system provides no randomness.
+    pub fn generate() -> io::Result<Secret> {
+        let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new());
+        key.map(Secret).map_err(|_| io::Error::other("cannot get random numbers"))
+    }
+
+    /// The proof for requests to `receiver`. It must only be sent to that member's URLs.
+    pub(crate) fn proof(&self, receiver: MemberId) -> HeaderValue {
+        let tag = hmac::sign(&self.0, &receiver.0.to_be_bytes());
+        let mut proof = HeaderValue::try_from(golang::hex(tag.as_ref())).expect("digits are printable ASCII");
+        proof.set_sensitive(true);
+        proof
+    }
+
+    /// Answers a member that asks whether a proof is this member's.
+    pub fn answer(&self, headers: &HeaderMap) -> Response<Body> {
+        let receiver = compat::parse_id(compat::text(headers, SERVER_FROM)).map(MemberId);
+        let is_own = receiver
+            .zip(headers.get(PROOF))
+            .is_some_and(|(receiver, proof)| fingerprint(&self.proof(receiver)) == fingerprint(proof));
+        if !is_own {
+            return refuse(StatusCode::FORBIDDEN, "this member has not sent that request").page();
+        }
+        let mut page = no_content();
+        page.headers_mut().insert(CONFIRMED, HeaderValue::from_static("true"));
+        page
+    }
+}
+
+/// Proofs are compared by their hashes, so that the time of a comparison reveals nothing.
+fn fingerprint(proof: &HeaderValue) -> Vec<u8> {
+    digest::digest(&digest::SHA256, proof.as_bytes()).as_ref().to_vec()
+}
+
+/// What a member says about a request in its name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Confirmation {
+    /// It has sent the request.
+    Confirmed,
+    /// It has not.
+    Denied,
+    /// It is etcd, or an earlier release.
+    Unsupported,
+    /// It does not answer in time. An earlier release does that while it repairs its files.
+    Silent,
+    /// It cannot be asked; holds the reason.
+    Failed(String),
+}
+
+/// The last answer of a member that is worth keeping.
+#[derive(Clone, Debug, Default)]
+enum Known {
+    #[default]
+    Nothing,
+    /// The fingerprint of the proof that it has confirmed.
+    Proof(Vec<u8>),
+    UnsupportedAt(Instant),
+}
+
+/// The confirmations of one other member.
+#[derive(Debug)]
+pub(crate) struct Confirmations {
+    known: std::sync::Mutex<Known>,
+    /// One question at a time, so that false requests cannot flood the member with connections.
+    asking: Semaphore,
+}
+
+impl Confirmations {
+    pub(crate) fn new() -> Confirmations {
+        Confirmations { known: std::sync::Mutex::default(), asking: Semaphore::new(1) }
+    }
+
+    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
+    /// The answer, if the member need not be asked.
+    fn cached(&self, proof: Option<&HeaderValue>) -> Option<Confirmation> {
+        match (&*self.known(), proof) {
+            (Known::Proof(known), Some(proof)) if *known == fingerprint(proof) => {
+                Some(Confirmation::Confirmed)
+            }
+            (Known::UnsupportedAt(at), None) if at.elapsed() < UNSUPPORTED_FOR => {
+                Some(Confirmation::Unsupported)
+            }
+            _ => None,
+        }
+    }
+
+    fn record(&self, answer: &Confirmation, proof: Option<&HeaderValue>) {
+        let mut known = self.known();
+        match (answer, proof) {
+            (Confirmation::Confirmed, Some(proof)) => *known = Known::Proof(fingerprint(proof)),
+            (Confirmation::Unsupported, _) => *known = Known::UnsupportedAt(Instant::now()),
+            (Confirmation::Denied, _) if matches!(*known, Known::UnsupportedAt(_)) => *known = Known::Nothing,
+            _ => {}
+        }
+    }
+}
+
+/// Asks a member whether it has sent a request with this proof, or without one.
+pub(crate) async fn by_member(shared: &Shared, peer: &Peer, proof: Option<&HeaderValue>) -> Confirmation {
+    let confirmations = &peer.confirmations;
+    if let Some(answer) = confirmations.cached(proof) {
+        return answer;
+    }
+    let Ok(Ok(_permit)) = timeout(shared.config.dial_timeout, confirmations.asking.acquire()).await else {
+        return Confirmation::Failed("too many requests in its name are waiting".into());
+    };
+    if let Some(answer) = confirmations.cached(proof) {
+        return answer;
+    }
+    let urls = peer.picker.pick_all();
+    let mut answer = ask_each(shared, &urls, proof).await;
+    if proof.is_some() && matches!(answer, Confirmation::Silent | Confirmation::Failed(_)) {
+        // The member may have moved while this one was down. This one learns that from the log, which may need the
+        // member's stream.
+        let listed = timeout(shared.config.dial_timeout, urls_known_to_others(shared, peer.id)).await;
+        let moved: Vec<Url> =
+            listed.unwrap_or_default().into_iter().filter(|url| !urls.contains(url)).collect();
+        if ask_each(shared, &moved, proof).await == Confirmation::Confirmed {
+            answer = Confirmation::Confirmed;
+        }
+    }
+    confirmations.record(&answer, proof);
+    answer
+}
+
+/// The peer URLs of `id` in the member lists of the remaining members, as soon as one of them differs from ours.
+async fn urls_known_to_others(shared: &Shared, id: MemberId) -> Vec<Url> {
+    let mut asked = JoinSet::new();
+    for other in shared.peer_ids().into_iter().filter(|other| *other != id) {
+        for url in shared.peer(other.0).map(|peer| peer.picker.pick_all()).unwrap_or_default() {
+            let dialer = shared.dialer.clone();
+            asked.spawn(async move { join::ask(&dialer, &url).await });
+        }
+    }
+    while let Some(answer) = asked.join_next().await {
+        let Ok(Ok(cluster)) = answer else { continue };
+        let listed = cluster.members.iter().filter(|member| member.id == id).flat_map(|member| &member.urls);
+        let urls: Vec<Url> = listed.filter_map(|text| Url::parse(text)).collect();
+        if cluster.id == shared.config.cluster && urls.iter().any(|url| shared.member_at(url) != Some(id)) {
+            return urls;
+        }
+    }
+    Vec::new()
+}
+
+/// The first answer at any of the URLs of one member.
+async fn ask_each(shared: &Shared, urls: &[Url], proof: Option<&HeaderValue>) -> Confirmation {
+    let mut answer = Confirmation::Failed("it has no peer URL".into());
+    for url in urls {
+        answer = ask(shared, url, proof).await;
+        if !matches!(answer, Confirmation::Silent | Confirmation::Failed(_)) {
+            break;
+        }
+    }
+    answer
+}
+
+/// Judges a request that names no sender, as some of etcd's do: `Unsupported` if any member cannot confirm.
+pub(crate) async fn by_anyone(shared: &Arc<Shared>) -> Confirmation {
+    let peers: Vec<Arc<Peer>> = shared.peer_ids().into_iter().filter_map(|id| shared.peer(id.0)).collect();
+    if peers.iter().any(|peer| peer.confirmations.cached(None).is_some()) {
+        return Confirmation::Unsupported;
+    }
+    let mut asked = JoinSet::new();
+    for peer in peers {
+        let shared = Arc::clone(shared);
+        asked.spawn(async move { by_member(&shared, &peer, None).await });
+    }
+    while let Some(answer) = asked.join_next().await {
+        if matches!(answer, Ok(Confirmation::Unsupported)) {
+            return Confirmation::Unsupported;
+        }
+    }
+    Confirmation::Denied
+}
+
+async fn ask(shared: &Shared, url: &Url, proof: Option<&HeaderValue>) -> Confirmation {
+    let asked = async {
+        let mut request =
+            Request::get(Route::Confirm.path()).header(SERVER_FROM, shared.config.id.to_string());
+        if let Some(proof) = proof {
+            request = request.header(PROOF, proof);
+        }
+        let request = request.body(body_of("")).map_err(io::Error::other)?;
+        shared.dialer.request(&mut None, url, request).await
+    };
+    let response = match timeout(shared.config.dial_timeout, asked).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(error)) if error.kind() != io::ErrorKind::TimedOut => {
+            return Confirmation::Failed(error.to_string());
+        }
+        Ok(Err(_)) | Err(_) => return Confirmation::Silent,
+    };
+    match response.status() {
+        StatusCode::NO_CONTENT if proof.is_some() && response.headers().contains_key(CONFIRMED) => {
+            Confirmation::Confirmed
+        }
+        StatusCode::FORBIDDEN => Confirmation::Denied,
+        StatusCode::NOT_FOUND => Confirmation::Unsupported,
+        status => Confirmation::Failed(format!("unexpected status {status}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proof_is_only_confirmed_by_its_maker_and_for_its_receiver() {
+        let secret = Secret::generate().unwrap();
+        let proof = secret.proof(MemberId(2));
+        let status = |secret: &Secret, asker: &'static str, proof: Option<&HeaderValue>| {
+            let mut headers = HeaderMap::new();
+            headers.insert(SERVER_FROM, HeaderValue::from_static(asker));
+            if let Some(proof) = proof {
+                headers.insert(PROOF, proof.clone());
+            }
+            secret.answer(&headers).status()
+        };
+        assert_eq!(status(&secret, "2", Some(&proof)), StatusCode::NO_CONTENT);
+        assert_eq!(status(&secret, "3", Some(&proof)), StatusCode::FORBIDDEN);
+        assert_eq!(status(&secret, "", Some(&proof)), StatusCode::FORBIDDEN);
+        assert_eq!(status(&secret, "2", None), StatusCode::FORBIDDEN);
+        assert_eq!(status(&Secret::generate().unwrap(), "2", Some(&proof)), StatusCode::FORBIDDEN);
+    }
+
+    #[test]
+    fn only_the_confirmed_proof_is_remembered() {
+        let confirmations = Confirmations::new();
+        let right = HeaderValue::from_static("right");
+        let wrong = HeaderValue::from_static("wrong");
+        confirmations.record(&Confirmation::Unsupported, None);
+        assert_eq!(confirmations.cached(None), Some(Confirmation::Unsupported));
+        confirmations.record(&Confirmation::Confirmed, Some(&right));
+        confirmations.record(&Confirmation::Denied, Some(&wrong));
+        assert_eq!(confirmations.cached(Some(&right)), Some(Confirmation::Confirmed));
+        assert_eq!(confirmations.cached(Some(&wrong)), None);
+        assert_eq!(confirmations.cached(None), None, "the member was upgraded");
+    }
+}

@@ -1,0 +1,78 @@
+//! Enforces who may call a route ([`Access`]), before its handler runs.
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode, request::Parts};
+use node::Caller;
+use proto::etcdserverpb::{AuthUserListRequest, RangeRequest};
+use routes::{Access, Route};
+use serve::{Answer, Peer};
+
+use crate::{gateway, thread::Thread};
+
+/// How much of a page the caller may see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    Whole,
+    /// Without what is reserved for users who may read every key.
+    Public,
+}
+
+/// Decides whether the handler of `route` may run.
+///
+/// # Errors
+/// The refusal.
+pub(super) async fn admit(
+    thread: &Thread,
+    peer: &Peer,
+    route: Route,
+    request: &Parts,
+) -> Result<Extent, Answer> {
+    let caller = || caller_of(thread, peer, &request.headers);
+    let has_users = thread.member.summary.auth_enabled();
+    match route.access() {
+        Access::Anyone | Access::AsTheCall => {}
+        // Without users the core is not asked, so that these pages also answer while it is stuck.
+        Access::AnyoneInPart => {
+            if has_users && check_reads_all(thread, caller()).await.is_err() {
+                return Ok(Extent::Public);
+            }
+        }
+        Access::ReaderOfAll => check_reads_all(thread, caller()).await.map_err(refused)?,
+        // Listing users serves as the check for root: only root may do it, which is verified at apply time.
+        Access::Root => {
+            let users = node::AuthCall::UserList(AuthUserListRequest {});
+            thread.member.port.auth(caller(), users).await.map_err(refused)?;
+        }
+        Access::NotAUser | Access::Member | Access::MemberAlways => match &thread.common.peer_guard {
+            Some(guard) => guard.admit(route, peer, request).await?,
+            None if has_users || route.access() == Access::MemberAlways => {
+                return Err(Answer::error(StatusCode::UNAUTHORIZED, "this member has no peers"));
+            }
+            None => {}
+        },
+    }
+    Ok(Extent::Whole)
+}
+
+/// The identity with which a page calls the core.
+pub(super) fn caller_of(thread: &Thread, peer: &Peer, headers: &HeaderMap) -> Caller {
+    let token = gateway::token_of(headers);
+    Caller { is_member: peer.is_member, ..thread.common.caller(token, peer.common_name.clone()) }
+}
+
+pub(super) fn refused(error: node::Error) -> Answer {
+    gateway::refused(error.into()).into()
+}
+
+/// Fails unless the caller may read every key. The core checks this permission as for any read.
+async fn check_reads_all(thread: &Thread, caller: Caller) -> Result<(), node::Error> {
+    let everything = RangeRequest {
+        key: Bytes::from_static(&[0]),
+        range_end: Bytes::from_static(&[0]),
+        limit: 1,
+        keys_only: true,
+        serializable: true,
+        ..RangeRequest::default()
+    };
+    thread.member.port.range(caller, everything).await.map(drop)
+}
