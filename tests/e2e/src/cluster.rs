@@ -183,7 +183,10 @@ fn launch(data: PathBuf, flags: &[String]) -> Server {
 /// Binds a free port without listening on it, and returns its URL. While the socket exists, only servers with
 /// `--socket-reuse-port` can use the port. Without the socket, an outgoing connection could take the port
 /// while its member is stopped.
-fn hold() -> (TcpSocket, String) {
+///
+/// # Panics
+/// Panics if no port is free.
+pub fn hold() -> (TcpSocket, String) {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_reuseport(true).expect("ports can be shared");
     socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");

@@ -60,6 +60,18 @@ pub fn request(
     headers: &[(&str, &str)],
     body: &[u8],
 ) -> std::io::Result<Answer> {
+    let answer = raw(address, &encode(address, method, path, headers, body))?;
+    parse(&answer, method == "HEAD")
+}
+
+/// The bytes that [`request`] sends.
+pub fn encode(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> Vec<u8> {
     let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
     if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("host")) {
         head += &format!("Host: {address}\r\n");
@@ -70,8 +82,7 @@ pub fn request(
     for (name, value) in headers {
         head += &format!("{name}: {value}\r\n");
     }
-    let answer = raw(address, &[head.as_bytes(), b"\r\n", body].concat())?;
-    parse(&answer, method == "HEAD")
+    [head.as_bytes(), b"\r\n", body].concat()
 }
 
 /// Sends any bytes, and reads until the server closes the connection.
@@ -90,7 +101,11 @@ pub fn raw(address: SocketAddr, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     }
 }
 
-fn parse(bytes: &[u8], headless: bool) -> std::io::Result<Answer> {
+/// Parses a whole response. `headless` is for one that has no body, whatever its headers say.
+///
+/// # Errors
+/// Fails if it is invalid or incomplete.
+pub fn parse(bytes: &[u8], headless: bool) -> std::io::Result<Answer> {
     let wrong = |what: &str| std::io::Error::other(format!("{what}: {:?}", String::from_utf8_lossy(bytes)));
     let end = bytes.windows(4).position(|w| w == b"\r\n\r\n").ok_or_else(|| wrong("no end of the head"))?;
     let head = std::str::from_utf8(&bytes[..end]).map_err(|_| wrong("the headers are not UTF-8"))?;

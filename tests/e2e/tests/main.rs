@@ -1,6 +1,7 @@
 //! The end-to-end tests. They share one binary, because each test binary takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
+mod access;
 mod authority;
 mod chain;
 mod client;
