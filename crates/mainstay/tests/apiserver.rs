@@ -2,7 +2,9 @@
 
 mod access;
 mod admission;
+mod advisories;
 mod audit;
+mod backends;
 mod controllers;
 mod expressions;
 mod limits;
@@ -10,6 +12,7 @@ mod overrides;
 mod pods;
 mod policies;
 mod reads;
+mod rights;
 mod store;
 mod webhook;
 

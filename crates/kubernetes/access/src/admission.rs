@@ -38,7 +38,7 @@ const VALIDATING_POLICIES: &str = "ValidatingAdmissionPolicy";
 const VALIDATING_WEBHOOKS: &str = "ValidatingAdmissionWebhook";
 
 /// The plugins that run only if `--enable-admission-plugins` names them.
-pub const OPTIONAL: [&str; 2] = ["NodeRestriction", plugins::OWNER_REFERENCES];
+pub const OPTIONAL: [&str; 3] = ["NodeRestriction", plugins::OWNER_REFERENCES, plugins::EXTERNAL_IPS];
 
 /// Whether a plugin is supported. The server itself implements `NamespaceLifecycle` and charges quotas.
 pub fn is_known(name: &str) -> bool {

@@ -75,3 +75,42 @@ fn in_strict_mode_a_request_that_cannot_be_logged_is_not_served() {
     assert_eq!(stages, ["RequestReceived", "ResponseComplete"]);
     api.stop();
 }
+
+#[test]
+fn the_log_has_each_body_as_it_was_decoded() {
+    let api = Api::with(&[("policy", POLICY)], &["--audit-policy-file=policy", "--audit-log-path=log"]);
+    let log = || fs::read_to_string(api.dir.path().join("log")).unwrap();
+    let last = || serde_json::from_str::<Value>(log().lines().last().unwrap()).unwrap();
+    let own = format!("{MAPS}/m");
+    api.create(MAPS, &json!({"metadata": {"name": "m"}, "data": {"a": "1"}, "unknown": "hidden"}));
+    assert_eq!(last()["requestObject"]["data"], json!({"a": "1"}));
+
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "m"}, "stringData": {"a": "hidden"}});
+    for (method, path, kind) in [
+        ("POST", "/api/v1/namespaces/default/pods", "json"),
+        ("PUT", &own, "json"),
+        ("PATCH", &format!("{own}?fieldManager=test"), "apply-patch+yaml"),
+        ("DELETE", &own, "json"),
+    ] {
+        assert_eq!(api.admin_asks(method, path, kind, &secret).0, 400, "{method}");
+    }
+    assert!(!log().contains("hidden"), "{}", log());
+
+    // JSON and YAML read these texts differently.
+    for text in [r#"{"data": {"a": "\ud83d\ude00"}}"#, "{\"data\": {\"a\": \"x\u{85}y\"}}"] {
+        let (_, patched) =
+            api.ask(true, "PATCH", &own, "Content-Type: application/merge-patch+json\r\n", text);
+        assert_eq!(last()["requestObject"], json!({"data": patched["data"]}), "{text}");
+    }
+
+    api.exchange(true, "GET", &format!("https://other.example{own}"), "Audit-ID: trace-1\r\n", "");
+    assert_eq!((&last()["auditID"], &last()["requestURI"]), (&json!("trace-1"), &json!(own)));
+    assert_eq!(
+        api.admin_asks("DELETE", &own, "json", &json!({"gracePeriodSeconds": 5, "a": "hidden"})).0,
+        200
+    );
+    assert_eq!(
+        last()["requestObject"],
+        json!({"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 5})
+    );
+}

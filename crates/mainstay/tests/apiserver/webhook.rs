@@ -22,15 +22,7 @@ pub(crate) struct Webhook {
 
 impl Webhook {
     pub(crate) fn start(answer: impl Fn(&str, &Value) -> Value + Send + Sync + 'static) -> Webhook {
-        let own =
-            rcgen::generate_simple_self_signed(["localhost".to_owned(), "127.0.0.1".to_owned()]).unwrap();
-        let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(tls::provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![own.cert.der().clone()], key)
-            .unwrap();
+        let (config, ca) = self_signed();
         let (config, answer) = (Arc::new(config), Arc::new(answer));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("https://{}", listener.local_addr().unwrap());
@@ -42,13 +34,26 @@ impl Webhook {
                 thread::spawn(move || drop(serve(stream, config, &*answer, &tell)));
             }
         });
-        Webhook { url, ca: own.cert.pem(), asked }
+        Webhook { url, ca, asked }
     }
 
     /// The `clientConfig` for a path.
     pub(crate) fn config(&self, path: &str) -> Value {
         serde_json::json!({"url": format!("{}{path}", self.url), "caBundle": STANDARD.encode(&self.ca)})
     }
+}
+
+/// The TLS configuration of a server on loopback, and its certificate in PEM.
+pub(crate) fn self_signed() -> (ServerConfig, String) {
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned(), "127.0.0.1".to_owned()]).unwrap();
+    let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
+    let config = ServerConfig::builder_with_provider(Arc::new(tls::provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], key)
+        .unwrap();
+    (config, own.cert.pem())
 }
 
 fn serve(

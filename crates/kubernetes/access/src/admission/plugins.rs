@@ -11,6 +11,7 @@ mod runtime;
 mod scheduling;
 mod security;
 mod service_accounts;
+mod services;
 mod volumes;
 
 use kube_model::status::Result;
@@ -19,6 +20,7 @@ use serde_json::Value;
 pub(super) use devices::check_admin_access;
 pub(super) use owners::NAME as OWNER_REFERENCES;
 pub(super) use scheduling::CLASSES;
+pub(super) use services::NAME as EXTERNAL_IPS;
 pub use volumes::protection_of;
 
 use super::attributes::Attributes;
@@ -59,7 +61,7 @@ const PODS: &[BuiltIn] = &[BuiltIn::PODS];
 const CLAIMS: &[BuiltIn] = &[BuiltIn::VOLUME_CLAIMS];
 const REQUESTS: &[BuiltIn] = &[certificates::REQUESTS];
 
-pub(super) static PLUGINS: [Plugin; 21] = [
+pub(super) static PLUGINS: [Plugin; 22] = [
     plugin("LimitRanger", &[BuiltIn::PODS, BuiltIn::VOLUME_CLAIMS])
         .mutates(limits::mutate)
         .validates(limits::validate),
@@ -88,6 +90,7 @@ pub(super) static PLUGINS: [Plugin; 21] = [
     plugin("ClusterTrustBundleAttest", &[certificates::BUNDLES]).validates(certificates::attest),
     plugin("CertificateSubjectRestriction", REQUESTS).validates(certificates::restrict),
     plugin("DefaultIngressClass", &[BuiltIn("networking.k8s.io", "ingresses")]).mutates(classes::of_ingress),
+    plugin(services::NAME, &[BuiltIn::SERVICES]).validates(services::check),
     plugin("PodTopologyLabels", &[BuiltIn::PODS, BuiltIn("", "bindings")]).mutates(nodes::copy_topology),
     plugin("NodeDeclaredFeatureValidator", PODS).validates(nodes::check_features),
     plugin("PodResizeValidator", PODS).validates(nodes::check_resize),
