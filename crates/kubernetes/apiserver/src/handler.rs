@@ -175,7 +175,7 @@ async fn serve(
         check_for_remote(&target, &parts.method)?;
         let _seat = api.seat(class, None, &query, (0, is_watch)).await?;
         let original = Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) };
-        let passed = passed_on::to_remote(engine, &remote, &user, original);
+        let passed = passed_on::to_remote(engine, &remote, &user, &query, original);
         return timeout(time_of(&query, engine.settings.request_timeout)?, passed)
             .await
             .unwrap_or_else(|_| Err(Status::timeout()));

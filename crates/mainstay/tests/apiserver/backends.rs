@@ -276,6 +276,8 @@ fn an_aggregated_server_gets_the_path_that_was_authorized() {
     }
     assert_eq!(status("/apis/remote.example/v1/proxy/namespaces/default/things/hidden"), 403);
     assert!(!remote.has_seen("hidden"));
+    assert_eq!(status(&format!("{THINGS}?fieldSelector=metadata.name=a,b=;%zz")), 200);
+    assert!(remote.has_seen("?fieldSelector=metadata.name%3Da%2Cb%3D%3B%25zz "));
 
     let (_, text) = ask_once(&api, "GET", THINGS, "Audit-ID: trace-1\r\n");
     assert!(text.contains("audit-id: trace-1") && remote.has_seen("trace-1"), "{text}");

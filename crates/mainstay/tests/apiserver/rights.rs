@@ -391,6 +391,25 @@ fn roles_and_bindings_grant_only_what_their_author_may() {
 }
 
 #[test]
+fn an_aggregation_rule_needs_all_rights_or_escalate() {
+    let api = Api::start();
+    let selectors = json!([{"matchLabels": {"a": "b"}}]);
+    let role = json!({"metadata": {"name": "all"}, "aggregationRule": {"clusterRoleSelectors": selectors}});
+    let all_paths = json!({"verbs": ["*"], "nonResourceURLs": ["*"]});
+    for (name, first, last) in [
+        ("owner", rule("*", "other.example", "*"), rule("escalate", RBAC, "clusterroles")),
+        ("administrator", all_paths, rule("*", "*", "*")),
+    ] {
+        let caller = Caller::new(&api, name);
+        caller.grant(CLUSTER, &rule("create", RBAC, "clusterroles"));
+        caller.grant(CLUSTER, &first);
+        assert_refused(caller.tries(&group(RBAC, "clusterroles"), &role), 403, "to use the aggregationRule");
+        caller.grant(CLUSTER, &last);
+        assert_done(caller.tries(&group(RBAC, "clusterroles"), &role));
+    }
+}
+
+#[test]
 fn an_update_that_creates_needs_the_right_to_create() {
     let api = Api::start();
     let caller = Caller::new(&api, "u");

@@ -18,9 +18,10 @@ use crate::{
     aggregated::{Remote, name_user},
     engine::{self, Engine},
     proxy::{
-        self, Backend, Failure,
+        self, Backend, Failure, escaped,
         links::{Links, PAGE_BYTES_MAX},
     },
+    query::Query,
     request::Target,
     status::{Named, Result, Status},
 };
@@ -202,9 +203,10 @@ pub(super) async fn to_remote(
     engine: &Engine,
     remote: &Remote,
     user: &User,
+    query: &Query,
     original: Original<'_>,
 ) -> Result<Answer> {
-    let path = original.parts.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+    let path = with_query(original.parts.uri.path(), query);
     let Some(backend) = remote.is_available().then(|| remote.backend(&engine.cluster, path).ok()).flatten()
     else {
         return Ok(Answer::error(StatusCode::SERVICE_UNAVAILABLE, "service unavailable"));
@@ -219,6 +221,14 @@ pub(super) async fn to_remote(
             Ok(Answer::error(StatusCode::SERVICE_UNAVAILABLE, &failure.to_string()))
         }
     }
+}
+
+/// Writes the query as it was decoded and authorized. A server in Go would drop a pair with a semicolon or an invalid
+/// escape, and so turn a watch into a list, or a list of one name into a list of all.
+fn with_query(path: &str, query: &Query) -> String {
+    let pairs: Vec<String> =
+        query.pairs().map(|(name, value)| format!("{}={}", escaped(name), escaped(value))).collect();
+    if pairs.is_empty() { path.to_owned() } else { format!("{path}?{}", pairs.join("&")) }
 }
 
 #[cfg(test)]
