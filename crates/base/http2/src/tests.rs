@@ -481,3 +481,14 @@ fn a_blocked_connection_waits_for_no_head() {
     client.read();
     assert_eq!(client.0.unfinished_head(), Some(1));
 }
+
+#[test]
+fn unread_resets_stop_the_reading() {
+    let mut client = Client::new(LIMITS);
+    let blocking = (1..1 << 20).step_by(2).find(|stream| {
+        client.send(frame::HEADERS, frame::END_HEADERS | frame::END_STREAM, *stream, b"\x83");
+        client.0.is_blocked()
+    });
+    assert_eq!(client.read().pop(), Some(reset(blocking.unwrap(), Code::PROTOCOL_ERROR)));
+    assert!(!client.0.is_blocked());
+}

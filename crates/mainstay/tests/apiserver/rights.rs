@@ -431,6 +431,21 @@ fn an_update_that_creates_needs_the_right_to_create() {
     assert_done(write("PUT", "/status?"));
 }
 
+#[test]
+fn deleting_an_unreadable_object_needs_its_own_right() {
+    let api = Api::start();
+    api.etcdctl(&["put", "/registry/configmaps/default/m", "damaged"]);
+    let caller = Caller::new(&api, "u");
+    let path = format!("{DEFAULT}/configmaps/m?ignoreStoreReadErrorWithClusterBreakingPotential=true");
+    let verb = "unsafe-delete-ignore-read-errors";
+    caller.grant("default", &rule("delete", "", "configmaps"));
+    caller.grant("default", &only("other", rule(verb, "", "configmaps")));
+    assert_refused(caller.asks("DELETE", &path, &Value::Null), 403, verb);
+    caller.grant("default", &only("m", rule(verb, "", "configmaps")));
+    assert_done(caller.asks("DELETE", &path, &Value::Null));
+    assert_eq!(api.get(&format!("{DEFAULT}/configmaps/m")).0, 404);
+}
+
 /// Asks who the user is, with a token and headers of impersonation.
 fn who_am_i(api: &Api, token: &str, headers: &str) -> (u16, Value) {
     let headers = format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\n{headers}");
