@@ -12,9 +12,6 @@ use serde_json::Value;
 
 use super::{Call, commit, update::check_precondition};
 
-/// Maximum number of attempts to update a pod when other writes conflict.
-const TRIES: usize = 20;
-
 /// Assigns the pod named in a valid binding. The binding was sent to the pod's `binding` subresource, or to `bindings`.
 pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
     let (binding, catalog) = (Binding::of(binding), call.engine.registry.catalog());
@@ -22,7 +19,8 @@ pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
     let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
     let target = Target { name: name.to_owned(), ..call.target.clone() };
     let call = &Call::new(call.engine, pods, &target, call.query, call.user, "")?;
-    for _ in 0..TRIES {
+    // Each conflict means that another write has succeeded. The timeout of the write ends the attempts.
+    loop {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
         // The binding applies to the pod that the scheduler saw, not to a later pod with the same name.
         check_precondition(call, "UID", sent.uid().get(), meta(&old).uid().get())?;
@@ -45,7 +43,6 @@ pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
             return Ok(());
         }
     }
-    Err(Status::stale(call.named(), name))
 }
 
 fn obstacle(pod: &Value) -> Option<String> {

@@ -15,9 +15,8 @@ use super::{
     pipeline, revision_of, subresources,
 };
 
-/// Maximum number of attempts. A create is retried if its generated name is taken, or if the namespace, quotas or
-/// allocations have changed.
-const TRIES: usize = 16;
+/// Maximum number of generated names that are tried.
+const NAMES_MAX: usize = 16;
 
 /// Creates an object from what a client has sent.
 pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
@@ -41,8 +40,9 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
     let strategy = call.strategy()?;
     pipeline::mutate(call, &strategy, &mut object, None).await?;
     let prefix = meta(&object).generate_name().opt().filter(|_| meta(&object).name().is_empty());
-    let (mut reads, mut failure) = (Reads::Cache, None);
-    for _ in 0..TRIES {
+    let mut reads = Reads::Cache;
+    let mut names = 1;
+    loop {
         let mut attempt = object.clone();
         if let Some(prefix) = prefix {
             meta_mut(&mut attempt).name().set(&generated(prefix)?);
@@ -58,16 +58,13 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
         }
         match pipeline::store(call, &strategy, attempt, None, reads).await? {
             Stored::Written(object) => return Ok(object),
-            Stored::Changed if prefix.is_some() => {
-                failure = Some(Status::already_exists(call.named(), &name));
-            }
+            Stored::Changed if prefix.is_some() && names < NAMES_MAX => names += 1,
             Stored::Changed => return Err(already_exists(call, &name).await),
-            Stored::Outdated => (reads, failure) = (Reads::Store, None),
+            // Another write has changed the namespace, a quota or the allocations. That is no error for the client, so
+            // only the timeout ends these attempts.
+            Stored::Outdated => reads = Reads::Store,
         }
     }
-    Err(failure.unwrap_or_else(|| {
-        Status::unavailable("the objects that this one depends on keep changing: try again")
-    }))
 }
 
 async fn already_exists(call: &Call<'_>, name: &str) -> Status {
