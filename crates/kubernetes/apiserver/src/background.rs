@@ -47,7 +47,7 @@ const REFUSALS_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) async fn run(engine: &Arc<Engine>) {
     let own = Arc::clone(engine);
     let job = async move || {
-        maintain(own).await;
+        Box::pin(maintain(own)).await;
         Ok(())
     };
     // A panic was already reported by its thread.
@@ -58,20 +58,26 @@ pub(crate) async fn run(engine: &Arc<Engine>) {
 async fn maintain(engine: Arc<Engine>) {
     let mut rules = Rules::new(&engine);
     let apis_changed = rules.apis_changed.subscribe();
+    // These tasks write objects, so they may have to compile and evaluate policies. A revocation must not wait for that.
+    let own = Arc::clone(&engine);
+    let others = async move || {
+        Box::pin(start_and_control(&own)).await;
+        Ok(())
+    };
     tokio::select! {
         () = rules.follow() => {}
         () = apis::run(&engine, apis_changed) => {}
-        () = start_and_control(&engine) => {}
+        _ = engine.workers.run_beside(others) => {}
     }
 }
 
 /// Creates the system objects, and then runs the controllers.
 async fn start_and_control(engine: &Arc<Engine>) {
-    let is_ready = begin(engine).await;
-    // The controllers run on a separate thread, so that their work does not delay updates to RBAC roles and CRDs.
+    let is_ready = Box::pin(begin(engine)).await;
+    // The controllers run on a separate thread, so that their work does not delay the other tasks.
     let own = Arc::clone(engine);
     let controllers = async move || {
-        controllers::run(&own).await;
+        Box::pin(controllers::run(&own)).await;
         Ok(())
     };
     // Creating the system objects may fail because of an admission policy or webhook. RBAC changes must take effect
@@ -80,20 +86,21 @@ async fn start_and_control(engine: &Arc<Engine>) {
         let mut is_ready = is_ready;
         while !is_ready {
             tokio::time::sleep(PAUSE).await;
-            is_ready = begin(engine).await;
+            is_ready = Box::pin(begin(engine)).await;
         }
         std::future::pending::<()>().await;
     };
+    // Futures that write objects are boxed. They are large, and would be copied into the stack frame of each caller.
     tokio::select! {
         () = retry => {}
         _ = engine.workers.run(0, controllers) => {}
         () = compaction::run(engine) => {}
-        () = endpoints::run(engine) => {}
-        () = announcements::run(engine) => {}
-        () = availability::run(engine) => {}
-        () = registration::run(engine) => {}
-        () = legacy_tokens::run(engine) => {}
-        () = flows::run(engine) => {}
+        () = Box::pin(endpoints::run(engine)) => {}
+        () = Box::pin(announcements::run(engine)) => {}
+        () = Box::pin(availability::run(engine)) => {}
+        () = Box::pin(registration::run(engine)) => {}
+        () = Box::pin(legacy_tokens::run(engine)) => {}
+        () = Box::pin(flows::run(engine)) => {}
         () = index_nodes(engine) => {}
         () = forget_refusals(engine) => {}
         () = loss_of_other_store(engine) => {}
@@ -170,11 +177,9 @@ async fn begin(engine: &Arc<Engine>) -> bool {
         engine.readiness.fail_start(status.message);
         return false;
     }
-    // The roles that were just written must apply to the first request.
+    // The roles and flow schemas that were just written must apply to the first request.
     if engine.store.cache.latest().await.is_ok() {
-        // `Rules` reports an unreadable role.
-        let _ = engine.index_roles();
-        flows::refresh(engine);
+        engine.readiness.wait_for_rules(rules::last_change(engine)).await;
     }
     engine.readiness.begin();
     true

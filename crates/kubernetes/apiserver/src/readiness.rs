@@ -74,7 +74,13 @@ impl Readiness {
 
     /// Marks roles and other rules up to a revision as in effect.
     pub(crate) fn enforce(&self, revision: Revision) {
-        self.applied.send_replace(revision);
+        self.applied.send_modify(|applied| *applied = revision.max(*applied));
+    }
+
+    /// Waits until roles and other rules up to a revision are in effect.
+    pub(crate) async fn wait_for_rules(&self, revision: Revision) {
+        // The sender is a field of `self`, so the wait cannot fail.
+        let _ = self.applied.subscribe().wait_for(|applied| *applied >= revision).await;
     }
 
     /// Waits until a written definition, role or policy is in effect, so that the next request of the client can rely on it.

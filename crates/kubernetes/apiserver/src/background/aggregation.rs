@@ -13,6 +13,7 @@ use super::{
     system::{self, itself},
 };
 use crate::{
+    catalog::Resource,
     engine::{Call, Engine},
     query::Query,
     status::{Result, Status},
@@ -22,12 +23,17 @@ const MANAGER: &str = "clusterrole-aggregation-controller";
 
 /// Updates the aggregated roles that are out of date. A failed write does not block the other roles.
 pub(super) async fn run(engine: &Engine) -> Result<()> {
-    // Without the rules of an unreadable role, this would revoke rights on all servers.
-    engine.index_roles()?;
+    let catalog = engine.registry.catalog();
+    let resource = catalog.resource(RbacKind::GROUP, "v1", RbacKind::ClusterRole.plural());
+    let resource = resource.ok_or_else(Status::unknown_path)?;
+    if engine.index_roles().is_err() {
+        // Without the rules of an unreadable cluster role, this would revoke rights on all servers.
+        super::all(engine, resource, "")?;
+    }
     let (rbac, mut result) = (&engine.access.authorizers.rbac, Ok(()));
     let outdated = rbac.aggregation().outdated();
     for role in outdated {
-        match update(engine, &role.name, &role.members).await {
+        match update(engine, resource, &role.name, &role.members).await {
             Ok(()) => rbac.aggregation().settle(&role),
             Err(status) => result = Err(status),
         }
@@ -35,10 +41,7 @@ pub(super) async fn run(engine: &Engine) -> Result<()> {
     result
 }
 
-async fn update(engine: &Engine, name: &str, members: &[String]) -> Result<()> {
-    let catalog = engine.registry.catalog();
-    let resource = catalog.resource(RbacKind::GROUP, "v1", RbacKind::ClusterRole.plural());
-    let resource = resource.ok_or_else(Status::unknown_path)?;
+async fn update(engine: &Engine, resource: &Resource, name: &str, members: &[String]) -> Result<()> {
     let state = engine.store.cache.any();
     let Some(entry) = state.get(engine.store.key(&resource.storage, "", name)) else { return Ok(()) };
     let stored = codec::load(resource, raw(entry))?;

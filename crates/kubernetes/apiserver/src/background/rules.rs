@@ -43,6 +43,14 @@ const RULES: [(&str, &str); 17] = [
     ("storage.k8s.io", "storageclasses"),
 ];
 
+/// The revision of the last change to a role, a binding or another rule.
+pub(super) fn last_change(engine: &Engine) -> Revision {
+    let catalog = engine.registry.catalog();
+    let all = RbacKind::ALL.map(|kind| (RbacKind::GROUP, kind.plural())).into_iter().chain(RULES);
+    let resources = all.filter_map(|(group, plural)| catalog.resource(group, "v1", plural));
+    resources.map(|resource| engine.cluster.objects(resource).last_change()).max().unwrap_or_default()
+}
+
 /// What a change to a resource affects.
 enum Effect {
     Apis,
@@ -111,7 +119,6 @@ impl<'e> Rules<'e> {
                     let state;
                     (state, self.changes) = self.engine.store.cache.follow(&BUSY);
                     self.refresh_all(state.revision());
-                    self.engine.readiness.enforce(state.revision());
                 }
                 Err(error) => {
                     return log!(Error, "the connection to the store is lost", "error" => error.to_string());
@@ -134,6 +141,7 @@ impl<'e> Rules<'e> {
     fn refresh_all(&mut self, revision: Revision) {
         self.flows_applied = Revision(-1);
         self.refresh(revision, |_| true);
+        self.engine.readiness.enforce(revision);
     }
 
     /// Reads the resources whose key prefixes are affected by the changes up to a revision.
