@@ -26,6 +26,7 @@ pub struct Cluster {
     /// A free URL for each initial member, which replaces [`OWN_URL`] in its flags.
     own: Vec<String>,
     extra: Vec<String>,
+    environment: Vec<(&'static str, String)>,
     /// The sockets that reserve the ports.
     held: Vec<TcpSocket>,
 }
@@ -39,6 +40,14 @@ impl Cluster {
     /// # Panics
     /// Panics if that fails.
     pub fn start(size: usize, extra: &[&str]) -> Cluster {
+        Cluster::start_with(size, extra, &[])
+    }
+
+    /// Like [`Cluster::start`], with environment variables.
+    ///
+    /// # Panics
+    /// Panics if that fails.
+    pub fn start_with(size: usize, extra: &[&str], environment: &[(&'static str, String)]) -> Cluster {
         let (held, mut urls): (Vec<_>, Vec<_>) = (0..2 * size).map(|_| hold()).unzip();
         let own = urls.split_off(size);
         let mut cluster = Cluster {
@@ -48,6 +57,7 @@ impl Cluster {
             entries: urls.iter().enumerate().map(|(n, url)| format!("m{n}={url}")).collect(),
             own,
             extra: extra.iter().map(|flag| (*flag).to_owned()).collect(),
+            environment: environment.to_vec(),
             held,
         };
         for url in urls {
@@ -61,7 +71,7 @@ impl Cluster {
 
     fn add_process(&mut self, peer: &str, state: &str) {
         let flags = self.flags_of(self.members.len(), peer, state);
-        self.members.push(launch(self.data(self.members.len()), &flags));
+        self.members.push(self.launch(self.members.len(), &flags));
         self.flags.push(flags);
     }
 
@@ -86,6 +96,13 @@ impl Cluster {
         &self.entries
     }
 
+    fn launch(&self, n: usize, flags: &[String]) -> Server {
+        let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+        let environment: Vec<_> =
+            self.environment.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        Server::launch(TempDir::new().expect("a directory"), self.data(n), &flags, &environment)
+    }
+
     fn data(&self, n: usize) -> PathBuf {
         self.dir.path().join(format!("m{n}"))
     }
@@ -108,7 +125,7 @@ impl Cluster {
 
     /// Restarts the stopped member at a position, without waiting for it.
     pub fn launch_again(&mut self, n: usize) {
-        self.members[n] = launch(self.data(n), &self.flags[n]);
+        self.members[n] = self.launch(n, &self.flags[n]);
     }
 
     /// Restarts the stopped member at a position.
@@ -173,11 +190,6 @@ impl Cluster {
 fn status(client: &Client) -> (u64, u64) {
     let status = client.ok(StatusRequest {});
     (status.header.expect("replies have headers").member_id, status.leader)
-}
-
-fn launch(data: PathBuf, flags: &[String]) -> Server {
-    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    Server::launch(TempDir::new().expect("a directory"), data, &flags, &[])
 }
 
 /// Binds a free port without listening on it, and returns its URL. While the socket exists, only servers with

@@ -16,3 +16,4 @@ mod replace;
 #[path = "../../../crates/server/node/tests/support/mod.rs"]
 mod support;
 mod tls;
+mod uptime;
