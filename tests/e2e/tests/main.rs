@@ -7,6 +7,7 @@ mod chain;
 mod client;
 mod contract;
 mod crash;
+mod lanes;
 mod layers;
 mod library;
 mod named_tests;
