@@ -178,6 +178,13 @@ impl<T> Connection<T> {
         self.output().len() >= OUT_MAX
     }
 
+    /// The bytes that wait in this connection: an unfinished header block, unread bodies, and unwritten output.
+    pub fn buffered(&self) -> usize {
+        let shared = self.reader.shared.borrow();
+        let block = self.reader.block.as_ref().map_or(0, |block| block.bytes.len());
+        block + shared.unread() + shared.output.len()
+    }
+
     /// Wakes replies that wait for send capacity. Must be called after output was written and after replies have ended.
     pub fn make_room(&mut self) {
         self.reader.shared.borrow_mut().wake_waiting();

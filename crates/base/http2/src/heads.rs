@@ -16,6 +16,8 @@ use crate::hpack::{Decoder, Field, Malformed, Outline, TIMEOUT};
 const KNOWN_MAX: usize = 8;
 /// Maximum length of a cached header block, in bytes.
 const KNOWN_LEN_MAX: usize = 256;
+/// Maximum number of fields, whatever their size. A `HeaderMap` panics when it gets too many.
+const FIELDS_MAX: usize = 5000;
 
 /// The head of a request. Requests with identical heads on a connection may share one instance.
 #[derive(Debug)]
@@ -105,14 +107,16 @@ impl<T> Heads<T> {
         }
         let mut draft = Draft::default();
         let mut size = 0;
+        let mut count = 0;
         let bytes_max = self.bytes_max;
         self.decoder.read(block, |field| {
             size += field.size();
-            if size <= bytes_max {
+            count += 1;
+            if size <= bytes_max && count <= FIELDS_MAX {
                 draft.take(field);
             }
         })?;
-        if size > bytes_max {
+        if size > bytes_max || count > FIELDS_MAX {
             return Err(Refusal::TooLarge);
         }
         let timeout = draft.timeout.take();
@@ -245,6 +249,17 @@ mod tests {
 
     fn read(more: &[(&str, &str)]) -> Result<Rc<Head<()>>, Refusal> {
         Heads::new(1000).read(&block(&[&POST, more].concat())).map(|(head, _)| head)
+    }
+
+    #[test]
+    fn the_number_of_fields_is_limited() {
+        let names: Vec<String> = (0..30_000).map(|number| format!("x{number}")).collect();
+        let read = |count: usize| {
+            let more = names[..count].iter().map(|name| (name.as_str(), ""));
+            let fields: Vec<(&str, &str)> = POST.into_iter().chain(more).collect();
+            Heads::<()>::new(2 << 20).read(&block(&fields)).map(drop)
+        };
+        assert_eq!((read(FIELDS_MAX - POST.len()), read(names.len())), (Ok(()), Err(Refusal::TooLarge)));
     }
 
     #[test]

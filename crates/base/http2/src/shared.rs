@@ -150,6 +150,12 @@ impl Shared {
         self.give_back(len);
     }
 
+    /// The bytes of request bodies that have arrived, and that their handlers have not released.
+    pub(crate) fn unread(&self) -> usize {
+        let unread = i64::from(self.limits.connection_window) - self.window - i64::from(self.owed);
+        usize::try_from(unread).unwrap_or(0)
+    }
+
     /// Returns bytes to the window of the connection.
     fn give_back(&mut self, len: u32) {
         self.owed += len;

@@ -182,6 +182,7 @@ impl Config {
                 reader_patience: limits.reader_patience,
                 sender_patience: limits.sender_patience,
                 peer_write_timeout: limits.peer_write_timeout,
+                ..serve::Limits::default()
             },
             threads: self.network_threads,
             stack_bytes: proto::STACK_BYTES,

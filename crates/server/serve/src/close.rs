@@ -20,6 +20,11 @@ pub(crate) async fn end<T>(thread: &Thread, peer: &Peer, mut link: Link<T>, verd
     if let Some(text) = goaway_text(verdict) {
         link.frames.send_away(http2::Code::ENHANCE_YOUR_CALM, text);
     }
+    if verdict == Verdict::Evicted {
+        // The memory is needed now, so the reason is sent only if the socket takes it at once.
+        let _ = poll_fn(|cx| std::task::Poll::Ready(link.poll_drain(cx))).await;
+        return;
+    }
     if verdict == Verdict::Closed {
         // The connection ends in any case, so errors and timeouts are ignored.
         let _ = timeout(FAREWELL_TIMEOUT, poll_fn(|cx| link.poll_drain(cx))).await;
@@ -71,6 +76,7 @@ fn goaway_text(verdict: Verdict) -> Option<&'static str> {
         Verdict::Closed | Verdict::Left | Verdict::Broken => None,
         // gRPC clients know this text, and ping less often afterwards.
         Verdict::TooManyPings => Some("too_many_pings"),
+        Verdict::Evicted => Some("the server is short of memory, and this connection has stalled"),
         Verdict::Flood => Some("too many control frames"),
     }
 }

@@ -148,6 +148,10 @@ pub struct Limits {
     pub connections_max: usize,
     /// Total size of the headers of one request, in bytes.
     pub header_bytes_max: u32,
+    /// Number of headers of an HTTP/1.1 request. `None` for 100, which need no allocation.
+    pub http1_headers_max: Option<usize>,
+    /// Memory in the buffers of each thread's connections, in bytes. Beyond it, stalled connections are closed.
+    pub buffer_bytes_max: Option<usize>,
     /// Longest message of a gRPC call, in bytes, before and after decompression.
     pub message_bytes_max: usize,
     /// Memory for requests, replies and open calls together, over all connections, in bytes.
@@ -169,6 +173,8 @@ impl Default for Limits {
             streams_max: u32::MAX,
             connections_max: usize::MAX >> 4,
             header_bytes_max: 64 << 10,
+            http1_headers_max: None,
+            buffer_bytes_max: None,
             message_bytes_max: 2 << 20,
             bytes_in_flight_max: 512 << 20,
             reader_patience: Duration::from_secs(60),

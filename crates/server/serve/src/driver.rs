@@ -9,6 +9,7 @@ use std::{
 use tokio::time::Instant;
 
 use crate::{
+    buffers::Buffered,
     calls::{Calls, Seat},
     frame_police::FramePolice,
     header_patience::HeaderPatience,
@@ -31,6 +32,8 @@ pub(crate) enum Verdict {
     Flood,
     /// The client has violated the protocol, and has been informed.
     Broken,
+    /// Other connections need the memory in its buffers.
+    Evicted,
 }
 
 impl From<Ended> for Verdict {
@@ -57,6 +60,7 @@ pub(crate) struct Driver<T, S, F> {
     heartbeat: Heartbeat,
     probe_timer: ProbeTimer,
     header_patience: HeaderPatience,
+    buffered: Option<Buffered>,
     phases: Phases,
     /// Set after a long read, to let other connections run.
     pause: Option<Pause>,
@@ -88,6 +92,7 @@ where
             heartbeat: Heartbeat::new(keepalive),
             probe_timer: ProbeTimer::default(),
             header_patience: HeaderPatience::default(),
+            buffered: thread.buffered(),
             phases: Phases::new(thread.phase.clone()),
             thread,
             pause: None,
@@ -135,6 +140,11 @@ where
         self.probe_timer.poll(cx, &mut self.link.frames, self.thread.now());
         if let Poll::Ready(Err(_)) = self.link.poll_drain(cx) {
             return Poll::Ready(Verdict::Closed);
+        }
+        if let Some(buffered) = &mut self.buffered
+            && buffered.update(cx, self.link.frames.buffered()).is_err()
+        {
+            return Poll::Ready(Verdict::Evicted);
         }
         self.link.frames.make_room();
         if self.link.frames.is_over() && self.link.frames.output().is_empty() {

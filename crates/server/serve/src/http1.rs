@@ -33,20 +33,25 @@ use crate::{
     wire::Rewound,
 };
 
-/// Timeout from the first byte of a request to the end of its headers, which occupy up to
-/// [`HEADER_BYTES_MAX`]. Scripts may write them line by line; etcd gives them five minutes. Between two
+/// Timeout from the first byte of a request to the end of its headers, which occupy memory.
+/// Scripts may write them line by line; etcd gives them five minutes. Between two
 /// requests there is no timeout, because clients such as Prometheus keep idle connections open.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Total size of the headers of a request, in bytes.
-const HEADER_BYTES_MAX: usize = 64 << 10;
+/// The smallest limit for hyper's buffer, which must hold all headers of a request.
+const BUFFER_BYTES_MIN: usize = 64 << 10;
+/// Hyper enlarges its buffer whenever a read fills it, and keeps it for the life of the connection. Reads are cut to
+/// this size, so that a body does not take a buffer that is meant for the longest headers.
+const READ_BYTES_MAX: usize = 16 << 10;
 
 /// Serves requests until the client or the server ends the connection.
 pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, stream: Rewound) {
     let served = Rc::new(RequestCounts::default());
     let write_patience = (peer.traffic == Traffic::Peer).then_some(thread.limits().peer_write_timeout);
-    let stream = TimedStream::new(stream, HEADER_TIMEOUT, write_patience, Rc::clone(&served));
+    let mut stream = TimedStream::new(stream, HEADER_TIMEOUT, write_patience, Rc::clone(&served));
+    let buffer_bytes = BUFFER_BYTES_MIN.max(thread.limits().header_bytes_max as usize);
+    stream.has_short_reads = buffer_bytes > BUFFER_BYTES_MIN;
     let upgrade = Rc::new(Cell::new(None));
     let patience = thread.limits().reader_patience;
     let service = service_fn(|request: Request<Incoming>| {
@@ -56,23 +61,36 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
             Ok::<_, Infallible>(respond(app, peer, request, serving, &upgrade, patience).await)
         })
     });
-    let mut connection = http1::Builder::new()
-        .header_read_timeout(None)
-        // Writes header names like `Content-Type`, as Go does, because scripts search for that spelling.
-        .title_case_headers(true)
-        .max_buf_size(HEADER_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), service);
+    let mut buffered = thread.buffered();
+    let mut builder = http1::Builder::new();
+    // Writes header names like `Content-Type`, as Go does, because scripts search for that spelling.
+    builder.header_read_timeout(None).title_case_headers(true).max_buf_size(buffer_bytes);
+    if let Some(count) = thread.limits().http1_headers_max {
+        builder.max_headers(count);
+    }
+    if buffered.is_some() {
+        // Otherwise hyper copies answers into a buffer of its own, which nothing accounts for.
+        builder.writev(true);
+    }
+    let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut phase = thread.phase.clone();
     let mut draining = false;
     loop {
         tokio::select! {
-            done = poll_fn(|cx| match connection.poll_without_shutdown(cx) {
-                Poll::Pending if served.direct_head.get() == DirectHead::Sent => Poll::Ready(Ok(())),
-                done => done,
-            }) => match done {
-                Ok(()) => break,
+            is_open = poll_fn(|cx| {
+                let polled = connection.poll_without_shutdown(cx);
+                let head_bytes = served.longest_head.get();
+                if buffered.as_mut().is_some_and(|buffered| buffered.update(cx, head_bytes).is_err()) {
+                    return Poll::Ready(false);
+                }
+                match polled {
+                    Poll::Pending if served.direct_head.get() == DirectHead::Sent => Poll::Ready(true),
+                    polled => polled.map(|done| done.is_ok()),
+                }
+            }) => match is_open {
+                true => break,
                 // Nothing can be sent to the client after an error.
-                Err(_) => return,
+                false => return,
             },
             // An error means that the server has stopped.
             _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => {
@@ -151,6 +169,8 @@ struct RequestCounts {
     /// The write timeout, while there is one ([`crate::Answer::in_time`]).
     patience: Cell<Option<Duration>>,
     direct_head: Cell<DirectHead>,
+    /// The most bytes that were read for the head of one request. The read buffer keeps that size.
+    longest_head: Cell<usize>,
 }
 
 /// Whether the head of a direct answer is buffered or sent. Hyper flushes the stream only after it has
@@ -210,6 +230,10 @@ struct TimedStream {
     served: Rc<RequestCounts>,
     /// The number of requests at the last read.
     seen: u64,
+    /// The bytes that were read for the head of the next request.
+    head_bytes: usize,
+    /// Whether reads are cut to [`READ_BYTES_MAX`].
+    has_short_reads: bool,
 }
 
 impl TimedStream {
@@ -219,7 +243,30 @@ impl TimedStream {
         write_patience: Option<Duration>,
         served: Rc<RequestCounts>,
     ) -> TimedStream {
-        TimedStream { stream, patience, write_patience, timer: None, write_timer: None, served, seen: 0 }
+        TimedStream {
+            stream,
+            patience,
+            write_patience,
+            timer: None,
+            write_timer: None,
+            served,
+            seen: 0,
+            head_bytes: 0,
+            has_short_reads: false,
+        }
+    }
+
+    /// Reads from the stream, and returns the number of bytes.
+    fn read_some(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
+        if !self.has_short_reads || buf.remaining() <= READ_BYTES_MAX {
+            let before = buf.filled().len();
+            return Pin::new(&mut self.stream).poll_read(cx, buf).map_ok(|()| buf.filled().len() - before);
+        }
+        let mut part = ReadBuf::new(buf.initialize_unfilled_to(READ_BYTES_MAX));
+        let polled = Pin::new(&mut self.stream).poll_read(cx, &mut part);
+        let len = part.filled().len();
+        buf.advance(len);
+        polled.map_ok(|()| len)
     }
 
     /// Returns the result of a write, or an error when the write timeout has passed.
@@ -247,13 +294,16 @@ impl AsyncRead for TimedStream {
         if self.seen != served || is_body {
             self.seen = served;
             self.timer = None;
+            self.head_bytes = 0;
         }
-        if let Poll::Ready(result) = Pin::new(&mut self.stream).poll_read(cx, buf) {
+        if let Poll::Ready(result) = self.read_some(cx, buf) {
             if !is_body {
+                self.head_bytes += *result.as_ref().unwrap_or(&0);
+                self.served.longest_head.set(self.served.longest_head.get().max(self.head_bytes));
                 let patience = self.patience;
                 self.timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + patience)));
             }
-            return Poll::Ready(result);
+            return Poll::Ready(result.map(drop));
         }
         match &mut self.timer {
             Some(timer) => timer.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into())),
@@ -265,6 +315,15 @@ impl AsyncRead for TimedStream {
 impl AsyncWrite for TimedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
+        self.timed(cx, written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.timed(cx, written)
     }
 

@@ -35,6 +35,7 @@
 mod acceptor;
 mod app;
 pub mod budget;
+mod buffers;
 mod calls;
 mod close;
 mod config;

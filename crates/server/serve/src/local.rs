@@ -42,6 +42,7 @@ impl<A: App> Local<A> {
                 offenders: Offenders::default(),
             }),
             buffer: read_buffer(),
+            buffers: Rc::default(),
             detached,
             clock: Clock::default(),
             handshakes: tokio::sync::Semaphore::new(TURN_HANDSHAKES),

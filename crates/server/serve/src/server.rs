@@ -227,6 +227,7 @@ impl NetworkThread {
             phase: shared.phase.clone(),
             common: Arc::clone(&shared.common),
             buffer: read_buffer(),
+            buffers: Rc::default(),
             clock: Clock::default(),
             handshakes: Semaphore::new(TURN_HANDSHAKES),
             detached: detached_sender,

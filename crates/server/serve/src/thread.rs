@@ -16,6 +16,7 @@ use tokio::{
 
 use crate::{
     budget::Share,
+    buffers::{Buffered, Buffers},
     config::{Keepalive, Limits, Notice},
     offenders::Offenders,
     pause::Pause,
@@ -65,6 +66,7 @@ pub struct Thread {
     pub(crate) common: Arc<Common>,
     /// The read buffer of all connections. It holds data only while a connection is polled.
     pub(crate) buffer: RefCell<Vec<u8>>,
+    pub(crate) buffers: Rc<RefCell<Buffers>>,
     /// Sends detached tasks to the thread's main loop.
     pub(crate) detached: mpsc::UnboundedSender<DetachedTask>,
     pub(crate) clock: Clock,
@@ -157,6 +159,11 @@ impl Thread {
     pub(crate) async fn handshake_turn(&self) {
         let _turn = self.handshakes.acquire().await;
         Pause::take().await;
+    }
+
+    /// The account for the buffers of a new connection. `None` if they are not limited.
+    pub(crate) fn buffered(&self) -> Option<Buffered> {
+        self.limits().buffer_bytes_max.map(|bytes_max| Buffered::new(&self.buffers, bytes_max))
     }
 
     /// The limits that the server was started with.
