@@ -4,18 +4,18 @@ use std::rc::Rc;
 
 use super::{
     authority, formats, links, lists,
-    meter::{Meter, Outcome, Trouble, entries},
-    network, operators,
+    meter::{ELEMENT_LOOKS, Meter, Outcome, Trouble, entries},
+    network, operators, quantities,
     shown::shown,
     strings, times,
     value::Val,
     versions,
 };
-use kube_model::quantity;
+use golang::quote;
 
 /// `space` is the namespace of the function. The receiver of a method is its first argument.
 pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args: &[Val<'v>]) -> Outcome<'v> {
-    meter.pay(args.iter().map(Val::size).sum::<usize>() + authority::looks(name))?;
+    meter.pay(looks(name, args) + authority::looks(name))?;
     let full = space.map_or_else(|| name.to_owned(), |space| format!("{space}.{name}"));
     if let Some(of_format) = space.filter(|space| *space == "format").and_then(|_| formats::named(name)) {
         return Ok(Val::Format(of_format));
@@ -27,12 +27,33 @@ pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args:
         .or_else(|| network::call(&full, args))
         .or_else(|| links::call(&full, args))
         .or_else(|| formats::call(&full, args))
-        .or_else(|| amounts(&full, args))
+        .or_else(|| quantities::call(&full, args))
         .or_else(|| versions::call(&full, args))
         .or_else(|| authority::call(&full, args));
     let made = made.unwrap_or_else(|| Err(operators::no_overload(name)))?;
-    meter.pay(made.size())?;
+    match &made {
+        _ if passes_value(name) => {}
+        Val::List(list) => meter.pay(list.len() * ELEMENT_LOOKS)?,
+        made => meter.pay(made.size())?,
+    }
     Ok(made)
+}
+
+/// How many bytes or elements of its arguments a function reads.
+fn looks(name: &str, args: &[Val<'_>]) -> usize {
+    match (name, args) {
+        _ if passes_value(name) => 0,
+        ("size", [Val::List(_) | Val::Map(_) | Val::Bytes(_)]) => 0,
+        // This is paid before the list is made.
+        ("range", [Val::Int(count)]) => usize::try_from(*count).unwrap_or(0).min(lists::RANGE_MAX),
+        ("startsWith" | "endsWith", [text, part]) => text.size().min(part.size()),
+        _ => args.iter().map(Val::size).sum(),
+    }
+}
+
+/// Whether a function only wraps or unwraps a value, and neither reads nor copies it.
+fn passes_value(name: &str) -> bool {
+    matches!(name, "dyn" | "type" | "of" | "ofNonZeroValue" | "value" | "orValue")
 }
 
 /// Conversions, sizes and optional values.
@@ -56,7 +77,7 @@ fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("bool", [Val::Text(text)]) => match text.as_ref() {
             "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(Val::Bool(true)),
             "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(Val::Bool(false)),
-            _ => Err(format!("type conversion error from string to bool: {text:?}").into()),
+            _ => Err(format!("type conversion error from string to bool: {}", quote(text)).into()),
         },
         ("bytes", [Val::Text(text)]) => Ok(Val::Bytes(Rc::new(text.as_bytes().to_vec()))),
         ("bytes", [Val::Bytes(bytes)]) => Ok(Val::Bytes(Rc::clone(bytes))),
@@ -110,35 +131,4 @@ fn number<'v>(name: &str, value: &Val<'v>) -> Outcome<'v> {
         }
         _ => Err(wrong()),
     }
-}
-
-/// Functions on quantities, such as `500m`.
-fn amounts<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
-    const ONE: i128 = 1_000_000_000;
-    let as_amount = |value: &Val<'_>| match value {
-        Val::Quantity(amount) => Some(*amount),
-        Val::Int(number) => Some(i128::from(*number) * ONE),
-        _ => None,
-    };
-    let read = |text: &str| quantity::billionths(text).filter(|_| text.trim() == text);
-    Some(match (name, args) {
-        ("quantity", [Val::Text(text)]) => read(text).map(Val::Quantity).ok_or_else(|| {
-            "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-                .into()
-        }),
-        ("isQuantity", [Val::Text(text)]) => Ok(Val::Bool(read(text).is_some())),
-        ("sign", [Val::Quantity(amount)]) => Ok(Val::Int(amount.signum() as i64)),
-        ("isInteger", [Val::Quantity(amount)]) => Ok(Val::Bool(amount % ONE == 0)),
-        ("asInteger", [Val::Quantity(amount)]) => match i64::try_from(amount / ONE) {
-            Ok(number) if amount % ONE == 0 => Ok(Val::Int(number)),
-            _ => Err("cannot convert value to integer".into()),
-        },
-        ("asApproximateFloat", [Val::Quantity(amount)]) => Ok(Val::Double(*amount as f64 / ONE as f64)),
-        ("add", [Val::Quantity(a), b]) => Ok(Val::Quantity(a.saturating_add(as_amount(b)?))),
-        ("sub", [Val::Quantity(a), b]) => Ok(Val::Quantity(a.saturating_sub(as_amount(b)?))),
-        ("isGreaterThan", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Bool(a > b)),
-        ("isLessThan", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Bool(a < b)),
-        ("compareTo", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Int(a.cmp(b) as i64)),
-        _ => return None,
-    })
 }

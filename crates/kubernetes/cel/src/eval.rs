@@ -1,9 +1,11 @@
 //! Evaluates expressions.
 
 mod macros;
+mod variables;
 
 use std::rc::Rc;
 
+pub use self::variables::Variables;
 use super::{
     calls,
     meter::{Meter, Outcome, Trouble},
@@ -13,13 +15,33 @@ use super::{
     value::{Map, Val},
 };
 
+/// Maximum nesting depth of the result of an expression. Other expressions can use the result.
+const LEVELS_MAX: usize = 100;
+
 pub(super) struct Run<'v> {
-    /// The variables, innermost scope last.
-    pub(super) names: Vec<(&'v str, Val<'v>)>,
+    /// The names in scope, innermost last.
+    names: Vec<(&'v str, Val<'v>)>,
+    /// How many of the names come from outside of the expression.
+    globals: usize,
     pub(super) meter: Meter,
+    pub(super) variables: Variables<'v>,
 }
 
 impl<'v> Run<'v> {
+    pub(super) fn new(names: &[(&'v str, Val<'v>)], meter: Meter, variables: Variables<'v>) -> Run<'v> {
+        Run { names: names.to_vec(), globals: names.len(), meter, variables }
+    }
+
+    /// Evaluates a whole expression.
+    pub(super) fn result_of(&mut self, root: &'v Node) -> Outcome<'v> {
+        let value = self.eval(root).and_then(|value| match value.fits(LEVELS_MAX) {
+            true => Ok(value),
+            false => Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into()),
+        });
+        // The cost of the last comparison has not been checked yet.
+        self.pay(0).and(value)
+    }
+
     pub(super) fn pay(&mut self, looks: usize) -> Result<(), Trouble> {
         self.meter.pay(looks)
     }
@@ -31,6 +53,14 @@ impl<'v> Run<'v> {
                     self.pay(bytes.len())?;
                 }
                 Ok(constant(literal))
+            }
+            Expr::Name(_) if self.is_variables(node) => self.all_variables(),
+            Expr::Select { of, field, way } if self.is_variables(of) => {
+                self.select_variable(&Val::text(field.as_str()), *way)
+            }
+            Expr::Index { of, at, optional } if self.is_variables(of) => {
+                let key = self.eval(at)?;
+                self.select_variable(&key, if *optional { Access::May } else { Access::Must })
             }
             Expr::Name(name) => {
                 self.pay(0)?;

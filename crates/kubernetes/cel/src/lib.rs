@@ -21,6 +21,7 @@ mod network;
 mod operators;
 mod parser;
 mod patterns;
+mod quantities;
 mod shown;
 pub mod sizes;
 mod strings;
@@ -31,11 +32,12 @@ mod types;
 mod value;
 mod versions;
 
+pub use eval::Variables;
 pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
-pub use patterns::{Pattern, compiled, problem_of_pattern};
+pub use patterns::{Pattern, checked, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
-pub use value::{ANY, Authority, Judge, Val, Verdict};
+pub use value::{ANY, Authority, Judge, Val, Verdict, schema_duration};
 
 use lexer::Fault;
 use serde_json::Value;
@@ -49,9 +51,6 @@ pub const COST_MAX: u64 = 10_000_000;
 
 /// Longest message of a `messageExpression`, in bytes.
 const MESSAGE_MAX: usize = 5 << 10;
-
-/// Maximum nesting depth of the result of an expression. Other expressions can use the result.
-const LEVELS_MAX: usize = 100;
 
 /// A compiled expression.
 #[derive(Clone, Debug, PartialEq)]
@@ -127,28 +126,61 @@ impl Program {
         budget: &mut u64,
         patterns: &mut Patterns,
     ) -> Result<Val<'v>, Trouble> {
+        self.evaluate(names, &mut Variables::default(), budget, patterns)
+    }
+
+    /// Like [`Program::run`], for an expression of a policy. `budget` also pays for the variables that it evaluates.
+    ///
+    /// # Errors
+    /// As for [`Program::run`], and the error of a variable that the expression uses.
+    pub fn run_in_policy<'v>(
+        &'v self,
+        names: &[(&'v str, Val<'v>)],
+        variables: &mut Variables<'v>,
+        budget: &mut u64,
+    ) -> Result<Val<'v>, Trouble> {
+        self.evaluate(names, variables, budget, &mut Patterns::new())
+    }
+
+    fn evaluate<'v>(
+        &'v self,
+        names: &[(&'v str, Val<'v>)],
+        variables: &mut Variables<'v>,
+        budget: &mut u64,
+        patterns: &mut Patterns,
+    ) -> Result<Val<'v>, Trouble> {
         let limit = CALL_COST_MAX.min(*budget);
-        let mut run =
-            eval::Run { names: names.to_vec(), meter: meter::Meter::new(limit, std::mem::take(patterns)) };
-        let value = run.eval(&self.root).and_then(|value| match value.fits(LEVELS_MAX) {
-            true => Ok(value),
-            false => Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into()),
-        });
-        // The cost of the last comparison has not been checked yet.
-        let paid = run.pay(0);
-        *budget -= limit - run.meter.left;
+        variables.budget = *budget;
+        variables.cost_max = CALL_COST_MAX;
+        let meter = meter::Meter::new(limit, std::mem::take(patterns));
+        let mut run = eval::Run::new(names, meter, std::mem::take(variables));
+        let value = run.result_of(&self.root);
+        let left = run.variables.budget.checked_sub(limit - run.meter.left);
+        *budget = left.unwrap_or_default();
         *patterns = run.meter.patterns;
-        paid.and(value)
+        *variables = run.variables;
+        left.ok_or(Trouble::Cost).and(value)
     }
 
     /// Evaluates a `messageExpression`. Returns `None` if the result is not a valid message; the default
     /// message is then used.
     pub fn message<'v>(&'v self, names: &[(&'v str, Val<'v>)], budget: &mut u64) -> Option<String> {
-        let made = self.run(names, budget).ok()?;
-        let text = made.as_text()?.trim();
-        let fits = !text.is_empty() && text.len() <= MESSAGE_MAX && !text.contains('\n');
-        fits.then(|| text.to_owned())
+        message_of(&self.run(names, budget).ok()?)
     }
+}
+
+impl<'v> Variables<'v> {
+    /// Adds a variable with its expression, or with the reason why that cannot be compiled.
+    pub fn add(&mut self, name: &'v str, program: Result<&'v Program, &str>) {
+        self.define(name, program.map(|program| &program.root));
+    }
+}
+
+/// The result of a `messageExpression` as a message. `None` if it is not a valid one.
+pub fn message_of(value: &Val<'_>) -> Option<String> {
+    let text = value.as_text()?.trim();
+    let fits = !text.is_empty() && text.len() <= MESSAGE_MAX && !text.contains('\n');
+    fits.then(|| text.to_owned())
 }
 
 /// The type of the result of an expression.

@@ -1,5 +1,6 @@
 //! URLs.
 
+use golang::quote;
 use golang::url::Url;
 use kube_model::query::{Query, decode};
 
@@ -37,7 +38,8 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             let made = link(text).map(|link| Val::Link(link.into()));
             return Some(made.ok_or_else(|| {
                 format!(
-                    "URL parse error during conversion from string: parse {text:?}: invalid URI for request"
+                    "URL parse error during conversion from string: parse {}: invalid URI for request",
+                    quote(text)
                 )
                 .into()
             }));

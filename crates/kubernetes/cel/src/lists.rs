@@ -10,7 +10,7 @@ use super::{
 };
 
 /// Maximum length of `lists.range`, and maximum depth of `flatten`.
-const RANGE_MAX: usize = 100_000;
+pub(super) const RANGE_MAX: usize = 1_000_000;
 const DEPTH_MAX: i64 = 100;
 
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {

@@ -7,10 +7,12 @@ use super::{
     value::{Entries, Val, compared},
 };
 
-/// Maximum number of compiled regular expressions that are kept.
-const PATTERNS_MAX: usize = 50;
+/// Maximum total size of the compiled regular expressions that are kept, in bytes.
+const PATTERN_BYTES_MAX: usize = 16 << 20;
 /// Number of bytes or elements that can be read for the cost of one step.
 const LOOKS: usize = 10;
+/// What it costs to create an element of a list. This bounds the lists of one expression to two million elements.
+pub(super) const ELEMENT_LOOKS: usize = 5;
 
 /// Why an evaluation has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +80,7 @@ impl Meter {
         }
         self.pay(text.len() * 100)?;
         let regex = Rc::new(compiled(text).map_err(|error| format!("error parsing regexp: {error}"))?);
-        if self.patterns.len() < PATTERNS_MAX {
+        if self.patterns.values().map(|kept| kept.bytes()).sum::<usize>() < PATTERN_BYTES_MAX {
             self.patterns.insert(text.to_owned(), Rc::clone(&regex));
         }
         Ok(regex)

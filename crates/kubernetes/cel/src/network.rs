@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use golang::quote;
+
 use super::{meter::Outcome, value::Val};
 
 fn address(text: &str) -> Option<IpAddr> {
@@ -57,17 +59,19 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         _ => None,
     };
     Some(match (name, args) {
-        ("ip", [Val::Text(text)]) => address(text)
-            .map(Val::Address)
-            .ok_or_else(|| format!("IP Address {text:?} parse error during conversion from string").into()),
+        ("ip", [Val::Text(text)]) => address(text).map(Val::Address).ok_or_else(|| {
+            format!("IP Address {} parse error during conversion from string", quote(text)).into()
+        }),
         ("isIP", [Val::Text(text)]) => Ok(Val::Bool(address(text).is_some())),
         ("ip.isCanonical", [Val::Text(text)]) => match address(text) {
             Some(address) => Ok(Val::Bool(address.to_string() == **text)),
-            None => Err(format!("IP Address {text:?} parse error during conversion from string").into()),
+            None => {
+                Err(format!("IP Address {} parse error during conversion from string", quote(text)).into())
+            }
         },
         ("cidr", [Val::Text(text)]) => {
             network(text).map(|(address, length)| Val::Network(address, length)).ok_or_else(|| {
-                format!("network address parse error during conversion from string: {text:?}").into()
+                format!("network address parse error during conversion from string: {}", quote(text)).into()
             })
         }
         ("isCIDR", [Val::Text(text)]) => Ok(Val::Bool(network(text).is_some())),

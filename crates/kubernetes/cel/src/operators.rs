@@ -3,7 +3,7 @@
 use std::{cmp::Ordering, rc::Rc};
 
 use super::{
-    meter::{Outcome, Trouble},
+    meter::{ELEMENT_LOOKS, Outcome, Trouble},
     syntax::Operator,
     value::Val,
 };
@@ -18,6 +18,7 @@ pub(super) fn no_overload(name: &str) -> Trouble {
 /// How many bytes or elements an operator copies or searches. The cost of comparisons is counted separately.
 pub(super) fn looks(operator: Operator, left: &Val<'_>, right: &Val<'_>) -> usize {
     match operator {
+        Operator::Add if matches!(left, Val::List(_)) => (left.size() + right.size()) * ELEMENT_LOOKS,
         Operator::Add => left.size() + right.size(),
         Operator::In => left.size(),
         _ => 0,

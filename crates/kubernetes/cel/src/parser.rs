@@ -6,13 +6,13 @@ use super::{
     syntax::{Access, Each, Expr, Literal, Node, Operator},
 };
 
-/// Longest expression, in bytes.
+/// Longest expression, in characters.
 const LENGTH_MAX: usize = 100_000;
 /// Maximum nesting depth of an expression.
-const DEPTH_MAX: usize = 100;
+const DEPTH_MAX: usize = 250;
 
 pub(super) fn parse(text: &str) -> Result<Node, Fault> {
-    if text.len() > LENGTH_MAX {
+    if text.chars().count() > LENGTH_MAX {
         return Err(Fault::new(0, format!("expression code point size exceeds limit: {LENGTH_MAX}")));
     }
     let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0 };
@@ -418,6 +418,11 @@ mod tests {
 
     #[test]
     fn invalid_expressions_are_refused() {
+        let thread = std::thread::Builder::new().stack_size(kube_model::object::STACK_BYTES);
+        thread.spawn(refuse_invalid_expressions).unwrap().join().unwrap();
+    }
+
+    fn refuse_invalid_expressions() {
         for wrong in [
             "",
             "1 +",

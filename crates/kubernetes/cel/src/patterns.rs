@@ -6,8 +6,12 @@ use regex::{Regex, RegexBuilder};
 
 use self::alphabet::Alphabet;
 
-/// Maximum size of a compiled regular expression, in bytes.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
+/// The engine reports only whether a compiled pattern fits into a size, so these are tried in turn. In bytes.
+const SIZES: [usize; 5] = [4 << 10, 32 << 10, 256 << 10, 1 << 20, 8 << 20];
+/// A pattern that needs more than the first this many sizes is translated to a smaller alphabet.
+const PLAIN_SIZES: usize = 3;
+/// The memory of a pattern besides its automaton, in bytes.
+const BASE_BYTES: usize = 4 << 10;
 /// The highest repetition count that Go allows.
 const REPEATS_MAX: u64 = 1000;
 
@@ -17,9 +21,16 @@ pub struct Pattern {
     regex: Regex,
     /// Set if `regex` expects input that is translated to this alphabet.
     alphabet: Option<Alphabet>,
+    /// The size into which `regex` fits.
+    size: usize,
 }
 
 impl Pattern {
+    /// An upper estimate of its memory.
+    pub fn bytes(&self) -> usize {
+        BASE_BYTES + self.size
+    }
+
     pub fn is_match(&self, text: &str) -> bool {
         match &self.alphabet {
             Some(alphabet) => self.regex.is_match(&alphabet.spelled(text)),
@@ -47,19 +58,44 @@ impl Pattern {
 /// # Errors
 /// When the pattern is invalid or too large.
 pub fn compiled(pattern: &str) -> Result<Pattern, regex::Error> {
-    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
     let pattern = translated(pattern);
-    match build(&pattern) {
-        Err(error @ regex::Error::CompiledTooBig(_)) => {
-            let (alphabet, smaller) = Alphabet::of(&pattern).ok_or(error)?;
-            Ok(Pattern { regex: build(&smaller)?, alphabet: Some(alphabet) })
-        }
-        built => Ok(Pattern { regex: built?, alphabet: None }),
+    match build(&pattern, &SIZES[..PLAIN_SIZES]) {
+        Err(regex::Error::CompiledTooBig(_)) => match Alphabet::of(&pattern) {
+            Some((alphabet, smaller)) => match build(&smaller, &SIZES) {
+                Ok(built) => Ok(Pattern { alphabet: Some(alphabet), ..built }),
+                // The translation adds groups, which can exceed the limit on nesting.
+                Err(regex::Error::Syntax(_)) => build(&pattern, &SIZES[PLAIN_SIZES..]),
+                Err(error) => Err(error),
+            },
+            None => build(&pattern, &SIZES[PLAIN_SIZES..]),
+        },
+        built => built,
     }
+}
+
+/// Compiles a pattern within the first of the sizes that is large enough.
+fn build(pattern: &str, sizes: &[usize]) -> Result<Pattern, regex::Error> {
+    let mut error = regex::Error::CompiledTooBig(0);
+    for &size in sizes {
+        match RegexBuilder::new(pattern).size_limit(size).build() {
+            Ok(regex) => return Ok(Pattern { regex, alphabet: None, size }),
+            Err(too_big @ regex::Error::CompiledTooBig(_)) => error = too_big,
+            Err(other) => return Err(other),
+        }
+    }
+    Err(error)
 }
 
 /// Why a pattern does not compile, with Go's error message where it is known.
 pub fn problem_of_pattern(pattern: &str) -> Option<String> {
+    checked(pattern).err()
+}
+
+/// Like [`compiled`], for a new pattern: what Go refuses is refused.
+///
+/// # Errors
+/// See [`problem_of_pattern`].
+pub fn checked(pattern: &str) -> Result<Pattern, String> {
     const IN_GO: [(&str, &str); 7] = [
         ("unclosed group", "missing closing )"),
         ("unopened group", "unexpected )"),
@@ -70,12 +106,14 @@ pub fn problem_of_pattern(pattern: &str) -> Option<String> {
         ("character class range", "invalid character class range"),
     ];
     if let Some((why, part)) = only_go_refuses(pattern) {
-        return Some(format!("error parsing regexp: {why}: `{part}`"));
+        return Err(format!("error parsing regexp: {why}: `{part}`"));
     }
-    let why = compiled(pattern).err()?.to_string();
-    let why = why.rsplit("error: ").next().unwrap_or_default();
-    let why = IN_GO.into_iter().find(|(own, _)| why.contains(own)).map_or(why, |(_, in_go)| in_go);
-    Some(format!("error parsing regexp: {why}: `{pattern}`"))
+    compiled(pattern).map_err(|error| {
+        let why = error.to_string();
+        let why = why.rsplit("error: ").next().unwrap_or_default();
+        let why = IN_GO.into_iter().find(|(own, _)| why.contains(own)).map_or(why, |(_, in_go)| in_go);
+        format!("error parsing regexp: {why}: `{pattern}`")
+    })
 }
 
 /// Whether Go can parse a pattern. This is quick, because nothing is compiled.
@@ -291,6 +329,7 @@ mod tests {
         assert!(tag.is_match(&"名".repeat(256)) && !tag.is_match(&"名".repeat(257)));
         let words = compiled(r"(?:\p{Lu}{1,500})?\p{Ll}{2,500}").unwrap();
         assert_eq!(words.find("€Übel, 名 x 𐐀ας", usize::MAX), ["Übel", "𐐀ας"]);
+        assert!(compiled(&"[a-z]{1,1000}-".repeat(30)).is_ok());
         assert!(compiled("((a{1000}){1000}){1000}").is_err());
     }
 

@@ -1,6 +1,7 @@
 //! Values as text, for `string()`, `format` and errors.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use golang::quote;
 use kube_model::clock::Moment;
 
 use super::value::{Val, count, span_text};
@@ -29,7 +30,7 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
             if *number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned()
         }
         Val::Double(number) => number.to_string(),
-        Val::Text(text) if quoted => format!("{text:?}"),
+        Val::Text(text) if quoted => quote(text),
         Val::Text(text) => text.to_string(),
         Val::Bytes(bytes) => STANDARD.encode(&**bytes),
         Val::List(list) => {
@@ -61,7 +62,7 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
             ")".to_owned()
         }
         Val::Optional(None) => "optional.none()".to_owned(),
-        Val::Quantity(amount) => format!("{}", *amount as f64 / 1e9),
+        Val::Quantity(amount) => amount.as_float().to_string(),
         Val::Address(address) => address.to_string(),
         Val::Network(address, length) => format!("{address}/{length}"),
         Val::Link(link) => link.text.clone(),

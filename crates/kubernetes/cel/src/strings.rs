@@ -1,17 +1,19 @@
 //! Functions on strings. Positions are counted in characters, not bytes.
 
 use super::{
-    meter::{Meter, Outcome, Trouble},
+    meter::{ELEMENT_LOOKS, Meter, Outcome, Trouble},
     shown::{LENGTH_MAX, shown},
     value::{Val, count},
 };
 
 /// Maximum number of decimal places in `format`.
 const DIGITS_MAX: usize = 1000;
+/// `findAll` stops after this many matches, which cost more than an expression may.
+const FOUND_MAX: usize = 1 << 20;
 
 pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     if let ("strings.quote", [Val::Text(text)]) = (name, args) {
-        return Some(bounded(format!("{text:?}")));
+        return Some(bounded(literal(text)));
     }
     let (text, rest) = match args {
         [Val::Text(text), rest @ ..] => (text.as_ref(), rest),
@@ -62,11 +64,28 @@ pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Optio
                 [Val::Int(most)] => usize::try_from(*most).unwrap_or(usize::MAX),
                 _ => return None,
             };
-            Some(Ok(Val::list(split(text, by, most))))
+            // The parts are paid for before they are made, since each takes much more memory than its text.
+            let parts = text.matches(by.as_ref()).take(most).count();
+            Some(meter.pay(parts * ELEMENT_LOOKS).map(|()| Val::list(split(text, by, most))))
         }
         ("format", [Val::List(list)]) => Some(format(text, &list.iter().collect::<Vec<_>>())),
         _ => None,
     }
+}
+
+/// Implements `strings.quote`. Unlike Go's `%q`, it escapes only characters that have a short escape.
+fn literal(text: &str) -> String {
+    const ESCAPED: &str = "\u{7}\u{8}\u{c}\n\r\t\u{b}\\\"";
+    const NAMES: &[u8] = b"abfnrtv\\\"";
+    let mut out = String::from('"');
+    for letter in text.chars() {
+        match ESCAPED.find(letter) {
+            Some(index) => out.extend(['\\', char::from(NAMES[index])]),
+            None => out.push(letter),
+        }
+    }
+    out.push('"');
+    out
 }
 
 fn too_long() -> Trouble {
@@ -88,7 +107,11 @@ fn search<'v>(meter: &mut Meter, name: &str, text: &str, pattern: &str, rest: &[
     Ok(match name {
         "matches" => Val::Bool(regex.is_match(text)),
         "find" => Val::text(regex.find(text, 1).concat()),
-        _ => Val::list(regex.find(text, most).into_iter().map(|found| Val::text(found.to_owned())).collect()),
+        _ => {
+            let found = regex.find(text, most.min(FOUND_MAX));
+            meter.pay(found.len() * ELEMENT_LOOKS)?;
+            Val::list(found.into_iter().map(|found| Val::text(found.to_owned())).collect())
+        }
     })
 }
 
@@ -135,12 +158,11 @@ fn part<'v>(name: &str, text: &str, places: &[Val<'v>]) -> Outcome<'v> {
 }
 
 fn index<'v>(name: &str, text: &str, part: &str, rest: &[Val<'v>]) -> Outcome<'v> {
-    let letters: Vec<(usize, char)> = text.char_indices().collect();
-    let byte_of = |at: usize| letters.get(at).map_or(text.len(), |(byte, _)| *byte);
+    let byte_of = |at: usize| text.char_indices().nth(at).map_or(text.len(), |(byte, _)| byte);
     let bound = match rest {
         [] => None,
         [Val::Int(at)] => match usize::try_from(*at) {
-            Ok(at) if at >= letters.len() && !part.is_empty() => return Ok(Val::Int(-1)),
+            Ok(at) if at >= text.chars().count() && !part.is_empty() => return Ok(Val::Int(-1)),
             Ok(at) => Some(at),
             Err(_) => return Err(format!("index out of range: {at}").into()),
         },

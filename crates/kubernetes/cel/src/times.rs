@@ -5,6 +5,7 @@ use super::{
     operators::moved,
     value::{Val, span},
 };
+use golang::quote;
 use kube_model::clock::Moment;
 
 const DAY: i64 = 24 * 60 * 60;
@@ -12,12 +13,12 @@ const DAY: i64 = 24 * 60 * 60;
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     Some(match (name, args) {
         ("duration", [Val::Text(text)]) => {
-            span(text).map(Val::Span).ok_or_else(|| format!("invalid duration {text:?}").into())
+            span(text).map(Val::Span).ok_or_else(|| format!("invalid duration {}", quote(text)).into())
         }
         ("duration", [Val::Span(span)]) => Ok(Val::Span(*span)),
-        ("timestamp", [Val::Text(text)]) => {
-            Moment::parse(text).map(Val::Time).ok_or_else(|| format!("invalid timestamp {text:?}").into())
-        }
+        ("timestamp", [Val::Text(text)]) => Moment::parse(text)
+            .map(Val::Time)
+            .ok_or_else(|| format!("invalid timestamp {}", quote(text)).into()),
         ("timestamp", [Val::Time(time)]) => Ok(Val::Time(*time)),
         ("timestamp", [Val::Int(seconds)]) => moved(Moment { seconds: *seconds, nanos: 0 }, 0),
         (_, [Val::Time(time), rest @ ..]) if name.starts_with("get") => {

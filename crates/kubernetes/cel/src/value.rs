@@ -6,7 +6,10 @@ mod link;
 mod span;
 mod version;
 
-pub use self::authority::{Authority, Judge, Verdict};
+pub use self::{
+    authority::{Authority, Judge, Verdict},
+    span::schema_duration,
+};
 pub(crate) use self::{
     format::Format,
     link::Link,
@@ -19,7 +22,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map as JsonMap, Value};
 
 use super::{names::unescaped, text::Text};
-use kube_model::clock::Moment;
+use kube_model::{clock::Moment, quantity::Exact};
 
 thread_local! {
     /// The cost of comparisons since the budget was last charged, and its limit. Comparisons have their own counter
@@ -66,8 +69,7 @@ pub enum Val<'v> {
     Span(i64),
     Type(&'static str),
     Optional(Option<Rc<Val<'v>>>),
-    /// A quantity in billionths.
-    Quantity(i128),
+    Quantity(Rc<Exact>),
     Address(IpAddr),
     Network(IpAddr, u8),
     Link(Rc<Link>),
@@ -130,7 +132,7 @@ impl<'v> Val<'v> {
             "byte" => STANDARD.decode(text).map_or_else(|_| plain(), |bytes| Val::Bytes(Rc::new(bytes))),
             "date" => Moment::parse(&format!("{text}T00:00:00Z")).map_or_else(plain, Val::Time),
             "date-time" | "datetime" => Moment::parse(text).map_or_else(plain, Val::Time),
-            "duration" => span(text).map_or_else(plain, Val::Span),
+            "duration" => schema_duration(text).map_or_else(plain, Val::Span),
             _ => plain(),
         }
     }
@@ -201,6 +203,7 @@ impl<'v> Val<'v> {
             Val::Bytes(bytes) => bytes.len(),
             Val::List(list) => list.len(),
             Val::Map(map) => map.len(),
+            Val::Quantity(amount) => amount.precision(),
             _ => 1,
         }
     }
@@ -232,7 +235,7 @@ impl<'v> Val<'v> {
             (Val::Bytes(a), Val::Bytes(b)) => Some(a.cmp(b)),
             (Val::Time(a), Val::Time(b)) => Some(a.cmp(b)),
             (Val::Span(a), Val::Span(b)) => Some(a.cmp(b)),
-            (Val::Quantity(a), Val::Quantity(b)) => Some(a.cmp(b)),
+            (Val::Quantity(a), Val::Quantity(b)) => Some(a.order(b)),
             _ => numbers(self, other),
         }
     }

@@ -1,5 +1,7 @@
 //! Semantic versions.
 
+use golang::quote;
+
 use super::{
     meter::Outcome,
     value::{Val, Version},
@@ -10,7 +12,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     Some(match (name, args) {
         ("semver", [Val::Text(text), rest @ ..]) => read(text, rest)
             .map(|version| Val::Version(version.into()))
-            .ok_or_else(|| format!("invalid semantic version {text:?}").into()),
+            .ok_or_else(|| format!("invalid semantic version {}", quote(text)).into()),
         ("isSemver", [Val::Text(text), rest @ ..]) => Ok(Val::Bool(read(text, rest).is_some())),
         ("major", [Val::Version(own)]) => Ok(Val::Int(own.numbers[0] as i64)),
         ("minor", [Val::Version(own)]) => Ok(Val::Int(own.numbers[1] as i64)),

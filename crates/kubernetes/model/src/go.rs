@@ -57,6 +57,17 @@ pub fn json_type(value: &Value) -> &'static str {
     }
 }
 
+/// A character as the syntax errors of `encoding/json` show it.
+#[must_use]
+pub fn quoted_char(letter: char) -> String {
+    let quoted = golang::quote(letter.encode_utf8(&mut [0; 4]));
+    match letter {
+        '\'' => r"'\''".to_owned(),
+        '"' => "'\"'".to_owned(),
+        _ => format!("'{}'", &quoted[1..quoted.len() - 1]),
+    }
+}
+
 /// Truncates a text that is too long for an error message.
 #[must_use]
 pub fn shortened(text: &str) -> Cow<'_, str> {
@@ -106,6 +117,7 @@ mod tests {
     fn values_are_printed_as_by_go() {
         let value = json!({"a": [1, null], "b": "<x>"});
         assert_eq!(super::json(&value), r#"{"a":[1,null],"b":"\u003cx\u003e"}"#);
+        assert_eq!(['a', '\'', '"', '\u{1}'].map(super::quoted_char), ["'a'", r"'\''", "'\"'", r"'\x01'"]);
         assert_eq!(super::plain(&value), "map[a:[1 <nil>] b:<x>]");
         assert_eq!(
             super::syntax(&value),

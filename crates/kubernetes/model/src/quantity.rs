@@ -1,5 +1,9 @@
 //! Quantities, such as `500m` and `2Gi`, and their canonical form.
 
+mod exact;
+
+pub use self::exact::Exact;
+
 /// The number one, in billionths. Quantities are calculated in billionths; smaller fractions are rounded up.
 pub const ONE: i128 = 1_000_000_000;
 /// The largest amount. Larger quantities keep their text, but count as this amount.

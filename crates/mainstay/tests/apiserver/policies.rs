@@ -84,6 +84,26 @@ fn an_ignored_error_hides_no_verdict(api: &Api) {
     assert_refused(account, 422, "resulted in error: no such key: labels");
 }
 
+fn variables_are_evaluated_where_they_are_used(api: &Api) {
+    let costly = |index: usize| json!({"name": format!("unused{index}"), "expression": "lists.range(999999).all(x, true)"});
+    let team = json!({"name": "team", "expression": "object.metadata.labels.team"});
+    let mut spec = validations(&["variables.?team.orValue('') != 'none'"]);
+    spec["variables"] = (0..12).map(costly).chain([team]).collect();
+    api.enforce("teams", "endpoints", &spec, &json!({}));
+    let create = |labels: Value| {
+        api.post(
+            "/api/v1/namespaces/default/endpoints",
+            &json!({"metadata": {"name": "e", "labels": labels}}),
+        )
+    };
+    assert_refused(
+        create(json!({"a": "b"})),
+        422,
+        "composited variable \"team\" fails to evaluate: no such key: team",
+    );
+    assert_eq!(create(json!({"team": "a"})).0, 201);
+}
+
 fn policies_protect_webhooks_but_not_themselves(api: &Api) {
     let hooks = format!("{GROUP}/validatingwebhookconfigurations");
     api.create(&hooks, &json!({"metadata": {"name": "h"}}));
@@ -118,6 +138,7 @@ fn policies_cannot_be_evaded() {
     let mut api = Api::start();
     namespaces_keep_their_label(&api);
     an_ignored_error_hides_no_verdict(&api);
+    variables_are_evaluated_where_they_are_used(&api);
     policies_protect_webhooks_but_not_themselves(&api);
     an_eviction_names_its_pod(&api);
     api.stop();

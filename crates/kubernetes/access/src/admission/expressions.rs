@@ -39,9 +39,9 @@ impl Expression {
         self.program.as_ref().map_err(Clone::clone)?.run(names, budget).map_err(|trouble| trouble.to_string())
     }
 
-    /// Evaluates a `messageExpression`. `None` if it fails, or gives no valid message.
-    pub(super) fn message<'v>(&'v self, names: &Names<'v>, budget: &mut u64) -> Option<String> {
-        self.program.as_ref().ok()?.message(names, budget)
+    /// The parsed expression, or why it cannot be parsed.
+    pub(super) fn program(&self) -> std::result::Result<&Program, &str> {
+        self.program.as_ref().map_err(String::as_str)
     }
 
     /// The message for an evaluation that has failed.

@@ -2,12 +2,13 @@
 //! parameters. A policy takes effect through its bindings.
 
 mod binding;
+mod conversions;
 mod mutating;
 mod validating;
 
 use std::sync::Arc;
 
-use kube_cel::{COST_MAX, Val};
+use kube_cel::{COST_MAX, Val, Variables};
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
     status::{Cause, Result, Status},
@@ -22,7 +23,7 @@ pub(super) use validating::Validating;
 use super::{
     attributes::Attributes,
     compiled::{Compiled, GROUP},
-    expressions::{Conditions, Expression, Facts, Names},
+    expressions::{Conditions, Expression},
     matching::{Matcher, Version},
 };
 use crate::cluster::BuiltIn;
@@ -42,6 +43,7 @@ pub(super) trait Kind: Sized {
 pub(super) struct Policies<K> {
     policies: Compiled<Policy<K>>,
     bindings: Compiled<Binding>,
+    conversions: conversions::Conversions,
 }
 
 struct Policy<K> {
@@ -77,6 +79,7 @@ impl<K: Kind> Default for Policies<K> {
         Policies {
             policies: Compiled::new(BuiltIn(GROUP, K::POLICIES), read),
             bindings: Compiled::new(BuiltIn(GROUP, K::BINDINGS), Binding::read),
+            conversions: Default::default(),
         }
     }
 }
@@ -114,7 +117,16 @@ impl<K: Kind> Policies<K> {
                 if binding.matcher.find(attributes, object, old).await?.is_none() {
                     continue;
                 }
-                match binding.params(attributes, resource) {
+                let mut params = binding.params(attributes, resource);
+                if let (Ok(all), Some(resource)) = (&mut params, resource)
+                    && let Err(status) = self.conversions.convert(attributes.cluster, resource, all).await
+                {
+                    // The parameters exist, but cannot be read. The failure policy does not cover that.
+                    let why = format!("failed to configure binding: {}", status.message);
+                    found.push(Err(K::misconfigured(attributes, &subject(common, binding), &why)));
+                    continue;
+                }
+                match params {
                     Ok(all) => found.extend(all.into_iter().map(|params| {
                         Ok(Invocation {
                             policy: Arc::clone(policy),
@@ -166,57 +178,27 @@ impl Common {
         }
     }
 
-    /// Evaluates `variables`, and calls `work` with everything that expressions may use.
-    fn with<T>(
-        &self,
-        facts: &Facts<'_>,
-        params: &Value,
-        work: impl FnOnce(&mut Evaluation<'_, '_>) -> T,
-    ) -> T {
-        facts.with(params, |given| {
-            let (mut names, mut budget) = (given, COST_MAX);
-            let (mut values, mut failed) = (Vec::new(), Vec::new());
-            for (name, expression) in &self.variables {
-                names.push(("variables", Val::map(values.clone())));
-                match expression.run(&names, &mut budget) {
-                    Ok(value) => values.push((Val::text(name.as_str()), value)),
-                    // The variable is left undefined, so only expressions that use it fail.
-                    Err(why) => failed.push((name.as_str(), explained(&failed, expression, why))),
-                }
-                names.pop();
-            }
-            names.push(("variables", Val::map(values)));
-            work(&mut Evaluation { names: &names, budget, failed })
-        })
+    /// Begins an evaluation of the policy's expressions. `names` is everything that they may use, besides `variables`.
+    fn evaluation<'v>(&'v self, names: Vec<(&'v str, Val<'v>)>) -> Evaluation<'v> {
+        let mut variables = Variables::default();
+        for (name, expression) in &self.variables {
+            variables.add(name, expression.program());
+        }
+        Evaluation { names, variables, budget: COST_MAX }
     }
 }
 
 /// The evaluation of a policy's expressions for one write.
-struct Evaluation<'n, 'v> {
-    names: &'n Names<'v>,
+struct Evaluation<'v> {
+    names: Vec<(&'v str, Val<'v>)>,
+    variables: Variables<'v>,
     /// The remaining cost budget.
     budget: u64,
-    /// The variables that have no value, with the reason.
-    failed: Vec<(&'v str, String)>,
 }
 
-impl<'v> Evaluation<'_, 'v> {
-    fn run<'e>(&mut self, expression: &'e Expression) -> std::result::Result<Val<'e>, String>
-    where
-        'v: 'e,
-    {
-        expression.run(self.names, &mut self.budget).map_err(|why| explained(&self.failed, expression, why))
-    }
-}
-
-/// Replaces a missing-variable error with the reason why the variable has no value.
-fn explained(failed: &[(&str, String)], expression: &Expression, why: String) -> String {
-    let is_it = |name: &str| {
-        why.strip_prefix("no such key: ") == Some(name)
-            && expression.source.contains(&format!("variables.{name}"))
-    };
-    match failed.iter().find(|(name, _)| is_it(name)) {
-        Some((name, cause)) => format!("composited variable {name:?} fails to evaluate: {cause}"),
-        None => why,
+impl<'v> Evaluation<'v> {
+    fn run(&mut self, expression: &'v Expression) -> std::result::Result<Val<'v>, String> {
+        let value = expression.program()?.run_in_policy(&self.names, &mut self.variables, &mut self.budget);
+        value.map_err(|trouble| trouble.to_string())
     }
 }

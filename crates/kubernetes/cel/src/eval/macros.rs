@@ -26,7 +26,6 @@ pub(super) fn each<'v>(
         run.names.pop();
         return made;
     }
-    run.pay(of.size())?;
     let is_map = matches!(of, Val::Map(_));
     let (mut list, mut map, mut count, mut failed) = (Vec::new(), Vec::new(), 0, None);
     for (key, value) in entries(&of)? {

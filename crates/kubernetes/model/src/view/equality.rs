@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::node::NULL;
 use crate::{
-    quantity::billionths,
+    quantity::Exact,
     types::{Kind, TYPES},
 };
 
@@ -32,8 +32,8 @@ pub(super) fn same(kind: &Kind, a: &Value, b: &Value, ignored: &[&str]) -> bool 
                 && entries.all(|(key, a)| b.get(key).is_some_and(|b| same(element, a, b, ignored)))
         }
         Kind::Quantity => {
-            let amount = |value: &Value| value.as_str().map_or(Some(0), billionths);
-            amount(a).is_some() && amount(a) == amount(b)
+            let amount = |value: &Value| Exact::parse(value.as_str().unwrap_or("0").trim());
+            amount(a).zip(amount(b)).is_some_and(|(a, b)| a.order(&b).is_eq())
         }
         _ => [a, b].iter().all(|value| value.is_null() || **value == TYPES.zero_value(kind)),
     }

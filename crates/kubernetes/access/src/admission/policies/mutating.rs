@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use golang::quote;
 use kube_model::{
     api::{
         admissionregistration_v1::MutatingAdmissionPolicy,
@@ -127,7 +128,7 @@ impl Invocation<Mutating> {
             let changed = versioned.completed(changed, &mut unknown).map_err(Status::internal)?;
             if !unknown.is_empty() {
                 let fields: Vec<String> =
-                    unknown.iter().map(|path| format!("unknown field {path:?}")).collect();
+                    unknown.iter().map(|path| format!("unknown field {}", quote(path))).collect();
                 return Err(Status::internal(format!("strict decoding error: {}", fields.join(", "))));
             }
             // The next mutation sees this change.
@@ -147,7 +148,8 @@ impl Invocation<Mutating> {
         versioned: &Versioned<'_>,
     ) -> std::result::Result<Value, String> {
         let (Mutation::Apply(expression) | Mutation::Patch(expression)) = mutation;
-        let made = self.policy.common.with(facts, &self.params, |evaluation| {
+        let made = facts.with(&self.params, |names| {
+            let mut evaluation = self.policy.common.evaluation(names);
             let value = evaluation.run(expression).map_err(|why| expression.failure(&why))?;
             match mutation {
                 Mutation::Apply(_) => kube_cel::config(&value),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kube_cel::Val;
+use kube_cel::{COST_MAX, Val, message_of};
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
     status::{Result, Status},
@@ -22,6 +22,8 @@ const ANNOTATION_MAX: usize = 10 << 10;
 /// Maximum number of failures in the annotation for the `Audit` action, and the annotation's key.
 const FAILURES_MAX: usize = 50;
 const FAILURE: &str = "validation.policy.admission.k8s.io/validation_failure";
+const OUT_OF_BUDGET: &str =
+    "validation failed due to running out of cost budget, no further validation rules will be run";
 
 pub(in crate::admission) struct Validating {
     validations: Vec<Validation>,
@@ -120,9 +122,12 @@ impl Invocation<Validating> {
     fn judge(&self, facts: &Facts<'_>) -> Findings<'_> {
         let (common, mut findings) = (&self.policy.common, Findings::default());
         match common.conditions.hold(facts, &self.params) {
-            Ok(true) => common.with(facts, &self.params, |evaluation| {
-                self.validate(evaluation, &mut findings);
-                self.annotate(evaluation, &mut findings);
+            Ok(true) => facts.with(&self.params, |names| {
+                let mut evaluation = common.evaluation(names);
+                self.validate(&mut evaluation, &mut findings);
+                // As in Kubernetes, the annotations have a budget of their own.
+                evaluation.budget = COST_MAX;
+                self.annotate(&mut evaluation, &mut findings);
             }),
             Err(why) if !common.fails_open => findings.faults.push((0, why, "")),
             _ => {}
@@ -130,12 +135,12 @@ impl Invocation<Validating> {
         findings
     }
 
-    fn validate<'p>(&'p self, evaluation: &mut Evaluation<'_, '_>, findings: &mut Findings<'p>) {
+    fn validate<'p: 'v, 'v>(&'p self, evaluation: &mut Evaluation<'v>, findings: &mut Findings<'p>) {
         for (index, validation) in self.policy.own.validations.iter().enumerate() {
             match evaluation.run(&validation.expression) {
                 Ok(Val::Bool(true)) => {}
                 Ok(_) => {
-                    let made = validation.message.message(evaluation.names, &mut evaluation.budget);
+                    let made = evaluation.run(&validation.message).ok().and_then(|made| message_of(&made));
                     findings.faults.push((
                         index,
                         made.unwrap_or_else(|| validation.text.clone()),
@@ -143,19 +148,15 @@ impl Invocation<Validating> {
                     ));
                 }
                 Err(_) if self.policy.common.fails_open => {}
-                Err(why) if evaluation.budget == 0 => {
-                    return findings.faults.push((
-                        index,
-                        format!("{why}, no further validation rules will be run"),
-                        "",
-                    ));
+                Err(_) if evaluation.budget == 0 => {
+                    return findings.faults.push((index, OUT_OF_BUDGET.to_owned(), ""));
                 }
                 Err(why) => findings.faults.push((index, validation.expression.failure(&why), "")),
             }
         }
     }
 
-    fn annotate<'p>(&'p self, evaluation: &mut Evaluation<'_, '_>, findings: &mut Findings<'p>) {
+    fn annotate<'p: 'v, 'v>(&'p self, evaluation: &mut Evaluation<'v>, findings: &mut Findings<'p>) {
         for (key, expression) in &self.policy.own.annotations {
             match evaluation.run(expression) {
                 Ok(value) => {
