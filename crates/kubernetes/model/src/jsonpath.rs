@@ -1,7 +1,11 @@
 //! The JSON paths in definitions of custom resources, such as
 //! `.status.conditions[?(@.type=="Ready")].status`.
 
+mod syntax;
+
 use serde_json::Value;
+
+pub use self::syntax::check;
 
 #[derive(Debug, PartialEq)]
 enum Step {

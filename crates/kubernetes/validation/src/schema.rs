@@ -1,6 +1,7 @@
 //! Validates custom resources against their schema. The rules for the schema itself are in `kinds/apiextensions/`.
 
 mod formats;
+mod numbers;
 mod rules;
 mod values;
 mod words;
@@ -18,8 +19,6 @@ use crate::prelude::*;
 
 pub(crate) type Schema<'a> = JSONSchemaProps<'a>;
 
-/// Maximum number of different regular expressions in a schema.
-pub(crate) const PATTERNS_MAX: usize = 500;
 /// Maximum number of errors, after which the validation stops. An object can have a million invalid elements.
 const CAUSES_MAX: usize = 100;
 
@@ -90,9 +89,6 @@ fn collect(schema: Schema<'_>, patterns: &mut BTreeMap<String, Pattern>) -> Resu
         let regex = kube_cel::compiled(pattern)
             .map_err(|error| format!("{pattern:?} is not a supported regular expression: {error}"))?;
         patterns.insert(pattern.to_owned(), regex);
-        if patterns.len() > PATTERNS_MAX {
-            return Err(format!("a schema may have at most {PATTERNS_MAX} regular expressions"));
-        }
     }
     children(schema).into_iter().try_for_each(|child| collect(child, patterns))
 }

@@ -154,6 +154,8 @@ fn versions_are_converted() {
     let mut definition = crate::apiserver::definition();
     definition["spec"]["versions"] = json!([version("v1", "title", true), version("v2", "name", false)]);
     definition["spec"]["versions"][1]["selectableFields"] = json!([{"jsonPath": ".spec.name"}]);
+    definition["spec"]["versions"][1]["schema"]["openAPIV3Schema"]["properties"]["note"] =
+        json!({"type": "string", "default": "v2"});
     definition["spec"]["conversion"] = json!({"strategy": "Webhook",
         "webhook": {"clientConfig": webhook.config("/convert"), "conversionReviewVersions": ["v1"]}});
     api.create(DEFINITIONS, &definition);
@@ -171,6 +173,7 @@ fn versions_are_converted() {
         (&json!("library.example/v2"), &json!({"name": "Emma"})),
         "{one}"
     );
+    assert!(one["note"].is_null(), "only the defaults of the stored version apply: {one}");
     let specs = |version: &str| {
         let (_, list) = api.get(&books(version));
         list["items"].as_array().unwrap().iter().map(|item| item["spec"].clone()).collect::<Vec<_>>()
@@ -190,5 +193,24 @@ fn versions_are_converted() {
     );
     assert_eq!((code, &two["spec"]["name"]), (200, &json!("Sanditon")), "{two}");
     assert_eq!(specs("v1")[0], json!({"title": "Sanditon"}));
+
+    // A policy sees its parameters in the version that it names.
+    let rule = json!({"expression": "object.data.book != params.spec.?name.orValue('')"});
+    let policy =
+        json!({"paramKind": {"apiVersion": "library.example/v2", "kind": "Book"}, "validations": [rule]});
+    api.enforce(
+        "banned",
+        "configmaps",
+        &policy,
+        &json!({"paramRef": {"name": "one", "parameterNotFoundAction": "Deny"}}),
+    );
+    let read =
+        |title: &str| api.post(MAPS, &json!({"metadata": {"generateName": "m"}, "data": {"book": title}})).0;
+    assert_eq!((read("Sanditon"), read("Emma")), (422, 201));
+    assert_eq!(api.merge(&format!("{}/one", books("v1")), &json!({"spec": {"title": "Emma"}})).0, 200);
+    api.settle();
+    assert_eq!(read("Sanditon"), 201);
+    webhook.asked.try_iter().for_each(drop);
+    assert_eq!((read("Emma"), webhook.asked.try_iter().count()), (422, 0), "the converted parameter is kept");
     api.stop();
 }

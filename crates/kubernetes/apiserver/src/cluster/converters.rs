@@ -5,7 +5,14 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use kube_model::{random::new_uid, webhook::Converter};
+use golang::quote;
+use kube_model::{
+    custom,
+    names::{self, Format},
+    random::new_uid,
+    status::Cause,
+    webhook::Converter,
+};
 use kube_storage::{Object, raw};
 use serde_json::{Value, json};
 
@@ -22,6 +29,10 @@ use crate::{
 const TIME: Duration = Duration::from_secs(30);
 /// Maximum number of objects in one call. Longer lists need several calls.
 const OBJECTS_MAX: usize = 1000;
+/// Maximum size of all annotations of an object, in bytes.
+const ANNOTATIONS_MAX: usize = 256 << 10;
+/// Maximum number of invalid labels or annotations that an error lists.
+const CAUSES_MAX: usize = 100;
 /// Fields that a conversion must not change, as pairs of the name used in error messages and the path.
 const IDENTITY: [(&str, &str); 4] = [
     ("kind", "kind"),
@@ -65,7 +76,7 @@ fn read(
     let response = answer.get_mut("response").filter(|response| !response.is_null());
     let response = response.ok_or("no response provided")?;
     if converter.review == "v1" && text(response, "uid") != uid {
-        return Err(format!("expected response.uid={uid:?}, got {:?}", text(response, "uid")));
+        return Err(format!("expected response.uid={}, got {}", quote(uid), quote(text(response, "uid"))));
     }
     match (text(response, "result.status"), text(response, "result.message")) {
         ("Success", _) => {}
@@ -106,6 +117,9 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
         let path = format!("metadata.{part}");
         match at(&given, part) {
             Some(value) if value.as_object().is_some_and(|map| map.values().all(Value::is_string)) => {
+                if at(old, &path) != Some(value) {
+                    if part == "labels" { check_labels(value) } else { check_annotations(value) }?;
+                }
                 set(&mut new, &path, value.clone());
             }
             Some(_) => return Err(format!("{path} must have string values")),
@@ -113,6 +127,36 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
         }
     }
     Ok(new)
+}
+
+fn check_labels(labels: &Value) -> std::result::Result<(), String> {
+    let texts =
+        pairs(labels).flat_map(|(key, value)| [(key, Format::QualifiedName), (value, Format::LabelValue)]);
+    refuse(texts.filter_map(|(text, format)| {
+        Some(Cause::invalid("metadata.labels", &text.into(), &names::problem(format, text)?))
+    }))
+}
+
+fn check_annotations(annotations: &Value) -> std::result::Result<(), String> {
+    // Kubernetes names the field in the singular here.
+    const FIELD: &str = "metadata.annotation";
+    let keys = pairs(annotations).filter_map(|(key, _)| {
+        Some(Cause::invalid(FIELD, &key.into(), &names::problem(Format::QualifiedName, &key.to_lowercase())?))
+    });
+    let bytes: usize = pairs(annotations).map(|(key, value)| key.len() + value.len()).sum();
+    refuse(keys.chain((bytes > ANNOTATIONS_MAX).then(|| Cause::too_long(FIELD, ANNOTATIONS_MAX))))
+}
+
+fn pairs(map: &Value) -> impl Iterator<Item = (&str, &str)> {
+    map.as_object()
+        .into_iter()
+        .flatten()
+        .map(|(key, value)| (key.as_str(), value.as_str().unwrap_or_default()))
+}
+
+fn refuse(causes: impl Iterator<Item = Cause>) -> std::result::Result<(), String> {
+    let causes: Vec<Cause> = causes.take(CAUSES_MAX).collect();
+    if causes.is_empty() { Ok(()) } else { Err(Cause::joined(&causes)) }
 }
 
 /// Converts objects to the version of `resource`, unless they are already in that version.
@@ -138,7 +182,8 @@ pub(crate) async fn convert_all(
             convert(&resource.kind, &before, &wanted, object);
             set(object, "apiVersion", wanted.as_str());
             if let Schema::Custom(schema) = &resource.schema {
-                schema.shape_stored(object, &wanted);
+                // An object has only the defaults of the version in which it was written or stored.
+                custom::prune(&schema.root, object);
             }
         }
     }
@@ -256,6 +301,16 @@ mod tests {
                 "convertedObjects",
                 json!([{"apiVersion": "g/v2", "kind": "T", "metadata": {"name": "a", "uid": "u", "labels": {"a": 1}}}]),
                 "must have string values",
+            ),
+            (
+                "convertedObjects",
+                json!([{"apiVersion": "g/v2", "kind": "T", "metadata": {"name": "a", "uid": "u", "labels": {"a": "b c"}}}]),
+                "metadata.labels: Invalid value: \"b c\"",
+            ),
+            (
+                "convertedObjects",
+                json!([{"apiVersion": "g/v2", "kind": "T", "metadata": {"name": "a", "uid": "u", "annotations": {"a b": ""}}}]),
+                "metadata.annotation: Invalid value: \"a b\"",
             ),
             (
                 "convertedObjects",

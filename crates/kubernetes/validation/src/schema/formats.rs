@@ -102,18 +102,7 @@ fn is_date_time(text: &str) -> bool {
 
 /// A Go duration, or any string with a number before a unit, such as `3 days`.
 fn is_duration(text: &str) -> bool {
-    const SHORT: [&str; 10] = ["ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w"];
-    const LONG: [&str; 8] = ["nano", "micro", "milli", "sec", "min", "hour", "day", "week"];
-    let has_unit = |after_number: &str| {
-        let unit = after_number
-            .trim_start()
-            .split(|letter: char| !letter.is_ascii_alphabetic() && letter != 'µ')
-            .next();
-        let unit = unit.unwrap_or_default().to_ascii_lowercase();
-        unit == "wk" || SHORT.contains(&unit.as_str()) || LONG.iter().any(|long| unit.starts_with(long))
-    };
-    golang::duration::parse(text).is_ok()
-        || text.split(|letter: char| letter.is_ascii_digit()).skip(1).any(has_unit)
+    kube_cel::schema_duration(text).is_some()
 }
 
 /// `local@domain`, alone or in angle brackets after a name (RFC 5322, 3.4).

@@ -118,3 +118,27 @@ fn long_enums_are_kept_apart() {
     let causes = schema.check(&json!({"a": [0, 99, 100, "1"], "b": [100, 99]}), None);
     assert_eq!(causes.iter().map(|cause| cause.field.as_str()).collect::<Vec<_>>(), ["a[2]", "a[3]", "b[1]"]);
 }
+
+#[test]
+fn integers_beyond_the_precision_of_floats_are_exact() {
+    const LARGE: i64 = 1 << 53;
+    let long: Vec<i64> = (0..20).chain([LARGE]).collect();
+    for keyword in
+        [json!({"maximum": LARGE}), json!({"multipleOf": 2}), json!({"enum": [LARGE]}), json!({"enum": long})]
+    {
+        let schema = Schema::new(json!({"properties": {"n": keyword}})).unwrap();
+        let errors = [LARGE, LARGE + 1].map(|number| schema.check(&json!({"n": number}), None).len());
+        assert_eq!(errors, [0, 1], "{keyword}");
+    }
+    let schema = Schema::new(json!({"properties": {"n": {"minimum": -LARGE, "multipleOf": 1}}})).unwrap();
+    for number in [json!(-LARGE - 1), json!(1e300)] {
+        assert_eq!(schema.check(&json!({"n": number}), None).len(), 1, "{number}");
+    }
+}
+
+#[test]
+fn a_schema_may_have_many_patterns() {
+    let property = |index: usize| (format!("p{index}"), json!({"pattern": format!("^a{index}$")}));
+    let schema = Schema::new(json!({"properties": (0..600).map(property).collect::<Value>()})).unwrap();
+    assert_eq!(schema.check(&json!({"p599": "a599", "p1": "a2"}), None).len(), 1);
+}

@@ -1,6 +1,7 @@
 //! Validates values against a schema, with the error messages of Kubernetes.
 
 use std::{
+    cmp::Ordering,
     collections::{BTreeMap, HashMap, HashSet},
     ops::Range,
 };
@@ -15,14 +16,13 @@ use serde_json::{Map, Value};
 
 use super::{
     CAUSES_MAX, Schema, formats,
+    numbers::{Operands, is_whole},
     words::{OldElements, keys_of},
 };
 use crate::{errors::kind_problem, metadata, prelude::*};
 
 /// An `enum` with more values than this is searched through a set.
 const SCANNED_MAX: usize = 16;
-/// The largest number up to which a float can represent every integer.
-const EXACT_MAX: f64 = ((1u64 << 53) - 1) as f64;
 
 pub(super) struct Check<'a> {
     patterns: &'a BTreeMap<String, Pattern>,
@@ -167,13 +167,15 @@ impl<'a> Check<'a> {
 
     fn listed(&mut self, schema: Schema<'_>, value: &Value, path: &str) {
         let Some(known) = schema.r#enum().json().as_array().filter(|known| !known.is_empty()) else { return };
-        // 1 and 1.0 are the same number.
-        let text =
-            |value: &Value| value.as_f64().map_or_else(|| value.to_string(), |number| number.to_string());
+        // 1 and 1.0 are the same number. Integers are compared exactly, since a float has only 53 bits.
+        let text = |value: &Value| match value.as_f64().filter(|_| !value.is_i64()) {
+            Some(number) => number.to_string(),
+            None => value.to_string(),
+        };
+        let is_same =
+            |own: &Value| own == value || (own.is_number() && value.is_number() && text(own) == text(value));
         let is_known = match known.len() {
-            ..=SCANNED_MAX => {
-                known.iter().any(|own| own == value || (own.is_number() && own.as_f64() == value.as_f64()))
-            }
+            ..=SCANNED_MAX => known.iter().any(is_same),
             _ => self
                 .enums
                 .entry(known.as_ptr())
@@ -292,50 +294,48 @@ impl<'a> Check<'a> {
     fn number(&mut self, schema: Schema<'_>, value: &Value, path: &str) {
         let number = value.as_f64().unwrap_or_default();
         self.in_range(schema, "Checked", number, value.is_i64(), path);
-        // An integer is compared with the integer part of a bound, unless the bound does not fit the type.
-        let bound = |check: &mut Self, bound: Float<'_>, what: &str| {
-            let bound = bound.opt()?;
-            let is_exact = check.in_range(schema, what, bound, false, path) && value.is_i64();
-            Some(if is_exact { (bound.trunc(), true) } else { (bound, false) })
-        };
-        let shown =
-            |number: f64, is_exact: bool| if is_exact { number.to_string() } else { as_go_prints(number) };
-        if let Some((step, is_exact)) = bound(self, schema.multiple_of(), "MultipleOf") {
-            // The tolerance is for rounding: 0.3 / 0.1 is a little less than 3.
-            let times = number / step;
-            if step <= 0.0 {
-                let detail = format!(
-                    "factor MultipleOf declared for {} must be positive: {}",
-                    self.named(path),
-                    shown(step, is_exact)
-                );
-                self.causes.push(Cause::invalid(
-                    field(path),
-                    &if is_exact { (step as i64).into() } else { step.into() },
-                    &detail,
-                ));
-            } else if (times - times.round()).abs() > if is_exact { 0.0 } else { 1e-9 * times.abs() } {
-                self.refuse(
-                    path,
-                    &shown(number, is_exact),
-                    &format!("should be a multiple of {}", shown(step, is_exact)),
-                );
+        if let Some(operands) = self.operands(schema, value, schema.multiple_of(), "MultipleOf", path) {
+            let (shown, step) = operands.shown();
+            match operands.is_multiple() {
+                Some(true) => {}
+                Some(false) => self.refuse(path, &shown, &format!("should be a multiple of {step}")),
+                None => {
+                    let detail = format!(
+                        "factor MultipleOf declared for {} must be positive: {step}",
+                        self.named(path)
+                    );
+                    self.causes.push(Cause::invalid(field(path), &operands.bound(), &detail));
+                }
             }
         }
-        for (limit, exclusive, what, word, sign) in [
-            (schema.minimum(), schema.exclusive_minimum(), "Minimum boundary", "greater", -1.0),
-            (schema.maximum(), schema.exclusive_maximum(), "Maximum boundary", "less", 1.0),
+        for (limit, exclusive, what, word, beyond) in [
+            (schema.minimum(), schema.exclusive_minimum(), "Minimum boundary", "greater", Ordering::Less),
+            (schema.maximum(), schema.exclusive_maximum(), "Maximum boundary", "less", Ordering::Greater),
         ] {
-            let Some((limit, is_exact)) = bound(self, limit, what) else { continue };
-            if number * sign > limit * sign || (exclusive.get() && number == limit) {
+            let Some(operands) = self.operands(schema, value, limit, what, path) else { continue };
+            if operands.order() == beyond || (exclusive.get() && operands.order().is_eq()) {
+                let (shown, limit) = operands.shown();
                 let or_equal = if exclusive.get() { "" } else { " or equal to" };
-                self.refuse(
-                    path,
-                    &shown(number, is_exact),
-                    &format!("should be {word} than{or_equal} {}", shown(limit, is_exact)),
-                );
+                self.refuse(path, &shown, &format!("should be {word} than{or_equal} {limit}"));
             }
         }
+    }
+
+    /// An integer is compared with the integer part of a bound, unless the bound does not fit the type.
+    fn operands(
+        &mut self,
+        schema: Schema<'_>,
+        value: &Value,
+        bound: Float<'_>,
+        what: &str,
+        path: &str,
+    ) -> Option<Operands> {
+        let bound = bound.opt()?;
+        let fits = self.in_range(schema, what, bound, false, path);
+        Some(match value.as_i64() {
+            Some(number) if fits => Operands::Integers { number, bound: bound as i64 },
+            _ => Operands::Floats { number: value.as_f64()?, bound },
+        })
     }
 
     /// Checks that a number fits the type and the format of the schema.
@@ -413,22 +413,6 @@ impl<'a> Check<'a> {
 
 fn field(path: &str) -> String {
     if path.is_empty() { "<nil>" } else { path }.to_owned()
-}
-
-fn is_whole(value: &Value) -> bool {
-    value.as_f64().is_some_and(|number| number.fract() == 0.0 && number.abs() <= EXACT_MAX)
-}
-
-/// A float with an exponent if it is large or small: `2e+07`.
-fn as_go_prints(number: f64) -> String {
-    let scientific = format!("{number:e}");
-    let parts = scientific
-        .split_once('e')
-        .and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?)));
-    match parts {
-        Some((digits, exponent)) if !(-4..6).contains(&exponent) => format!("{digits}e{exponent:+03}"),
-        _ => number.to_string(),
-    }
 }
 
 /// The errors for duplicate set elements or list keys.

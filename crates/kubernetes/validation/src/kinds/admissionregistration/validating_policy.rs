@@ -97,10 +97,11 @@ impl Subresource for Status {
             e.check(warning.warning()).required();
             match warning.field_ref().get().trim() {
                 "" => e.required(warning.field_ref(), ""),
-                path if path.rfind('[') > path.rfind(']') => {
-                    e.invalid_value(warning.field_ref(), path, "invalid JSONPath: unterminated array");
+                path => {
+                    if let Err(why) = kube_model::jsonpath::check(path) {
+                        e.invalid_value(warning.field_ref(), path, format!("invalid JSONPath: {why}"));
+                    }
                 }
-                _ => {}
             }
         }
         e.conditions(new.status().conditions());

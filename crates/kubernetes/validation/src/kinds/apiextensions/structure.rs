@@ -8,9 +8,11 @@ use serde_json::json;
 use super::{defaults, keywords, rules};
 use crate::{
     prelude::*,
-    schema::{PATTERNS_MAX, Schema, children},
+    schema::{Schema, children},
 };
 
+/// Maximum memory of the compiled regular expressions of a schema. A simple one takes 8 KiB.
+const PATTERN_BYTES_MAX: usize = 128 << 20;
 /// The keywords allowed at the root if there is a `status` subresource, whose schema must be usable on its own.
 const BESIDE_STATUS: &str = "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
 
@@ -26,7 +28,7 @@ pub(super) fn validate(root: Schema<'_>, has_status: bool, e: &mut Errors) {
     let before = e.len();
     let is_supported = keywords::are_supported(root);
     if is_supported {
-        let mut walk = Walk { found: Errors::default(), patterns: HashMap::new() };
+        let mut walk = Walk { found: Errors::default(), patterns: HashMap::new(), pattern_bytes: 0 };
         walk.schema(root, "at the root");
         combined(root).for_each(|part| is_covered(part, root, &mut walk.found));
         let mut found = walk.found.into_causes();
@@ -66,6 +68,8 @@ struct Walk {
     found: Errors,
     /// Each pattern with its compile error, if any.
     patterns: HashMap<String, Option<String>>,
+    /// The memory that these patterns take when compiled.
+    pattern_bytes: usize,
 }
 
 impl Walk {
@@ -156,19 +160,21 @@ impl Walk {
     }
 
     fn pattern(&mut self, pattern: Text<'_>) {
-        if !pattern.is_set() || self.patterns.len() > PATTERNS_MAX {
+        if !pattern.is_set() || self.pattern_bytes > PATTERN_BYTES_MAX {
             return;
         }
-        let problem = self
-            .patterns
-            .entry(pattern.to_string())
-            .or_insert_with(|| kube_cel::problem_of_pattern(pattern.get()));
+        let problem = self.patterns.entry(pattern.to_string()).or_insert_with(|| {
+            kube_cel::checked(pattern.get()).map(|compiled| self.pattern_bytes += compiled.bytes()).err()
+        });
         if let Some(why) = problem {
             self.found.invalid(pattern, format!("must be a valid regular expression, but isn't: {why}"));
         }
-        if self.patterns.len() > PATTERNS_MAX {
-            self.found
-                .forbidden(pattern, format!("a schema may have at most {PATTERNS_MAX} regular expressions"));
+        if self.pattern_bytes > PATTERN_BYTES_MAX {
+            let why = format!(
+                "the regular expressions of a schema may take at most {} MiB when compiled: use lower repetition counts",
+                PATTERN_BYTES_MAX >> 20
+            );
+            self.found.forbidden(pattern, why);
         }
     }
 }

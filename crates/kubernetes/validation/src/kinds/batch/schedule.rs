@@ -2,6 +2,8 @@
 //!
 //! Cron libraries use different dialects from Kubernetes: they accept seconds, years, `L` or a 7 for Sunday.
 
+use golang::quote;
+
 use std::num::IntErrorKind;
 
 const MONTHS: [&str; 12] =
@@ -84,7 +86,7 @@ fn number(text: &str) -> Result<u64, String> {
         }
         Err(_) => "invalid syntax",
     };
-    Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {why}"))
+    Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {}: {why}", quote(text)))
 }
 
 /// Returns the error message of Kubernetes if a name is not in the time zone database. The database is compiled in, so

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use golang::quote;
 use kube_model::api::certificates_v1::{
     CertificateSigningRequest as Request, CertificateSigningRequestCondition as Condition,
     CertificateSigningRequestMut as RequestMut,
@@ -139,7 +140,7 @@ impl Subresource for Status {
             if of_type(request, kind).count() > of_type(old, kind).count() {
                 e.forbidden(
                     request.status().conditions(),
-                    format!("updates may not add a condition of type {kind:?}"),
+                    format!("updates may not add a condition of type {}", quote(kind)),
                 );
             }
         }
@@ -185,7 +186,7 @@ fn conditions(request: Request<'_>, old: Request<'_>, e: &mut Errors) {
     e.unique(list.iter().map(Condition::r#type));
     for kind in FINAL {
         if of_type(request, kind).count() < of_type(old, kind).count() {
-            e.forbidden(list, format!("updates may not remove a condition of type {kind:?}"));
+            e.forbidden(list, format!("updates may not remove a condition of type {}", quote(kind)));
         }
     }
     if DECISIONS.iter().all(|kind| of_type(request, kind).next().is_some()) {
@@ -199,7 +200,7 @@ fn check_chain(text: &[u8]) -> Result<(), String> {
     let blocks = x509::blocks(text);
     for block in &blocks {
         if block.tag() != "CERTIFICATE" {
-            return Err(format!("only CERTIFICATE PEM blocks are allowed, found {:?}", block.tag()));
+            return Err(format!("only CERTIFICATE PEM blocks are allowed, found {}", quote(block.tag())));
         }
         if block.headers().iter().next().is_some() {
             return Err("no PEM block headers are permitted".to_owned());

@@ -4,6 +4,7 @@ mod annotations;
 
 use std::collections::BTreeSet;
 
+use golang::quote;
 use kube_model::api::core_v1::{Node, NodeMut, NodeStatus, Taint};
 use serde_json::Value;
 
@@ -141,7 +142,7 @@ fn reported(status: NodeStatus<'_>, e: &mut Errors) {
             _ => {}
         }
         if let Some(why) = feature_problem(feature.get()) {
-            e.invalid(feature, format!("invalid feature name {:?}: {why}", feature.get()));
+            e.invalid(feature, format!("invalid feature name {}: {why}", quote(feature.get())));
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Names of certificate signers, such as `example.com/signer`.
 
+use golang::quote;
+
 use crate::prelude::*;
 
 const DOMAIN_BYTES_MAX: usize = 253;
@@ -33,7 +35,7 @@ pub(crate) fn validate(name: Text<'_>, e: &mut Errors) {
 fn labels(name: Text<'_>, part: &str, format: Format, e: &mut Errors) {
     if let Some(label) = part.split('.').find(|label| !format.fits(label)) {
         for problem in format.problems(label) {
-            e.invalid_value(name, part, format!("validating label {label:?}: {problem}"));
+            e.invalid_value(name, part, format!("validating label {}: {problem}", quote(label)));
         }
     }
 }

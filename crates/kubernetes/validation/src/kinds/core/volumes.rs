@@ -6,6 +6,7 @@ pub(crate) mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use golang::quote;
 use kube_model::api::core_v1::{CSIVolumeSource, EphemeralVolumeSource, Volume};
 
 use super::{
@@ -32,7 +33,7 @@ pub(super) fn validate<'a>(
         source(volume, e);
         if let Some(claim) = generated_claim(volume).filter(|_| name.is_set()) {
             for problem in Format::DnsSubdomain.problems(&claim) {
-                e.invalid(name, format!("PVC name {claim:?}: {problem}"));
+                e.invalid(name, format!("PVC name {}: {problem}", quote(&claim)));
             }
         }
         e.check(name).required().format(Format::DnsLabel);

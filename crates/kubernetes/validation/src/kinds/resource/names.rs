@@ -2,6 +2,8 @@
 //!
 //! Kubernetes words the same error differently for older and newer fields, so some names have two rules.
 
+use golang::quote;
+
 use crate::prelude::*;
 
 const DRIVER_LETTERS_MAX: usize = 63;
@@ -48,7 +50,10 @@ pub(super) fn warn_of_capitals(driver: Text<'_>, w: &mut Warnings) {
     if driver.get().chars().any(char::is_uppercase) {
         w.at(
             driver,
-            format!("driver names should be lowercase; {:?} contains uppercase characters", driver.get()),
+            format!(
+                "driver names should be lowercase; {} contains uppercase characters",
+                quote(driver.get())
+            ),
         );
     }
 }

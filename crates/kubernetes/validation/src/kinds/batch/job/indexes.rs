@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use golang::quote;
+
 use crate::prelude::*;
 
 /// Intervals in ascending order, which do not overlap.
@@ -22,9 +24,9 @@ impl Indexes {
         let mut next = |index: &str| {
             let number: i64 = index
                 .parse()
-                .map_err(|_| format!("cannot convert string to integer for index: {index:?}"))?;
+                .map_err(|_| format!("cannot convert string to integer for index: {}", quote(index)))?;
             match previous.replace(number) {
-                _ if number >= completions => Err(format!("too large index: {index:?}")),
+                _ if number >= completions => Err(format!("too large index: {}", quote(index))),
                 Some(previous) if previous >= number => {
                     Err(format!("non-increasing order, previous: {previous}, current: {number}"))
                 }
@@ -34,9 +36,7 @@ impl Indexes {
         let intervals = text.split(',').filter(|_| !text.is_empty()).map(|interval| match interval.split_once('-') {
             None => next(interval).map(|only| only..=only),
             Some((first, last)) if !last.contains('-') => Ok(next(first)?..=next(last)?),
-            Some(_) => Err(format!(
-                "the fragment {interval:?} violates the requirement that an index interval can have at most two parts separated by '-'"
-            )),
+            Some(_) => Err(format!("the fragment {} violates the requirement that an index interval can have at most two parts separated by '-'", quote(interval))),
         });
         intervals.collect::<Result<_, _>>().map(Indexes)
     }

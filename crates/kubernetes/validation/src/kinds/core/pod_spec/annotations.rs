@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use golang::quote;
 use kube_model::api::core_v1::{AppArmorProfile, PodSpec};
 use serde_json::Value;
 
@@ -65,7 +66,7 @@ pub(crate) fn validate(annotations: Annotations<'_>, spec: PodSpec<'_>, e: &mut 
             e.invalid_value(value, container, "container not found");
         }
         if !value.is_empty() && profile(value.get()).is_none() {
-            e.invalid(value, format!("invalid AppArmor profile name: {:?}", value.get()));
+            e.invalid(value, format!("invalid AppArmor profile name: {}", quote(value.get())));
         }
     }
 }
@@ -83,7 +84,10 @@ fn tolerations_as_json(annotations: Annotations<'_>, e: &mut Errors) {
         Err(error) => {
             let why = match text.trim_start().chars().next() {
                 Some(first) if !r#"[{"-0123456789tfn"#.contains(first) => {
-                    format!("invalid character {first:?} looking for beginning of value")
+                    format!(
+                        "invalid character {} looking for beginning of value",
+                        kube_model::go::quoted_char(first)
+                    )
                 }
                 _ => error.to_string(),
             };

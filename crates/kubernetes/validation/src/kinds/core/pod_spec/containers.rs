@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use golang::quote;
 use kube_model::api::core_v1::{Container, EphemeralContainer, ResourceRequirements};
 
 use super::{Scope, environment, is_sidecar, mounts, network, probes, regular_and_init, security};
@@ -176,7 +177,8 @@ pub(super) fn claims(resources: ResourceRequirements<'_>, scope: &Scope<'_>, e: 
                 reason: "FieldValueNotFound",
                 field: claim.field_path().to_string(),
                 message: format!(
-                    "Not found: {name:?}: must be one of the names in pod.spec.resourceClaims{known}"
+                    "Not found: {}: must be one of the names in pod.spec.resourceClaims{known}",
+                    quote(name)
                 ),
             });
         }

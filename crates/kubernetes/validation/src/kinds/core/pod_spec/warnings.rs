@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use golang::quote;
 use kube_model::api::{
     core_v1::{Container, ContainerPort, PodSpec},
     meta_v1::LabelSelector,
@@ -120,7 +121,7 @@ fn replaced_annotations(annotations: Annotations<'_>, spec: PodSpec<'_>, is_pod:
 fn repeated<'a>(fields: impl Iterator<Item = Text<'a>>, w: &mut Warnings) {
     let mut seen = BTreeSet::new();
     for field in fields.filter(|field| !seen.insert(field.get())) {
-        w.at(field, format!("duplicate {} {:?}", field.field_name(), field.get()));
+        w.at(field, format!("duplicate {} {}", field.field_name(), quote(field.get())));
     }
 }
 
@@ -141,7 +142,10 @@ fn hidden_variables(container: Container<'_>, w: &mut Warnings) {
         if value == earlier || !value.contains(&earlier) {
             w.at(
                 variable,
-                format!("hides previous definition of {name:?}, which may be dropped when using apply"),
+                format!(
+                    "hides previous definition of {}, which may be dropped when using apply",
+                    quote(name)
+                ),
             );
         }
     }
@@ -167,7 +171,7 @@ fn ports(spec: PodSpec<'_>, w: &mut Warnings) {
         earlier.push(port);
         if let Some(first) = by_name.get(name.get()).map(|first| first.field_path()) {
             let effect = "services and probes that select ports by name will use";
-            w.at(port, format!("duplicate port name {:?} with {first}, {effect} {first}", name.get()));
+            w.at(port, format!("duplicate port name {} with {first}, {effect} {first}", quote(name.get())));
         } else if name.is_set() {
             by_name.insert(name.get(), port);
         }

@@ -1,5 +1,6 @@
 //! Warnings about volumes: sources that no kubelet mounts any more, and conflicting file paths.
 
+use golang::quote;
 use kube_model::api::core_v1::{KeyToPath, Volume, VolumeProjection};
 
 use crate::{
@@ -43,15 +44,15 @@ pub(crate) fn warn(volume: Volume<'_>, w: &mut Warnings) {
     let plain =
         |items: List<'_, KeyToPath<'_>>| items.iter().map(|item| File::new(item.path(), "")).collect();
     let (what, files): (String, Vec<File>) = if let Some(secret) = volume.secret().given() {
-        (format!("Secret {:?}", secret.secret_name().get()), plain(secret.items()))
+        (format!("Secret {}", quote(secret.secret_name().get())), plain(secret.items()))
     } else if let Some(map) = volume.config_map().given() {
-        (format!("ConfigMap {:?}", map.name().get()), plain(map.items()))
+        (format!("ConfigMap {}", quote(map.name().get())), plain(map.items()))
     } else if let Some(facts) = volume.downward_api().given() {
         ("DownwardAPI".to_owned(), facts.items().iter().map(|file| File::new(file.path(), "")).collect())
     } else {
         let sources = volume.projected().sources();
         if sources.iter().any(|source| source.members().next().is_none()) {
-            w.add(format!("volume {name:?} (Projected) has no sources provided"));
+            w.add(format!("volume {} (Projected) has no sources provided", quote(name)));
         }
         ("Projected".to_owned(), sources.iter().flat_map(projected_files).take(FILES_COMPARED_MAX).collect())
     };
@@ -63,7 +64,12 @@ pub(crate) fn warn(volume: Volume<'_>, w: &mut Warnings) {
     for (file, other) in
         pairs.filter(|(file, other)| file.contains(other) || other.contains(file)).take(OVERLAPS_MAX)
     {
-        w.add(format!("volume {name:?} ({what}): overlapping paths: {} with {}", file.shown, other.shown));
+        w.add(format!(
+            "volume {} ({what}): overlapping paths: {} with {}",
+            quote(name),
+            file.shown,
+            other.shown
+        ));
     }
 }
 
@@ -75,7 +81,7 @@ struct File {
 impl File {
     fn new(path: Text<'_>, source: &str) -> File {
         let path = path.get().trim_end_matches('/').to_owned();
-        let shown = if source.is_empty() { format!("{path:?}") } else { format!("{path:?} ({source})") };
+        let shown = if source.is_empty() { quote(&path) } else { format!("{} ({source})", quote(&path)) };
         File { path, shown }
     }
 
@@ -94,14 +100,14 @@ fn projected_files(source: VolumeProjection<'_>) -> Vec<File> {
         }
     };
     let (of_secret, of_map) =
-        (format!("Secret {:?}", secret.name().get()), format!("ConfigMap {:?}", map.name().get()));
+        (format!("Secret {}", quote(secret.name().get())), format!("ConfigMap {}", quote(map.name().get())));
     secret.items().iter().for_each(|item| add(item.path(), &of_secret));
     map.items().iter().for_each(|item| add(item.path(), &of_map));
     source.downward_api().items().iter().for_each(|file| add(file.path(), "DownwardAPI"));
     add(source.service_account_token().path(), "ServiceAccountToken");
     add(
         bundle.path(),
-        &format!("ClusterTrustBundle {:?}", bundle.name().opt().unwrap_or(bundle.signer_name().get())),
+        &format!("ClusterTrustBundle {}", quote(bundle.name().opt().unwrap_or(bundle.signer_name().get()))),
     );
     add(certificate.certificate_chain_path(), "PodCertificate chain");
     add(certificate.key_path(), "PodCertificate key");
