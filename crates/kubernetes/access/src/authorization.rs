@@ -13,6 +13,7 @@ mod webhook;
 
 use std::{path::Path, sync::Arc};
 
+use golang::quote;
 use kube_model::{
     request::Target,
     status::{Named, Result, Status},
@@ -265,14 +266,18 @@ impl Decision {
         };
         let place = match target.namespace.as_str() {
             "" => "at the cluster scope".to_owned(),
-            namespace => format!("in the namespace {namespace:?}"),
+            namespace => format!("in the namespace {}", quote(namespace)),
         };
         let what = match target.is_resource {
-            true => format!("resource {:?} in API group {:?} {place}", target.full_resource(), target.group),
-            false => format!("path {:?}", target.path),
+            true => format!(
+                "resource {} in API group {} {place}",
+                quote(&target.full_resource()),
+                quote(&target.group)
+            ),
+            false => format!("path {}", quote(&target.path)),
         };
         let colon = if reason.is_empty() { "" } else { ": " };
-        let why = format!("User {:?} cannot {} {what}{colon}{reason}", user.name, target.verb);
+        let why = format!("User {} cannot {} {what}{colon}{reason}", quote(&user.name), target.verb);
         Err(Status::forbidden(Named { group: &target.group, kind: &target.resource }, &target.name, &why))
     }
 }

@@ -14,6 +14,7 @@ use std::{
 
 use http::{Request, header};
 use kube_model::webhook::Address;
+use kube_model::{footprint, json, object::DEPTH_MAX};
 use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -65,7 +66,7 @@ impl Outbound {
         let answer =
             timeout(time, exchange).await.unwrap_or_else(|_| Err("context deadline exceeded".to_owned()));
         let bytes = answer.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))?;
-        serde_json::from_slice(&bytes).map_err(|error| format!("the response is not JSON: {error}"))
+        parse_answer(&bytes).map_err(|why| format!("the response is not JSON: {why}"))
     }
 
     /// The TLS configuration that trusts these CAs, or the system's CAs if none are given.
@@ -99,6 +100,15 @@ pub async fn concurrently<T, W: Future<Output = T>>(work: impl IntoIterator<Item
     })
     .await;
     running.into_iter().filter_map(|(_, done)| done).collect()
+}
+
+/// Parses what a webhook has sent. It can contain objects, a few levels down.
+pub(crate) fn parse_answer(bytes: &[u8]) -> Result<Value, String> {
+    const MEMORY_MAX: usize = 256 << 20;
+    if footprint::of_json(bytes, json::Shape::Any) > MEMORY_MAX {
+        return Err(format!("it would take more than {} MiB of memory", MEMORY_MAX >> 20));
+    }
+    json::value(bytes, DEPTH_MAX + 3)
 }
 
 #[cfg(test)]

@@ -14,8 +14,10 @@ pub use self::{
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
     projection::{Projection, glance},
-    request::{Body, BodyKind, Validation, problems, read_body, shaped},
-    stored::{Raw, has_same_content, is_sealed, load, message, put_json, put_whole_json, store},
+    request::{Body, BodyKind, Validation, body_footprint, problems, read_body, shaped},
+    stored::{
+        Raw, has_same_content, is_sealed, load, message, put_json, put_whole_json, store, stored_footprint,
+    },
 };
 use crate::{
     catalog::{Resource, split_api_version},

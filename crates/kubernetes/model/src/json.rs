@@ -1,11 +1,24 @@
 //! Parses JSON as Go does, and detects duplicate fields.
 
+mod deep;
+mod shape;
+mod tokens;
+
 use std::{borrow::Cow, fmt};
 
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use golang::quote;
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use crate::object::PATH_MAX;
+pub use self::shape::Shape;
+pub(crate) use self::{
+    deep::LIBRARY_DEPTH_MAX,
+    tokens::{Token, Tokens},
+};
+use crate::{
+    go,
+    object::{DEPTH_MAX, PATH_MAX, STORED_DEPTH_MAX, check_paths_at},
+};
 
 /// Maximum number of duplicate and unknown fields that are reported.
 const PROBLEMS_MAX: usize = 100;
@@ -18,23 +31,43 @@ pub struct Read {
 }
 
 /// # Errors
-/// The reason, worded as in Go. `serde_json` limits the nesting depth.
+/// The reason, worded as in Go.
 pub fn read(bytes: &[u8]) -> Result<Read, String> {
-    parse(bytes, Found::default())
+    parse(bytes, Shape::Any, Found::default())
 }
 
-/// Like [`read`], for a Go struct: a duplicate object field is merged into its earlier occurrence.
+/// Like [`read`], for a Go struct: a duplicate object field is merged into its earlier occurrence. The first few
+/// unknown fields are kept as null, so that they can be reported.
 ///
 /// # Errors
 /// As for [`read`].
-pub fn read_struct(bytes: &[u8]) -> Result<Read, String> {
-    parse(bytes, Found { merges: true, ..Found::default() })
+pub fn read_struct(bytes: &[u8], shape: Shape) -> Result<Read, String> {
+    parse(bytes, shape, Found { merges: true, ..Found::default() })
 }
 
 /// The messages for duplicate fields and for the given unknown fields, in document order.
 #[must_use]
-pub fn problems(bytes: &[u8], unknown: &[String]) -> Vec<String> {
-    parse(bytes, Found { unknown: unknown.to_vec(), ..Found::default() }).unwrap_or_default().duplicates
+pub fn problems(bytes: &[u8], shape: Shape, unknown: &[String]) -> Vec<String> {
+    parse(bytes, shape, Found { unknown: unknown.to_vec(), ..Found::default() })
+        .unwrap_or_default()
+        .duplicates
+}
+
+/// Checks the syntax, and builds nothing.
+pub fn is_valid(bytes: &[u8]) -> bool {
+    serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
+}
+
+/// Parses a text that a program has written, with up to this many levels.
+///
+/// # Errors
+/// The reason, in the words of `serde_json`.
+pub fn value(bytes: &[u8], levels: usize) -> Result<Value, String> {
+    let parsed = serde_json::from_slice(bytes).or_else(|error| match deep::is_too_deep_for_library(&error) {
+        true => deep::parse(bytes, levels, &mut Found::default()),
+        false => Err(error),
+    });
+    parsed.map_err(|error| error.to_string())
 }
 
 /// Writes numbers such as `1.0` as integers, as Go does when it encodes them.
@@ -53,14 +86,23 @@ pub(crate) fn number_of(number: f64) -> Value {
     if is_integer { (number as i64).into() } else { number.into() }
 }
 
-fn parse(bytes: &[u8], start: Found) -> Result<Read, String> {
+fn parse(bytes: &[u8], shape: Shape, start: Found) -> Result<Read, String> {
     // Some editors write a byte order mark, which has no meaning in UTF-8.
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    // Go limits the depth of the values that it skips, too.
+    if shape != Shape::Any && tokens::is_deeper(bytes, STORED_DEPTH_MAX) {
+        return Err(format!("the object is nested too deeply: the limit is {DEPTH_MAX} levels"));
+    }
     let attempt = |bytes: &[u8]| {
         let (mut found, mut deserializer) = (start.clone(), serde_json::Deserializer::from_slice(bytes));
-        let value = Node(&mut found)
+        let mut value = Node(&mut found, shape)
             .deserialize(&mut deserializer)
             .and_then(|value| deserializer.end().map(|()| value));
+        if value.as_ref().is_err_and(deep::is_too_deep_for_library) {
+            found = start.clone();
+            value = deep::parse(bytes, DEPTH_MAX, &mut found);
+            value.iter().try_for_each(|value| check_paths_at(0, value))?;
+        }
         value
             .map(|value| Read { value, duplicates: found.problems })
             .map_err(|error| described(bytes, &error))
@@ -113,8 +155,7 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
         other if other.starts_with("control character") => "in string literal",
         _ => return text,
     };
-    let found = if found == '"' { "'\"'".to_owned() } else { format!("{found:?}") };
-    format!("invalid character {found} {place}")
+    format!("invalid character {} {place}", go::quoted_char(found))
 }
 
 #[derive(Clone, Default)]
@@ -125,18 +166,28 @@ struct Found {
     unknown: Vec<String>,
     /// Whether objects with the same name are merged.
     merges: bool,
+    /// The number of unknown fields whose values were skipped.
+    skipped: usize,
 }
 
 impl Found {
+    fn insert(&self, map: &mut Map<String, Value>, name: String, value: Value) {
+        match (map.entry(name).or_insert(Value::Null), value) {
+            (Value::Object(earlier), Value::Object(later)) if self.merges => earlier.extend(later),
+            (place, value) => *place = value,
+        }
+    }
+
     /// Reports the field at the current path, if it is unknown or a duplicate.
     fn note(&mut self, is_duplicate: bool) {
-        if self.problems.len() < PROBLEMS_MAX {
+        // A text with longer paths is refused. The limit does not count dots and indexes.
+        if self.problems.len() < PROBLEMS_MAX && self.path.len() <= 2 * PATH_MAX {
             let what = match self.unknown.contains(&self.path) {
                 true => "unknown",
                 false if is_duplicate => "duplicate",
                 false => return,
             };
-            let problem = format!("{what} field {:?}", self.path);
+            let problem = format!("{what} field {}", quote(&self.path));
             if !self.problems.contains(&problem) {
                 self.problems.push(problem);
             }
@@ -154,7 +205,7 @@ impl Found {
     }
 }
 
-struct Node<'a>(&'a mut Found);
+struct Node<'a>(&'a mut Found, Shape);
 
 impl<'de> DeserializeSeed<'de> for Node<'_> {
     type Value = Value;
@@ -201,9 +252,10 @@ impl<'de> Visitor<'de> for Node<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut list = Vec::new();
+        let element = self.1.element();
         loop {
             let part = format_args!("[{}]", list.len());
-            match self.0.within(part, |found| access.next_element_seed(Node(found)))? {
+            match self.0.within(part, |found| access.next_element_seed(Node(found, element)))? {
                 Some(value) => list.push(value),
                 None => return Ok(Value::Array(list)),
             }
@@ -219,13 +271,17 @@ impl<'de> Visitor<'de> for Node<'_> {
                 )));
             }
             let dot = if self.0.path.is_empty() { "" } else { "." };
+            let shape = self.1.field(&key);
             let value = self.0.within(format_args!("{dot}{key}"), |found| {
                 found.note(map.contains_key(&key));
-                access.next_value_seed(Node(found))
+                match shape {
+                    Shape::Unknown => access.next_value::<IgnoredAny>().map(|_| Value::Null),
+                    _ => access.next_value_seed(Node(found, shape)),
+                }
             })?;
-            match (map.entry(key).or_insert(Value::Null), value) {
-                (Value::Object(earlier), Value::Object(later)) if self.0.merges => earlier.extend(later),
-                (place, value) => *place = value,
+            self.0.skipped += usize::from(shape == Shape::Unknown);
+            if shape != Shape::Unknown || self.0.skipped <= PROBLEMS_MAX {
+                self.0.insert(&mut map, key, value);
             }
         }
         Ok(Value::Object(map))
@@ -244,10 +300,10 @@ mod tests {
         let read = read(text).unwrap();
         assert_eq!(read.value, json!({"a": 2, "s": {"l": [{"x": null}], "f": 1.5}}));
         assert_eq!(read.duplicates, [r#"duplicate field "s.l[0].x""#, r#"duplicate field "a""#]);
-        let all = problems(text, &["a".to_owned(), "s.f".to_owned()]).join(", ");
+        let all = problems(text, Shape::Any, &["a".to_owned(), "s.f".to_owned()]).join(", ");
         assert_eq!(all, r#"unknown field "a", duplicate field "s.l[0].x", unknown field "s.f""#);
         let twice = br#"{"m": {"a": 1}, "m": {"b": 2}}"#;
-        assert_eq!(read_struct(twice).unwrap().value, json!({"m": {"a": 1, "b": 2}}));
+        assert_eq!(read_struct(twice, Shape::Any).unwrap().value, json!({"m": {"a": 1, "b": 2}}));
     }
 
     #[test]
@@ -261,6 +317,30 @@ mod tests {
         ] {
             assert_eq!(read(text.as_bytes()).unwrap_err(), why);
         }
+    }
+
+    #[test]
+    fn the_values_of_unknown_fields_are_not_built() {
+        let pod = Shape::Struct(crate::types::TYPES.of_kind("", "v1", "Pod").unwrap());
+        let text = br#"{"x": [{"": 0}], "spec": {"containers": [{"name": "c", "y": {"a": 1}}], "nodeSelector": {"x": "1"}}}"#;
+        let kept = json!({"x": null, "spec": {"containers": [{"name": "c", "y": null}], "nodeSelector": {"x": "1"}}});
+        assert_eq!(read_struct(text, pod).unwrap().value, kept);
+        let nested = |levels: usize| format!("{{\"x\": {}{}}}", "[".repeat(levels), "]".repeat(levels));
+        let is_read = |text: &str| read_struct(text.as_bytes(), pod).is_ok();
+        assert!(is_read(&nested(9999)) && !is_read(&nested(10_000)) && !is_read(r#"{"x": [1,]}"#));
+    }
+
+    #[test]
+    fn deep_texts_are_read_like_others() {
+        let inner = r#"{"a": [1, {"b\"": "]}\\", "c": 1, "c" : -1.5e3}, [], null], "d": {}}"#;
+        let around = |levels: usize| format!("{}{inner}{}", r#"{"n":["#.repeat(levels), "]}".repeat(levels));
+        let deep = read(around(100).as_bytes()).unwrap();
+        assert_eq!(deep.value.pointer(&"/n/0".repeat(100)), Some(&read(inner.as_bytes()).unwrap().value));
+        assert_eq!(deep.duplicates, [format!("duplicate field \"{}a[1].c\"", "n[0].".repeat(100))]);
+        assert_eq!(value(around(100).as_bytes(), 203), Ok(deep.value));
+        assert!(value(around(100).as_bytes(), 202).is_err());
+        assert!(read(around(DEPTH_MAX / 2).as_bytes()).unwrap_err().contains("nested too deeply"));
+        assert!(read(around(100).replace("null", "nul").as_bytes()).is_err());
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub mod conversion;
 pub mod custom;
 pub mod defaults;
 pub mod fields;
+pub mod footprint;
 pub mod go;
 pub mod json;
 pub mod jsonpath;

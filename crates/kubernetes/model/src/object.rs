@@ -99,9 +99,10 @@ pub fn namespace(object: &Value) -> &str {
     text(object, "metadata.namespace")
 }
 
-/// Maximum nesting depth of an object. `serde_json` can write objects that are nested a little deeper, but
-/// cannot parse them.
-pub const DEPTH_MAX: usize = 120;
+/// Maximum nesting depth of an object that is written. Validation and the field manager recurse with large frames.
+pub const DEPTH_MAX: usize = 1000;
+/// Maximum nesting depth of a stored object that can be read and deleted. It is the limit of Kubernetes.
+pub const STORED_DEPTH_MAX: usize = 10_000;
 
 /// The stack size that a thread needs to work on the deepest objects and expressions.
 pub const STACK_BYTES: usize = 16 << 20;

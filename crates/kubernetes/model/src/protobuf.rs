@@ -6,6 +6,7 @@ mod mask;
 mod text;
 mod wire;
 
+pub(crate) use decode::{DEPTH_MAX, field_of};
 pub use decode::{decode, decode_up_to};
 pub use encode::encode;
 pub use mask::Mask;

@@ -2,6 +2,7 @@
 
 mod syntax;
 
+use golang::quote;
 use serde_json::{Value, json};
 
 use crate::{
@@ -56,7 +57,8 @@ impl Selector {
                     resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
                 return Err(Status::bad_request(match is_plain {
                     true => format!(
-                        "{path:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\""
+                        "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
+                        quote(path)
                     ),
                     false => format!("field label not supported: {path}"),
                 }));

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use golang::quote;
 use serde_json::{Value, json};
 
 /// A detail of an error. Usually it describes an invalid field.
@@ -156,16 +157,19 @@ impl Status {
 
     pub fn not_found(what: Named<'_>, name: &str) -> Status {
         let details = what.details(name);
-        Status { details, ..Status::new(404, "NotFound", format!("{what} {name:?} not found")) }
+        Status { details, ..Status::new(404, "NotFound", format!("{what} {} not found", quote(name))) }
     }
 
     pub fn already_exists(what: Named<'_>, name: &str) -> Status {
         let details = what.details(name);
-        Status { details, ..Status::new(409, "AlreadyExists", format!("{what} {name:?} already exists")) }
+        Status {
+            details,
+            ..Status::new(409, "AlreadyExists", format!("{what} {} already exists", quote(name)))
+        }
     }
 
     pub fn conflict(what: Named<'_>, name: &str, why: &str) -> Status {
-        let message = format!("Operation cannot be fulfilled on {what} {name:?}: {why}");
+        let message = format!("Operation cannot be fulfilled on {what} {}: {why}", quote(name));
         Status { details: what.details(name), ..Status::new(409, "Conflict", message) }
     }
 
@@ -180,7 +184,10 @@ impl Status {
     pub fn invalid(what: Named<'_>, name: &str, causes: Vec<Cause>) -> Status {
         let text = Cause::joined(&causes);
         let details = what.details(name).map(|details| Box::new(Details { causes, ..*details }));
-        Status { details, ..Status::new(422, "Invalid", format!("{what} {name:?} is invalid: {text}")) }
+        Status {
+            details,
+            ..Status::new(422, "Invalid", format!("{what} {} is invalid: {text}", quote(name)))
+        }
     }
 
     pub fn bad_request(message: impl Into<String>) -> Status {
@@ -195,7 +202,7 @@ impl Status {
         let message = match (what.kind, name) {
             ("", _) => format!("forbidden: {why}"),
             (_, "") => format!("{what} is forbidden: {why}"),
-            _ => format!("{what} {name:?} is forbidden: {why}"),
+            _ => format!("{what} {} is forbidden: {why}", quote(name)),
         };
         Status { details: what.details(name), ..Status::new(403, "Forbidden", message) }
     }

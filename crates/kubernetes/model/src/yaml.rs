@@ -5,6 +5,7 @@ mod tree;
 
 use serde_json::Value;
 
+pub(crate) use self::tree::{COPIED_MAX, events};
 use crate::{json::Read, object::check_paths_at};
 
 /// Parses the first document of a configuration file, in which no key may occur twice.
@@ -98,9 +99,10 @@ mod tests {
         let repeated =
             |times: usize| format!("a: &a {}\nb: [{}]", "x".repeat(1 << 16), vec!["*a"; times].join(", "));
         assert!(read(repeated(100).as_bytes()).is_ok() && read(repeated(200).as_bytes()).is_err());
-        let around = |inner: &str| format!("{}{inner}{}", "[".repeat(50), "]".repeat(50));
-        let two = format!("a: &a {}\nb: &b {}\n", around("1"), around("*a"));
-        let three = format!("{two}c: {}\n", around("*b"));
-        assert!(read(two.as_bytes()).is_ok() && read(three.as_bytes()).is_err());
+        let line =
+            |index: usize| format!("a{}: &a{0} {}*a{index}{}\n", index + 1, "[".repeat(100), "]".repeat(100));
+        let chain = |links: usize| format!("a0: &a0 1\n{}", (0..links).map(line).collect::<String>());
+        assert!(read(chain(9).as_bytes()).is_ok());
+        assert!(read(chain(10).as_bytes()).unwrap_err().contains("nested too deeply"));
     }
 }

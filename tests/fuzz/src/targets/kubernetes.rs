@@ -8,7 +8,7 @@ use kube_cel::{ANY, Form, Program, Val};
 use kube_model::{
     clock::Moment,
     codec::{self, BodyKind, Media, Validation, read_body},
-    jsonpath,
+    footprint, jsonpath,
     object::{api_version_of, kind_of},
     quantity,
     selector::{self, Selector},
@@ -41,7 +41,12 @@ pub(crate) const JSON: Target = Target {
     run: |input| body(Media::Json, input),
     seeds: || {
         let odd = br#"{"metadata": {"name": "\ud800", "x": 1}, "metadata": {}, "spec": {"priority": 1e0}}"#;
-        [encoded(Media::Json), vec![odd.to_vec()]].concat()
+        let deep = format!(
+            r#"{{"metadata": {{"managedFields": [{{"fieldsV1": {}1{}}}]}}}}"#,
+            "[".repeat(130),
+            "]".repeat(130)
+        );
+        [encoded(Media::Json), vec![odd.to_vec(), deep.into()]].concat()
     },
     memory: of_trees,
     len_max: 4 << 10,
@@ -76,7 +81,14 @@ pub(crate) const PROTOBUF: Target = Target {
 
 /// The server must be able to read back whatever it accepts.
 fn body(media: Media, input: &[u8]) {
+    let estimate = codec::body_footprint(media, input, "Pod", "v1");
     let Ok(body) = read_body(media, input, "Pod", "v1") else { return };
+    // The constant covers the names of unknown fields, the kind and the version.
+    let built = footprint::of_tree(&body.object);
+    assert!(
+        built <= 3 * estimate + 4 * input.len() + (8 << 10),
+        "{built} bytes were estimated as {estimate}"
+    );
     let Some(resource) = resource_of(&body.object) else { return };
     let kind = BodyKind::of(resource, "");
     let Ok((object, _)) = kind.shape(body, Validation::Warn) else { return };
@@ -153,7 +165,7 @@ pub(crate) const JSONPATH: Target = Target {
     run: |input| {
         let object = json!({"a": {"b.c": 1, "l": [{"t": "x", "v": [1, 2]}, {"t": 2}]}});
         let path = String::from_utf8_lossy(input);
-        let _ = (jsonpath::is_path(&path), jsonpath::find(&object, &path));
+        let _ = (jsonpath::is_path(&path), jsonpath::check(&path), jsonpath::find(&object, &path));
     },
     seeds: || texts(&[".a.l[?(@.t==\"x\")].v[-1]", ".a.b\\.c", ".a['b.c']", ".a.l[*].v[0:1]", "..t"]),
     memory: of_trees,
@@ -187,6 +199,11 @@ fn scalars(input: &[u8]) {
             "{text} became {canonical}"
         );
     }
+    if let Some(exact) = quantity::Exact::parse(&text) {
+        assert_eq!(exact.plus(&exact.negated()).map(|zero| zero.sign()), Some(0), "{text}");
+        assert_eq!(Some(i128::from(exact.sign())), quantity::billionths(&text).map(i128::signum), "{text}");
+    }
+    let _ = kube_cel::schema_duration(&text);
     let _ = Moment::parse(&text).map(Moment::micro_text);
     let quoted = yaml::write(&json!({"a": text}));
     assert_eq!(yaml::read(quoted.as_bytes()).unwrap()["a"], *text);

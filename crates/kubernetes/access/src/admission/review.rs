@@ -1,6 +1,7 @@
 //! `AdmissionReview`: the request to a webhook, and its response.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use golang::quote;
 use kube_model::{
     api::meta_v1,
     catalog::Resource,
@@ -118,7 +119,7 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
     if is_strict {
         let given = text(response, "uid");
         if given != uid {
-            return Err(format!("expected response.uid={uid:?}, got {given:?}"));
+            return Err(format!("expected response.uid={}, got {}", quote(uid), quote(given)));
         }
         let (version, kind) = (text(answer, "apiVersion"), text(answer, "kind"));
         if (version, kind) != ("admission.k8s.io/v1", "AdmissionReview") {
@@ -142,15 +143,15 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
             return Err("webhook returned response.patchType but not response.patch".into());
         }
         (true, _, "") | (true, true, _) => {}
-        (true, false, other) => return Err(format!("unsupported patch type {other:?}")),
+        (true, false, other) => return Err(format!("unsupported patch type {}", quote(other))),
     }
     let patch = match patch {
         "" => None,
         _ if !mutates => None,
         patch => {
             let bytes = STANDARD.decode(patch).map_err(|error| format!("response.patch: {error}"))?;
-            let operations: Value =
-                serde_json::from_slice(&bytes).map_err(|error| format!("response.patch: {error}"))?;
+            let operations =
+                crate::outbound::parse_answer(&bytes).map_err(|why| format!("response.patch: {why}"))?;
             Some(operations).filter(|operations| operations.as_array().is_none_or(|list| !list.is_empty()))
         }
     };
@@ -169,7 +170,7 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
 /// The error for a write that a webhook has refused.
 pub(super) fn denial(webhook: &str, status: &Value) -> Status {
     let (denied, status) =
-        (format!("admission webhook {webhook:?} denied the request"), meta_v1::Status::of(status));
+        (format!("admission webhook {} denied the request", quote(webhook)), meta_v1::Status::of(status));
     let reason = status.reason().get();
     let message = match (status.message().get(), reason) {
         ("", "") => format!("{denied} without explanation"),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use golang::quote;
 use kube_model::{
     api::{
         meta_v1::PartialObjectMetadata,
@@ -93,14 +94,14 @@ impl Held {
             return Ok(());
         }
         let missing: Vec<String> =
-            self.missing.iter().map(|role| format!("{resource} {:?} not found", role.name)).collect();
+            self.missing.iter().map(|role| format!("{resource} {} not found", quote(&role.name))).collect();
         let errors = match missing.is_empty() {
             true => String::new(),
             false => format!("; resolution errors: [{}]", listed(&missing)),
         };
         Err(format!(
-            "user {:?} (groups={}) is attempting to grant RBAC permissions not currently held:\n{lacking}{errors}",
-            user.name,
+            "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{lacking}{errors}",
+            quote(&user.name),
             quoted(user.groups.iter().map(String::as_str))
         ))
     }
@@ -112,7 +113,7 @@ fn describe(rights: &mut dyn Iterator<Item = Right<'_>>) -> String {
     for right in rights {
         match right {
             Right::Path { verb, path } => {
-                lines.insert(format!("{{NonResourceURLs:[{path:?}], Verbs:[{verb:?}]}}"));
+                lines.insert(format!("{{NonResourceURLs:[{}], Verbs:[{}]}}", quote(path), quote(verb)));
             }
             Right::Resource { verb, group, resource, name } => {
                 let known = verbs.entry((group, resource, name)).or_default();
@@ -123,9 +124,11 @@ fn describe(rights: &mut dyn Iterator<Item = Right<'_>>) -> String {
         }
     }
     for ((group, resource, name), verbs) in verbs {
-        let name = name.map(|name| format!("ResourceNames:[{name:?}], ")).unwrap_or_default();
+        let name = name.map(|name| format!("ResourceNames:[{}], ", quote(name))).unwrap_or_default();
         lines.insert(format!(
-            "{{APIGroups:[{group:?}], Resources:[{resource:?}], {name}Verbs:{}}}",
+            "{{APIGroups:[{}], Resources:[{}], {name}Verbs:{}}}",
+            quote(group),
+            quote(resource),
             quoted(verbs.into_iter())
         ));
     }
@@ -133,7 +136,7 @@ fn describe(rights: &mut dyn Iterator<Item = Right<'_>>) -> String {
 }
 
 fn quoted<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    format!("[{}]", words.map(|word| format!("{word:?}")).collect::<Vec<_>>().join(" "))
+    format!("[{}]", words.map(|word| quote(word)).collect::<Vec<_>>().join(" "))
 }
 
 /// Whether an update changes only the metadata that controllers edit to delete an object. Such an update grants

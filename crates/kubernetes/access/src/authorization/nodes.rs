@@ -6,6 +6,7 @@ mod relations;
 
 use std::sync::{LazyLock, PoisonError, RwLock};
 
+use golang::quote;
 use kube_model::{
     api::rbac_v1::ClusterRole,
     request::{Target, Verb},
@@ -70,7 +71,7 @@ impl Authorizer for Nodes {
     fn decide(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let verdict = match node_of(user) {
             None => Err(String::new()),
-            Some("") => Err(format!("unknown node for user {:?}", user.name)),
+            Some("") => Err(format!("unknown node for user {}", quote(&user.name))),
             Some(node) => Question { nodes: self, node, target, effort }.answer(),
         };
         verdict.map_or_else(Decision::NoOpinion, |()| Decision::Allow(String::new()))

@@ -12,6 +12,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard},
 };
 
+use golang::quote;
 use kube_model::{
     api::rbac_v1::{ClusterRole, Role, RoleBinding},
     request::Target,
@@ -196,13 +197,13 @@ impl Found<'_> {
     fn reason(&self, user: &User) -> String {
         let Binding { namespace, name, role, .. } = self.binding;
         let binding = match namespace.as_str() {
-            "" => format!("ClusterRoleBinding {name:?}"),
+            "" => format!("ClusterRoleBinding {}", quote(name)),
             _ => format!("RoleBinding \"{name}/{namespace}\""),
         };
         let subject = match (self.group, account_of(&user.name)) {
-            (Some(group), _) => format!("Group {group:?}"),
+            (Some(group), _) => format!("Group {}", quote(group)),
             (None, Some((namespace, name))) => format!("ServiceAccount \"{name}/{namespace}\""),
-            (None, None) => format!("User {:?}", user.name),
+            (None, None) => format!("User {}", quote(&user.name)),
         };
         format!("RBAC: allowed by {binding} of {role} to {subject}")
     }
@@ -225,13 +226,18 @@ impl RoleName {
     }
 
     pub(super) fn not_found(&self) -> String {
-        format!("{}.{} {:?} not found", self.kind.plural().trim_end_matches('s'), RbacKind::GROUP, self.name)
+        format!(
+            "{}.{} {} not found",
+            self.kind.plural().trim_end_matches('s'),
+            RbacKind::GROUP,
+            quote(&self.name)
+        )
     }
 }
 
 impl fmt::Display for RoleName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.kind, self.name)
+        write!(f, "{:?} {}", self.kind, quote(&self.name))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use golang::quote;
 use kube_model::{
     api::core_v1::{Container, PodSpec, SecurityContext},
     view::{Map, Text, View},
@@ -87,7 +88,7 @@ impl<'p> Pod<'p> {
     /// The annotations that `is_forbidden` finds by their key and value, as `key="value"`.
     pub(super) fn annotations(&self, is_forbidden: &dyn Fn(&str, &str) -> bool) -> Vec<String> {
         let forbidden = self.annotations.iter().filter(|(key, value)| is_forbidden(key, value.get()));
-        forbidden.map(|(key, value)| format!("{key}={:?}", value.get())).collect()
+        forbidden.map(|(key, value)| format!("{key}={}", quote(value.get()))).collect()
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::borrow::Cow;
 
+use golang::quote;
 use serde_json::Value;
 
 use crate::{
     catalog::split_api_version,
+    footprint,
     object::set,
     protobuf::{self, Fields, Wire, put_bytes, put_varint},
-    types::TYPES,
+    types::{TYPES, TypeId},
 };
 
 /// The prefix of objects in protobuf.
@@ -71,14 +73,26 @@ pub(super) fn successor<'a>(version: &'a str, kind: &str) -> &'a str {
     if (version, kind) == ("policy/v1beta1", "Eviction") { "policy/v1" } else { version }
 }
 
+/// The type of the message in an envelope.
+fn type_of(kind: &str, version: &str) -> Option<TypeId> {
+    let (group, number) = split_api_version(successor(version, kind));
+    TYPES.of_kind(group, number, kind).or_else(|| TYPES.named(&format!("meta.v1.{kind}")))
+}
+
+/// Estimates the memory that [`open_envelope`] needs.
+pub(super) fn envelope_footprint(bytes: &[u8], kind: &str, version: &str) -> usize {
+    let Ok((named_version, named_kind, message)) = parts_of(bytes) else { return 0 };
+    let id = type_of(named_kind.as_deref().unwrap_or(kind), named_version.as_deref().unwrap_or(version));
+    id.map_or(0, |id| footprint::of_message(id, message))
+}
+
 /// Decodes an object with at most `most` structures.
 pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, most: usize) -> Result<Value, String> {
     let (named_version, named_kind, message) = parts_of(bytes)?;
     let (version, kind) = (named_version.unwrap_or(version.into()), named_kind.unwrap_or(kind.into()));
     let version = successor(&version, &kind);
-    let (group, number) = split_api_version(version);
-    let id = TYPES.of_kind(group, number, &kind).or_else(|| TYPES.named(&format!("meta.v1.{kind}")));
-    let id = id.ok_or_else(|| format!("no kind {kind:?} is registered for version {version:?}"))?;
+    let id = type_of(&kind, version)
+        .ok_or_else(|| format!("no kind {} is registered for version {}", quote(&kind), quote(version)))?;
     let mut object = protobuf::decode_up_to(most, id, message)?;
     set(&mut object, "apiVersion", version);
     set(&mut object, "kind", &*kind);

@@ -1,14 +1,16 @@
 //! Decodes the bodies of requests, and converts them to the schema of their kind.
 
+use golang::quote;
 use serde_json::{Value, json};
 
 use super::{
     Media,
-    envelope::{MAGIC, open_envelope, parts_of, successor},
+    envelope::{MAGIC, envelope_footprint, open_envelope, parts_of, successor},
 };
 use crate::{
     catalog::{Resource, Schema, api_version, split_api_version},
-    go, json,
+    footprint, go,
+    json::{self, Shape},
     object::{self, api_version_of, kind_of, meta, meta_mut, set_type},
     status::{Result, Status},
     typed::{self, Source, Unknown},
@@ -116,10 +118,10 @@ impl<'a> BodyKind<'a> {
         }
         let mut unknown = Unknown::new();
         let object = self.shaped(Source::Text, body.object, &mut unknown).map_err(wrong)?;
-        let is_ordered = matches!(self.schema, Schema::BuiltIn(_)) && !body.json.is_empty();
-        let problems = match is_ordered && !unknown.is_empty() && validation != Validation::Ignore {
-            true => json::problems(&body.json, &unknown),
-            false => problems(body.duplicates, &unknown),
+        let is_ordered = !body.json.is_empty() && !unknown.is_empty() && validation != Validation::Ignore;
+        let problems = match self.schema {
+            Schema::BuiltIn(id) if is_ordered => json::problems(&body.json, Shape::Struct(id), &unknown),
+            _ => problems(body.duplicates, &unknown),
         };
         Ok((object, validation.judge(problems).map_err(wrong)?))
     }
@@ -139,7 +141,9 @@ impl<'a> BodyKind<'a> {
                 Err(format!("converting ({version}.{kind}) to ({package}.{}): unknown conversion", self.kind))
             }
             (_, None) => Err(format!(
-                "no kind {kind:?} is registered for version {given:?} in scheme \"pkg/runtime/scheme.go:111\""
+                "no kind {} is registered for version {} in scheme \"pkg/runtime/scheme.go:111\"",
+                quote(kind),
+                quote(given)
             )),
         }
     }
@@ -195,7 +199,7 @@ pub fn shaped(
 /// The messages for duplicate fields, followed by the messages for unknown fields.
 #[must_use]
 pub fn problems(mut duplicates: Vec<String>, unknown: &Unknown) -> Vec<String> {
-    duplicates.extend(unknown.iter().map(|path| format!("unknown field {path:?}")));
+    duplicates.extend(unknown.iter().map(|path| format!("unknown field {}", quote(path))));
     duplicates
 }
 
@@ -214,7 +218,7 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
     let (group, number) = split_api_version(version);
     let is_built_in = kind == "DeleteOptions" || TYPES.of_kind(group, number, kind).is_some();
     let read = match media {
-        Media::Json if is_built_in => json::read_struct(bytes).map_err(not_json)?,
+        Media::Json if is_built_in => json::read_struct(bytes, shape_of(kind, version)).map_err(not_json)?,
         Media::Json => json::read(bytes).map_err(not_json)?,
         Media::Yaml => yaml::read_body(bytes).map_err(unrecognized)?,
         Media::Protobuf => {
@@ -249,6 +253,21 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
     Ok(Body { object, duplicates: read.duplicates, json })
 }
 
+/// Estimates the memory of the tree that [`read_body`] builds.
+pub fn body_footprint(media: Media, bytes: &[u8], kind: &str, version: &str) -> usize {
+    match media {
+        Media::Json => footprint::of_json(bytes, shape_of(kind, version)),
+        Media::Yaml => footprint::of_yaml(bytes),
+        Media::Protobuf => envelope_footprint(bytes, kind, version),
+    }
+}
+
+fn shape_of(kind: &str, version: &str) -> Shape {
+    let (group, number) = split_api_version(version);
+    let options = || TYPES.named("meta.v1.DeleteOptions").filter(|_| kind == "DeleteOptions");
+    TYPES.of_kind(group, number, kind).or_else(options).map_or(Shape::Any, Shape::Struct)
+}
+
 fn check_envelope(bytes: &[u8]) -> std::result::Result<(), String> {
     match bytes.strip_prefix(MAGIC) {
         _ if bytes.is_empty() => Err("empty data".to_owned()),
@@ -277,7 +296,10 @@ fn check_head(object: &Value) -> std::result::Result<(), String> {
 
 fn unfit(kind: &str, api_version: &str, expected: &str, why: &str) -> Status {
     let (_, version) = split_api_version(api_version);
-    Status::bad_request(format!("{kind} in version {version:?} cannot be handled as a {expected}: {why}"))
+    Status::bad_request(format!(
+        "{kind} in version {} cannot be handled as a {expected}: {why}",
+        quote(version)
+    ))
 }
 
 /// The beginning of a body, as text if it looks like JSON.

@@ -5,15 +5,16 @@ use std::borrow::Cow;
 use serde_json::{Map, Value};
 
 use super::{
-    envelope::{MAGIC, envelope, open_envelope, parts_of},
+    envelope::{MAGIC, envelope, envelope_footprint, open_envelope, parts_of},
     json_line,
     members::{self, is_named, is_settled, members},
 };
 use crate::{
     catalog::{Encoding, Resource, Schema, api_version},
     conversion::convert,
-    custom,
-    object::{self, set, text},
+    custom, footprint,
+    json::{self, Shape},
+    object::{self, STORED_DEPTH_MAX, set, text},
     protobuf::{self, put_bytes},
     status::{Result, Status},
     typed,
@@ -199,11 +200,22 @@ pub(super) const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
 /// `InternalError` when either cannot be decoded.
 pub fn has_same_content(resource: &Resource, one: Raw<'_>, other: Raw<'_>) -> Result<bool> {
     let content = |raw| {
-        let mut object: Value = serde_json::from_slice(&opened(resource, raw)?).map_err(Status::internal)?;
+        let mut object = json::value(&opened(resource, raw)?, STORED_DEPTH_MAX).map_err(Status::internal)?;
         object::remove(&mut object, "metadata");
         Ok::<_, Status>(object)
     };
     Ok(content(one)? == content(other)?)
+}
+
+/// Estimates the memory of the tree that [`load`] builds, without the defaults of a custom resource.
+pub fn stored_footprint(resource: &Resource, raw: Raw<'_>) -> usize {
+    match opened(resource, raw) {
+        Ok(plain) if plain.starts_with(MAGIC) => {
+            envelope_footprint(&plain, &resource.kind, &resource.api_version())
+        }
+        Ok(plain) => footprint::of_json(&plain, Shape::Any),
+        Err(_) => 0,
+    }
 }
 
 /// Decodes a stored object, in the version of the resource. An object that needs a conversion webhook keeps its stored version;
@@ -221,7 +233,7 @@ pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result
     let mut object = if bytes.starts_with(MAGIC) {
         open_envelope(bytes, &resource.kind, &version, usize::MAX)
     } else {
-        serde_json::from_slice(bytes).map_err(|error| error.to_string())
+        json::value(bytes, STORED_DEPTH_MAX)
     }
     .and_then(|object| check_shape(resource, &object, bytes).map(|()| object))
     .map_err(|why| unreadable(resource, &why))?;

@@ -1,5 +1,7 @@
 //! The error of an apply that would change fields of other managers.
 
+use golang::quote;
+
 use super::{owners::Manager, set::Set};
 use crate::status::{Cause, Details, Status};
 
@@ -33,9 +35,9 @@ pub(super) fn refusal(conflicts: &[(Manager, Set)]) -> Status {
 }
 
 fn shown(manager: &Manager) -> String {
-    let mut text = format!("{:?}", manager.name);
+    let mut text = quote(&manager.name);
     if !manager.subresource.is_empty() {
-        text.push_str(&format!(" with subresource {:?}", manager.subresource));
+        text.push_str(&format!(" with subresource {}", quote(&manager.subresource)));
     }
     text.extend(manager.updated.iter().flat_map(|version| [" using ", version]));
     text

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
+use golang::quote;
 use serde_json::Value;
 
 use super::set::Set;
@@ -64,7 +65,7 @@ fn read_entry(entry: ManagedFieldsEntry<'_>) -> Result<(Manager, Owned), String>
     match entry.fields_type().get() {
         "FieldsV1" => {}
         "" => return Err("missing fieldsType in managed fields entry".to_owned()),
-        other => return Err(format!("invalid fieldsType {other:?} in managed fields entry")),
+        other => return Err(format!("invalid fieldsType {} in managed fields entry", quote(other))),
     }
     let fields =
         Set::from_json(entry.fields_v1().json()).ok_or("error decoding set: fieldsV1 is malformed")?;

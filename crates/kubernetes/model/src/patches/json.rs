@@ -4,13 +4,15 @@
 
 use serde_json::Value;
 
-use crate::object::{check_depth_at, check_paths_at};
+use crate::object::{check_depth_at, check_paths_at, memory_of};
 
 /// Maximum number of operations, as in Kubernetes.
 pub const OPERATIONS_MAX: usize = 10_000;
 /// Maximum number of bytes that `copy` and `move` may duplicate. Without it, a few operations could double an
 /// object again and again.
 const COPIED_MAX: usize = 3 << 20;
+/// Maximum memory of the copies. A tree can be a hundred times as large as its text.
+const COPIED_MEMORY_MAX: usize = 64 << 20;
 /// Maximum number of list elements that all operations together may shift. Each insertion or removal shifts the
 /// elements after it.
 const SHIFTED_MAX: usize = 50_000_000;
@@ -18,6 +20,7 @@ const SHIFTED_MAX: usize = 50_000_000;
 /// The work that a patch may still do.
 struct Budget {
     copied_bytes: usize,
+    copied_memory: usize,
     shifted_elements: usize,
 }
 
@@ -26,6 +29,16 @@ impl Budget {
         let rest = self.copied_bytes.checked_sub(value.to_string().len());
         self.copied_bytes = rest.ok_or_else(|| {
             format!("Unable to complete the copy: a patch may copy and move at most {COPIED_MAX} bytes")
+        })?;
+        Ok(())
+    }
+
+    fn allocate(&mut self, value: &Value) -> Result<(), String> {
+        self.copied_memory = self.copied_memory.checked_sub(memory_of(value)).ok_or_else(|| {
+            format!(
+                "Unable to complete the copy: the copies of a patch may take at most {} MiB of memory",
+                COPIED_MEMORY_MAX >> 20
+            )
         })?;
         Ok(())
     }
@@ -92,7 +105,8 @@ fn run(object: &mut Value, operations: &Value) -> Result<(), Fault> {
         )
         .into());
     }
-    let mut budget = Budget { copied_bytes: COPIED_MAX, shifted_elements: SHIFTED_MAX };
+    let mut budget =
+        Budget { copied_bytes: COPIED_MAX, copied_memory: COPIED_MEMORY_MAX, shifted_elements: SHIFTED_MAX };
     operations.iter().try_for_each(|operation| apply(object, operation, &mut budget))
 }
 
@@ -123,6 +137,7 @@ fn apply(object: &mut Value, operation: &Value, budget: &mut Budget) -> Result<(
         "copy" => {
             let copied = get(object, from()?)?;
             budget.copy(copied)?;
+            budget.allocate(copied)?;
             let copied = copied.clone();
             add(object, path, copied, budget)?;
         }
@@ -263,8 +278,9 @@ mod tests {
     #[test]
     fn each_operation_keeps_the_object_within_its_limits() {
         let nested = |levels: usize| (0..levels).fold(json!(1), |value, _| json!([value]));
-        let object = json!({"x": nested(60), "y": nested(60), "z": nested(61)});
-        let inside = format!("/x{}", "/0".repeat(59));
+        let half = crate::object::DEPTH_MAX / 2;
+        let object = json!({"x": nested(half), "y": nested(half), "z": nested(half + 1)});
+        let inside = format!("/x{}", "/0".repeat(half - 1));
         for op in ["add", "replace", "copy", "move"] {
             // The limit applies to each operation, even though the later `remove` would bring the object back within
             // it.

@@ -12,6 +12,7 @@ mod lists;
 
 use std::collections::BTreeSet;
 
+use golang::quote;
 use serde_json::{Map, Value};
 
 use self::lists::{List, elements};
@@ -202,7 +203,8 @@ fn field_of<'a>(owner: &'a Kind, name: &str) -> Result<Field<'a>> {
         _ => "RawExtension",
     };
     Err(Status::unclassified(format!(
-        "unable to find api field in struct {type_name} for the json field {name:?}"
+        "unable to find api field in struct {type_name} for the json field {}",
+        quote(name)
     )))
 }
 

@@ -8,11 +8,12 @@ use serde_json::{Map, Value};
 use super::wire::{Fields, Wire};
 use crate::{
     clock::Moment,
+    object::STORED_DEPTH_MAX,
     types::{Field, Kind, ShortForm, TYPES, Type, TypeId},
 };
 
-/// Maximum nesting depth of messages.
-pub(super) const DEPTH_MAX: usize = 100;
+/// Maximum nesting depth of messages. Only schemas nest deeply, and each of them is two levels of an object.
+pub(crate) const DEPTH_MAX: usize = 250;
 
 /// Remaining limits for a message.
 #[derive(Clone, Copy)]
@@ -110,7 +111,7 @@ fn append(map: &mut Map<String, Value>, field: &Field, value: Value) {
     }
 }
 
-pub(super) fn field_of(ty: &'static Type, number: u32) -> Option<&'static Field> {
+pub(crate) fn field_of(ty: &'static Type, number: u32) -> Option<&'static Field> {
     let at = ty.fields.partition_point(|field| field.number < number);
     ty.fields.get(at).filter(|field| field.number == number)
 }
@@ -184,9 +185,8 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
             if *kind == Kind::Time { moment.text() } else { moment.micro_text() }.into()
         }
         (Kind::Embedded, Wire::Bytes(bytes)) => match parts(bytes)?.get(&1) {
-            Some(Wire::Bytes(json)) if !json.is_empty() => {
-                serde_json::from_slice(json).map_err(|error| format!("embedded JSON: {error}"))?
-            }
+            Some(Wire::Bytes(json)) if !json.is_empty() => crate::json::value(json, STORED_DEPTH_MAX)
+                .map_err(|error| format!("embedded JSON: {error}"))?,
             _ => Value::Null,
         },
         (Kind::SchemaOr(form), Wire::Bytes(bytes)) => schema_or(*form, bytes, room)?,

@@ -2,6 +2,8 @@
 
 use std::{iter::Peekable, vec::IntoIter};
 
+use golang::quote;
+
 use super::{Requirement, Term, Test};
 use crate::names::Format;
 
@@ -80,7 +82,7 @@ fn requirement(tokens: &mut Tokens<'_>) -> Result<Requirement, String> {
     let is_negated = tokens.take("!");
     let key = tokens.word().ok_or_else(|| tokens.expected("identifier"))?;
     if let Some(why) = Format::QualifiedName.problems(key).first() {
-        return Err(format!("<nil>: Invalid value: {key:?}: {why}"));
+        return Err(format!("<nil>: Invalid value: {}: {why}", quote(key)));
     }
     let done = |test: Test| Ok(Requirement { key: key.to_owned(), test });
     if is_negated || tokens.is_at_end_of_term() {
@@ -99,7 +101,7 @@ fn requirement(tokens: &mut Tokens<'_>) -> Result<Requirement, String> {
     let first = values.first().map_or("", String::as_str);
     let number = || {
         let why = "for 'Gt', 'Lt' operators, the value must be an integer";
-        first.parse().map_err(|_| format!("values[0]: Invalid value: {first:?}: {why}"))
+        first.parse().map_err(|_| format!("values[0]: Invalid value: {}: {why}", quote(first)))
     };
     let test = match operator {
         ">" => Test::Greater(number()?),
@@ -109,7 +111,7 @@ fn requirement(tokens: &mut Tokens<'_>) -> Result<Requirement, String> {
     };
     for (index, value) in values.iter().enumerate() {
         if let Some(why) = Format::LabelValue.problems(value).first() {
-            return Err(format!("values[{index}][{key}]: Invalid value: {value:?}: {why}"));
+            return Err(format!("values[{index}][{key}]: Invalid value: {}: {why}", quote(value)));
         }
     }
     done(test)

@@ -1,5 +1,6 @@
 //! Go's error messages for values that do not fit their type.
 
+use golang::quote;
 use serde_json::Value;
 
 use super::Source;
@@ -145,14 +146,21 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
         let Some(form) = forms.iter().find(fits) else {
             let (text, rest) = (go::shortened(text), go::shortened(rest));
             return Err(format!(
-                "parsing time {text:?} as \"2006-01-02T15:04:05{fraction}Z07:00\": cannot parse {rest:?} as {part:?}"
+                "parsing time {} as \"2006-01-02T15:04:05{fraction}Z07:00\": cannot parse {} as {}",
+                quote(&text),
+                quote(&rest),
+                quote(part)
             ));
         };
         rest = &rest[form.len()..];
     }
     match rest {
         "" => Ok(()),
-        _ => Err(format!("parsing time {:?}: extra text: {:?}", go::shortened(text), go::shortened(rest))),
+        _ => Err(format!(
+            "parsing time {}: extra text: {}",
+            quote(&go::shortened(text)),
+            quote(&go::shortened(rest))
+        )),
     }
 }
 
@@ -165,5 +173,5 @@ pub(super) fn out_of_range(text: &str) -> String {
         .into_iter()
         .find(|(_, at, range)| !range.contains(&number(*at)))
         .map_or("day", |(part, ..)| part);
-    format!("parsing time {:?}: {part} out of range", go::shortened(text))
+    format!("parsing time {}: {part} out of range", quote(&go::shortened(text)))
 }

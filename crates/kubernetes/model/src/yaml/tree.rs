@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, StrInput};
+use serde_saphyr::granit_parser::{Event, Options, Parser, ScalarStyle, StrInput};
 
 use super::scalars;
 use crate::{
@@ -14,16 +14,24 @@ use crate::{
 
 /// Limits of a document with its anchors and aliases expanded: the bytes of all scalars, and the number of values.
 const SCALAR_BYTES_MAX: usize = 8 << 20;
-const NODES_MAX: usize = 1_000_000;
+const NODES_MAX: usize = 2_000_000;
 /// Maximum number of values that anchors, aliases and `<<` copy. Without it, a few bytes could take hundreds of megabytes.
-const COPIED_MAX: usize = 200_000;
+pub(crate) const COPIED_MAX: usize = 200_000;
 /// Maximum number of duplicate keys that are reported.
 const DUPLICATES_MAX: usize = 100;
+
+/// A parser that leaves the limit on nesting to its caller.
+pub(crate) fn events(text: &str) -> Parser<'_, StrInput<'_>> {
+    let mut options = Options::default();
+    options.flow_nesting_limit = 2 * DEPTH_MAX;
+    options.block_nesting_limit = 2 * DEPTH_MAX;
+    Parser::new_from_str_with_options(text, options)
+}
 
 /// Reads the first document. With `reports_merged`, a key that was also merged in by `<<` is a duplicate.
 pub(super) fn build(text: &str, reports_merged: bool) -> Result<Read, String> {
     let mut builder = Builder {
-        parser: Parser::new_from_str(text),
+        parser: events(text),
         line: 0,
         anchors: BTreeMap::new(),
         size: Size::default(),

@@ -2,6 +2,7 @@
 //! approve or sign a request, or to publish a trust bundle, a user needs that permission on the signer that the object
 //! names.
 
+use golang::quote;
 use kube_model::{
     api::certificates_v1::{CertificateSigningRequest, ClusterTrustBundle},
     request::Verb,
@@ -53,9 +54,8 @@ fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
     let what = if verb == Verb::Attest { "for" } else { "requests with" };
     match is_allowed {
         true => Ok(()),
-        false => {
-            Err(attributes.forbidden(&format!("user not permitted to {verb} {what} signerName {signer:?}")))
-        }
+        false => Err(attributes
+            .forbidden(&format!("user not permitted to {verb} {what} signerName {}", quote(signer)))),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The plugins about nodes: `TaintNodesByCondition`, `PodTopologyLabels`, `NodeDeclaredFeatureValidator` and
 //! `PodResizeValidator`.
 
+use golang::quote;
 use kube_model::{
     api::{
         core_v1::{Binding, Node, NodeMut, Pod},
@@ -69,7 +70,7 @@ fn node_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
     let name = pod.spec().node_name().get();
     BuiltIn::NODES
         .one(attributes.cluster, "", name)?
-        .ok_or_else(|| attributes.forbidden(&format!("node {name:?} not found")))
+        .ok_or_else(|| attributes.forbidden(&format!("node {} not found", quote(name))))
 }
 
 /// Some resizes need a kubelet that has declared a feature.
@@ -96,7 +97,8 @@ pub(super) fn check_features(attributes: &Attributes<'_>, pod: &Value, old: Opti
     }
     let (needed, node) = (needed.join(", "), pod.spec().node_name().get());
     Err(attributes.forbidden(&format!(
-        "pod update requires features {needed} which are not available on node {node:?}"
+        "pod update requires features {needed} which are not available on node {}",
+        quote(node)
     )))
 }
 
@@ -121,7 +123,7 @@ pub(super) fn check_resize(attributes: &Attributes<'_>, pod: &Value, old: Option
         let name = node.metadata().name().get();
         return refusal(
             "UnsupportedPlatform",
-            format!("pod resize is only supported on linux nodes, node {name:?} is {system:?}"),
+            format!("pod resize is only supported on linux nodes, node {} is {}", quote(name), quote(system)),
         );
     }
     let (requests, mut lacking) = (Part::Requests.total_with_overhead(pod.spec()), Vec::new());

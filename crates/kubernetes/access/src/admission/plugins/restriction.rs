@@ -3,6 +3,7 @@
 mod pods;
 mod tokens;
 
+use golang::quote;
 use kube_model::{
     api::{
         certificates_v1::CertificateSigningRequest,
@@ -58,9 +59,8 @@ const CLAIM_STATUS: [&str; 5] = [
 pub(super) fn restrict(attributes: &Attributes<'_>, object: &mut Value, old: Option<&Value>) -> Result<()> {
     let Some(node) = node_of(attributes.user) else { return Ok(()) };
     if node.is_empty() {
-        return Err(
-            attributes.forbidden(&format!("could not determine node from user {:?}", attributes.user.name))
-        );
+        return Err(attributes
+            .forbidden(&format!("could not determine node from user {}", quote(&attributes.user.name))));
     }
     let (object, old) = (&*object, old.unwrap_or(&Value::Null));
     let is_own =
@@ -106,9 +106,9 @@ pub(super) fn restrict(attributes: &Attributes<'_>, object: &mut Value, old: Opt
 /// secrets.
 fn check_node(attributes: &Attributes<'_>, node: &str, new: Node<'_>, old: Node<'_>) -> Result<()> {
     let check = |is_met: bool, what: &str| {
-        attributes.demand(is_met, || format!("node {node:?} is not allowed to {what}"))
+        attributes.demand(is_met, || format!("node {} is not allowed to {what}", quote(node)))
     };
-    check(attributes.name == node, &format!("modify node {:?}", attributes.name))?;
+    check(attributes.name == node, &format!("modify node {}", quote(attributes.name)))?;
     let (labels, before) = (new.metadata().labels(), old.metadata().labels());
     let is_changed = |key: &&str| {
         labels.get(key).get() != before.get(key).get() || labels.contains(key) != before.contains(key)
@@ -154,7 +154,8 @@ fn check_claim(attributes: &Attributes<'_>, node: &str, new: &Value, old: &Value
     let free = [&CLAIM_STATUS[..], &["metadata.resourceVersion", "metadata.managedFields"]].concat();
     attributes.demand(PersistentVolumeClaim::of(new).same_but(PersistentVolumeClaim::of(old), &free), || {
         format!(
-            "node {node:?} is not allowed to update fields other than status.quantity and status.conditions"
+            "node {} is not allowed to update fields other than status.quantity and status.conditions",
+            quote(node)
         )
     })
 }

@@ -1,5 +1,6 @@
 //! `RuntimeClass`: gives a new pod the overhead and the scheduling constraints of its class.
 
+use golang::quote;
 use kube_model::{
     api::{
         core_v1::{Pod, PodMut, Toleration},
@@ -21,7 +22,8 @@ const COMPARED_MAX: usize = 500;
 fn class_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
     let Some(name) = pod.spec().runtime_class_name().opt() else { return Ok(Value::Null) };
     let class = BuiltIn("node.k8s.io", "runtimeclasses").one(attributes.cluster, "", name)?;
-    class.ok_or_else(|| attributes.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")))
+    class
+        .ok_or_else(|| attributes.forbidden(&format!("pod rejected: RuntimeClass {} not found", quote(name))))
 }
 
 pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Value>) -> Result<()> {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use golang::quote;
 use kube_model::{
     api::core_v1::{Container, ContainerMut, Pod, PodMut, PodSpec, PodSpecMut, ServiceAccount},
     random::generated,
@@ -82,7 +83,8 @@ fn account(attributes: &Attributes<'_>, name: &str) -> Result<Value> {
     let coming = (name == "default" && attributes.settings.has_controllers).then_some(Value::Null);
     BuiltIn::SERVICE_ACCOUNTS.one(attributes.cluster, namespace, name)?.or(coming).ok_or_else(|| {
         attributes.forbidden(&format!(
-            "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
+            "error looking up service account {namespace}/{name}: serviceaccount {} not found",
+            quote(name)
         ))
     })
 }
@@ -130,7 +132,7 @@ fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::resul
     let mut mounted =
         spec.volumes().iter().filter_map(|volume| Some(volume.secret().given()?.secret_name().get()));
     if let Some(name) = mounted.find(|name| !secrets.contains(name)) {
-        return refusal(format!("volume with secret.secretName={name:?}"), "secret");
+        return refusal(format!("volume with secret.secretName={}", quote(name)), "secret");
     }
     let first = spec.init_containers().iter().map(|own| ("init ", own));
     let last = spec.ephemeral_containers().iter().map(|own| ("ephemeral ", own.cast()));
@@ -138,8 +140,9 @@ fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::resul
         if let Some((place, name)) = variable_secrets(container).find(|(_, name)| !secrets.contains(name)) {
             return refusal(
                 format!(
-                    "{word}container {} with {place} referencing secret.secretName={name:?}",
-                    container.name()
+                    "{word}container {} with {place} referencing secret.secretName={}",
+                    container.name(),
+                    quote(name)
                 ),
                 "secret",
             );
@@ -154,7 +157,9 @@ fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::resul
         .enumerate()
         .find(|(_, name)| !known.contains(name))
     {
-        Some((index, name)) => refusal(format!("imagePullSecrets[{index}].name={name:?}"), "imagePullSecret"),
+        Some((index, name)) => {
+            refusal(format!("imagePullSecrets[{index}].name={}", quote(name)), "imagePullSecret")
+        }
         None => Ok(()),
     }
 }

@@ -1,5 +1,6 @@
 //! What a node may do to pods: create mirror pods, evict and delete its own pods, and update their status.
 
+use golang::quote;
 use kube_model::{
     api::core_v1::{Pod, PodSpec, Volume},
     object::meta,
@@ -16,7 +17,8 @@ use crate::{
 
 pub(super) fn check(attributes: &Attributes<'_>, node: &str, new: &Value, old: &Value) -> Result<()> {
     let (pod, old) = (Pod::of(new), Pod::of(old));
-    let check = |is_met: bool, what: &str| attributes.demand(is_met, || format!("node {node:?} {what}"));
+    let check =
+        |is_met: bool, what: &str| attributes.demand(is_met, || format!("node {} {what}", quote(node)));
     match (attributes.subresource(), attributes.operation) {
         ("", Operation::Create) => check_mirror(attributes, node, pod),
         ("", Operation::Delete) => {
@@ -58,7 +60,8 @@ pub(super) fn check(attributes: &Attributes<'_>, node: &str, new: &Value, old: &
             attributes.demand(Pod::of(&evicted).spec().node_name() == node, why)
         }
         (other, _) => Err(attributes.forbidden(&format!(
-            "unexpected pod subresource {other:?}, only 'status' and 'eviction' are allowed"
+            "unexpected pod subresource {}, only 'status' and 'eviction' are allowed",
+            quote(other)
         ))),
     }
 }
@@ -76,9 +79,10 @@ pub(super) fn existing(
 }
 
 fn check_mirror(attributes: &Attributes<'_>, node: &str, pod: Pod<'_>) -> Result<()> {
-    let check = |is_met: bool, what: &str| attributes.demand(is_met, || format!("node {node:?} {what}"));
+    let check =
+        |is_met: bool, what: &str| attributes.demand(is_met, || format!("node {} {what}", quote(node)));
     attributes.demand(pod.metadata().annotations().contains(MIRROR), || {
-        format!("pod does not have {MIRROR:?} annotation, node {node:?} can only create mirror pods")
+        format!("pod does not have {MIRROR:?} annotation, node {} can only create mirror pods", quote(node))
     })?;
     check(pod.spec().node_name() == node, "can only create pods with spec.nodeName set to itself")?;
     let owners = pod.metadata().owner_references();

@@ -1,5 +1,6 @@
 //! The credentials that a node may request: only what one of its pods asks for.
 
+use golang::quote;
 use kube_model::{
     api::{
         authentication_v1::TokenRequest,
@@ -50,10 +51,14 @@ pub(super) fn check(attributes: &Attributes<'_>, node: &str, request: &Value) ->
     };
     let is_wanted = wants(attributes, pod, audience);
     let is_wanted = is_wanted.map_err(|missing| {
-        attributes.forbidden(&format!("error validating audience {audience:?}: {}", missing.message))
+        attributes.forbidden(&format!("error validating audience {}: {}", quote(audience), missing.message))
     })?;
     attributes.demand(is_wanted || attributes.authorizers.allows(attributes.user, &right), || {
-        format!("{} is not authorized to request tokens for audience {audience:?}", attributes.user.name)
+        format!(
+            "{} is not authorized to request tokens for audience {}",
+            attributes.user.name,
+            quote(audience)
+        )
     })
 }
 
@@ -114,7 +119,11 @@ pub(super) fn check_certificate(attributes: &Attributes<'_>, node: &str, request
     let (spec, namespace) = (PodCertificateRequest::of(request).spec(), attributes.namespace);
     let same = |field: &str, given: &str, real: &str| {
         attributes.demand(given == real, || {
-            format!("PodCertificateRequest.Spec.{field}={given:?}, which is inconsistent with {real:?}")
+            format!(
+                "PodCertificateRequest.Spec.{field}={}, which is inconsistent with {}",
+                quote(given),
+                quote(real)
+            )
         })
     };
     same("NodeName", spec.node_name().get(), node)?;
@@ -128,7 +137,7 @@ pub(super) fn check_certificate(attributes: &Attributes<'_>, node: &str, request
     same("PodUID", spec.pod_uid().get(), pod.metadata().uid().get())?;
     same("NodeName", node, pod.spec().node_name().get())?;
     attributes.demand(!pod.metadata().annotations().contains(MIRROR), || {
-        format!("pod {:?} is a mirror pod", spec.pod_name().get())
+        format!("pod {} is a mirror pod", quote(spec.pod_name().get()))
     })?;
     let name = pod.spec().service_account_name().get();
     same("ServiceAccountName", spec.service_account_name().get(), name)?;
