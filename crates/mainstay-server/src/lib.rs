@@ -70,6 +70,7 @@ pub mod program {
         causes::text_of,
         life::{Host, Prepared},
         maintenance::Maintenance,
+        memory::limit as memory_limit,
         running::Running,
         self_signed::for_proxy as certificate_for_proxy,
         starting::log_notices,

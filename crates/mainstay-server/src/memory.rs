@@ -6,7 +6,7 @@ use telemetry::log;
 const VARIABLE: &str = "MAINSTAY_MEMORY_LIMIT_MIB";
 
 /// The limit in bytes; `None` if there is none.
-pub(crate) fn limit() -> Option<u64> {
+pub fn limit() -> Option<u64> {
     let given = std::env::var(VARIABLE).ok().and_then(|text| {
         let mebibytes = text.parse::<u64>().ok().filter(|mebibytes| *mebibytes > 0);
         if mebibytes.is_none() {

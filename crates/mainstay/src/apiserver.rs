@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use apiserver::{Settings, StartError};
-use mainstay_server::program::{Maintenance, Running, new_dir};
+use mainstay_server::program::{Maintenance, Running, memory_limit, new_dir};
 
 use crate::{memory, server::use_all_files, signals::StopSignal, systemd};
 
@@ -22,6 +22,7 @@ const SOCKET_PATH_MAX: usize = 100;
 pub fn run(mut settings: Settings) -> Result<()> {
     let controllers = std::env::var_os(apiserver::CONTROLLERS_VARIABLE).unwrap_or_default();
     settings.choose_controllers(&controllers.to_string_lossy()).map_err(anyhow::Error::msg)?;
+    settings.memory_limit = memory_limit();
     memory::use_small_pages();
     use_all_files();
     // The tables are read while the store starts. Code that needs them sooner blocks until this thread has read them.

@@ -32,9 +32,11 @@ use std::{
     time::Duration,
 };
 
+use golang::quote;
 use kube_access::audit::Record;
 use kube_model::{
     clock::Moment,
+    footprint,
     object::meta,
     random::{generated, new_uid},
     user::User,
@@ -49,6 +51,7 @@ use crate::{
     catalog::{Encoding, Resource},
     cluster::converters,
     codec::{self, Validation},
+    memory::RequestMemory,
     query::Query,
     request::Target,
     status::{Named, Result, Status},
@@ -84,6 +87,8 @@ pub(crate) struct Call<'a> {
     pub(crate) manager: String,
     /// Receives admission annotations for the audit log.
     pub(crate) record: Option<&'a Record>,
+    /// Pays for the objects of a client's request. The server's own work is not charged.
+    pub(crate) memory: Option<&'a RequestMemory>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
     /// The revision at which the namespace was seen to accept new objects, so that the namespace is decoded only once.
@@ -134,6 +139,7 @@ impl<'a> Call<'a> {
             validation,
             manager,
             record: None,
+            memory: None,
             warnings,
             open_namespace: OnceLock::new(),
         })
@@ -174,7 +180,7 @@ impl<'a> Call<'a> {
     pub(crate) async fn read(&self, name: &str) -> Result<Option<Value>> {
         let Some(key) = self.checked_key(name) else { return Ok(None) };
         let Some(entry) = self.engine.store.get(key).await? else { return Ok(None) };
-        let mut object = self.load(&entry)?;
+        let mut object = self.load_charged(&entry)?;
         converters::convert_all(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object))
             .await?;
         Ok(Some(object))
@@ -187,6 +193,30 @@ impl<'a> Call<'a> {
 
     pub(crate) fn load(&self, entry: &Entry) -> Result<Value> {
         codec::load(self.resource, raw(entry))
+    }
+
+    /// Like [`Call::load`], for an object that the request keeps. Also fails if its memory is not free.
+    fn load_charged(&self, entry: &Entry) -> Result<Value> {
+        self.charge_text(&entry.value, || codec::stored_footprint(self.resource, raw(entry)))?;
+        let object = self.load(entry)?;
+        self.charge(&object).map(|()| object)
+    }
+
+    /// Charges for a text before it is decoded. `footprint` estimates its tree.
+    pub(crate) fn charge_text(&self, text: &[u8], footprint: impl FnOnce() -> usize) -> Result<()> {
+        self.memory.map_or(Ok(()), |memory| memory.charge_text(text, footprint))
+    }
+
+    /// Charges for an object that may have grown, before it is copied or kept during a wait.
+    pub(crate) fn charge(&self, object: &Value) -> Result<()> {
+        self.memory.map_or(Ok(()), |memory| memory.charge(footprint::of_tree(object)))
+    }
+
+    /// Must be called before the request changes anything in the store.
+    fn note_write(&self) {
+        if let Some(memory) = self.memory {
+            memory.note_write();
+        }
     }
 
     /// The strategy for the kind that the request sends.
@@ -228,7 +258,10 @@ fn revision_of(object: &Value) -> Result<Option<Revision>> {
         "" | "0" => Ok(None),
         text => match text.parse() {
             Ok(number @ 0..) => Ok(Some(Revision(number))),
-            _ => Err(Status::unclassified(format!("strconv.ParseUint: parsing {text:?}: invalid syntax"))),
+            _ => Err(Status::unclassified(format!(
+                "strconv.ParseUint: parsing {}: invalid syntax",
+                quote(text)
+            ))),
         },
     }
 }

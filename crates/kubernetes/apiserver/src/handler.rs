@@ -2,6 +2,7 @@
 
 mod access;
 mod browsers;
+mod charges;
 mod pacing;
 mod pages;
 mod passed_on;
@@ -19,6 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
 use kube_access::audit::{AUDIT_ID, Record, given_id};
@@ -28,6 +30,7 @@ use tokio::time::timeout;
 use self::{
     access::decided_user,
     browsers::Browsers,
+    charges::OpenRequest,
     passed_on::Original,
     reply::Reply,
     resources::Incoming,
@@ -42,6 +45,7 @@ use crate::{
     health,
     in_flight::InFlight,
     media::{self, Offer, View},
+    memory::{RequestMemory, Stage},
     metrics::{Labels, Measured, Metrics},
     query::Query,
     random,
@@ -50,8 +54,8 @@ use crate::{
     workers::Lane,
 };
 
-/// Largest request body in bytes, as in Kubernetes.
-const BODY_MAX: usize = 3 << 20;
+/// The longest wait of a request for memory.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(30);
 static NO_HEADERS: LazyLock<HeaderMap> = LazyLock::new(HeaderMap::new);
 
 /// The state that is needed to serve client requests.
@@ -99,6 +103,8 @@ struct Notes {
     class: Option<Class>,
     /// Set once the request is authorized and its labels are known.
     measured: Option<Measured>,
+    /// Set once the request is authorized, unless it is a health check.
+    open: Option<OpenRequest>,
 }
 
 /// Answers any request.
@@ -132,13 +138,20 @@ async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answ
     // A server that the request is passed on to logs it under the same ID.
     parts.headers.extend(id.clone().map(|id| (AUDIT_ID, id)));
     let mut notes = Notes::default();
+    let may_have_effect = target.is_resource && !matches!(target.verb, Verb::Get | Verb::List);
     let served = serve(api, peer, (parts, query, target), body, record.as_ref(), &mut notes).await;
+    let size = served.as_ref().ok().map(|answer| answer.response.size_hint().lower());
+    let served = match notes.open.take() {
+        Some(open) => served.and_then(|answer| open.keep_for(answer, may_have_effect)),
+        None => served,
+    };
+    let size = size.filter(|_| served.is_ok());
     let mut answer = served.unwrap_or_else(|status| Reply::recorded_refusal(&status, record.as_ref()).into());
     let code = answer.response.status().as_u16();
     notes.class.inspect(|class| class.name_in(answer.response.headers_mut()));
     if let Some(measured) = &mut notes.measured {
         (measured.code, measured.bytes) =
-            (code, usize::try_from(answer.response.size_hint().lower()).unwrap_or_default());
+            (code, usize::try_from(size.unwrap_or(answer.response.size_hint().lower())).unwrap_or_default());
     }
     answer.response.headers_mut().extend(id.map(|id| (AUDIT_ID, id)));
     if let Some(record) = record {
@@ -161,19 +174,31 @@ async fn serve(
     (mut parts, query, target): (Parts, Query, Target),
     body: RequestBody,
     record: Option<&Record>,
-    Notes { class, measured }: &mut Notes,
+    Notes { class, measured, open }: &mut Notes,
 ) -> Result<Answer> {
     let (engine, begun, narrowed) = (&api.engine, Instant::now(), target.narrowed(&query));
+    // Authentication can wait for a webhook. Until it ends, all long heads share the account without a name.
+    let head_bytes = charges::head_bytes(&parts);
+    let is_long = head_bytes > charges::SMALL_BYTES;
+    let unknown =
+        is_long.then(|| engine.memory.accounts.of("").hold(head_bytes, Stage::Begin)).transpose()?;
     websocket::move_token(&mut parts)?;
     let (user, decision) = decided_user(engine, peer, &parts.headers, &narrowed, record).await?;
     let control = engine.flow_control.as_ref().filter(|_| !is_long_running(&target));
     *class = control.and_then(|control| control.classify(&user, &narrowed));
     decision.enforce(&user, &narrowed)?;
+    drop(unknown);
+    let account = engine.memory.accounts.of(&user.name);
+    // Health checks must pass while anonymous requests use up their share.
+    if is_long || !health::is_about(&target.path) {
+        *open = Some(OpenRequest::new(&account, &parts)?);
+    }
     let (class, is_watch) = (class.as_ref(), target.verb == Verb::Watch);
     engine.registry.check_known(&target)?;
     if let Some(remote) = engine.aggregated.serving(&target.path) {
         check_for_remote(&target, &parts.method)?;
         let _seat = api.seat(class, None, &query, (0, is_watch)).await?;
+        open.iter_mut().try_for_each(OpenRequest::relay)?;
         let original = Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) };
         let passed = passed_on::to_remote(engine, &remote, &user, &query, original);
         return timeout(time_of(&query, engine.settings.request_timeout)?, passed)
@@ -215,8 +240,10 @@ async fn serve(
         headers: parts.headers,
         form,
         record: record.cloned(),
+        memory: RequestMemory::new(&engine.memory, account),
     };
     if let Some(parts) = passed {
+        open.iter_mut().try_for_each(OpenRequest::relay)?;
         return passed_on::to_node(
             request,
             Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) },
@@ -281,24 +308,47 @@ async fn limited(
     let engine = &api.engine;
     let time = time_of(&request.query, engine.settings.request_timeout)?;
     let is_read = matches!(request.target.verb, Verb::Get | Verb::List);
-    let slot = api.in_flight.enter(&request.user, is_read, time).await;
+    let slot = api.in_flight.enter(&request.user, is_read);
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
     let served = timeout(time, async {
-        let body = if is_read { Vec::new() } else { read_all(body).await? };
-        let catalog = engine.registry.catalog();
-        // An update that creates its object needs another permission check, as does an unsafe deletion.
-        let may_block = engine.access.authorizers.may_block
-            && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
-        if !may_block && weigh(&request, &catalog).is_light(&body) {
-            return request.run(&body).await;
+        let announced = charges::announced(&request.headers);
+        let body = match is_read {
+            true => Bytes::new(),
+            false => charges::read_body(body, announced, request.memory.account()).await?,
+        };
+        // The wait for memory ends well before the timeout, so that the client learns that nothing was done.
+        let deadline = tokio::time::Instant::now() + (time / 2).min(MEMORY_TIMEOUT);
+        let request = Arc::new(request);
+        loop {
+            match attempt(&request, &lanes, &body).await {
+                Err(_) if request.memory.is_short() => request.memory.wait(deadline).await?,
+                served => return served,
+            }
         }
-        let bytes = weigh(&request, &catalog).held_bytes(&body);
-        engine.workers.run_in(lanes, bytes, async move || request.run(&body).await).await
     });
     served.await.unwrap_or_else(|_| {
         measured.is_terminated = true;
         Err(Status::timeout())
     })
+}
+
+/// Serves a request once, on this thread or on a worker.
+async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Result<Reply> {
+    let engine = &request.engine;
+    let catalog = engine.registry.catalog();
+    // An update that creates its object needs another permission check, as does an unsafe deletion.
+    let may_block = engine.access.authorizers.may_block
+        && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
+    let is_light = !may_block && weigh(request, &catalog).is_light(body);
+    request.memory.set_access(weigh(request, &catalog).access(is_light));
+    if is_light {
+        return request.run(body).await;
+    }
+    // The texts are copied on their way to and from the store. Waiting for their memory here takes no thread.
+    request.memory.charge(2 * weigh(request, &catalog).stored_bytes().max(body.len()))?;
+    let own = Arc::clone(request);
+    let body = body.clone();
+    engine.workers.run_in(lanes.to_vec(), 0, async move || own.run(&body).await).await
 }
 
 fn weigh<'a>(request: &'a Incoming, catalog: &'a Catalog) -> Weighed<'a> {
@@ -348,19 +398,6 @@ fn time_of(query: &Query, most: Duration) -> Result<Duration> {
     })?;
     let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
     Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))
-}
-
-async fn read_all(mut body: RequestBody) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    while let Some(piece) =
-        body.next().await.map_err(|_| Status::bad_request("the request body ended unexpectedly"))?
-    {
-        if bytes.len() + piece.len() > BODY_MAX {
-            return Err(Status::too_large(BODY_MAX));
-        }
-        bytes.extend_from_slice(&piece);
-    }
-    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use golang::quote;
 use http::StatusCode;
 use serve::Answer;
 
@@ -125,7 +126,7 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
         lines.push_str(&line);
     }
     let is_unknown = |name: &&&str| !checks.iter().any(|(check, ..)| check == **name);
-    let unknown: Vec<String> = excluded.iter().filter(is_unknown).map(|name| format!("{name:?}")).collect();
+    let unknown: Vec<String> = excluded.iter().filter(is_unknown).map(|name| quote(name)).collect();
     if !unknown.is_empty() {
         lines.push_str(&format!(
             "warn: some health checks cannot be excluded: no matches for {}\n",

@@ -1,13 +1,8 @@
 //! Limits the number of requests that are served at one time, if priority and fairness is turned off.
 
-use std::time::Duration;
-
 use kube_access::MASTERS;
 use kube_model::user::User;
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::timeout,
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::{
     settings::Settings,
@@ -30,20 +25,14 @@ impl InFlight {
         InFlight { reads: slots(settings.reads_in_flight_max), writes: slots(settings.writes_in_flight_max) }
     }
 
-    /// Waits for a slot, for at most a quarter of the request's timeout, as in Kubernetes. Administrators need no slot,
-    /// so that they can resolve an overload.
+    /// Takes a slot. As in Kubernetes, a request does not wait for one. Administrators need no slot, so that they can
+    /// resolve an overload.
     ///
     /// # Errors
-    /// `TooManyRequests` if no slot becomes free.
-    pub(crate) async fn enter(
-        &self,
-        user: &User,
-        is_read: bool,
-        time: Duration,
-    ) -> Result<Option<SemaphorePermit<'_>>> {
+    /// `TooManyRequests` if no slot is free.
+    pub(crate) fn enter(&self, user: &User, is_read: bool) -> Result<Option<SemaphorePermit<'_>>> {
         let slots = if is_read { &self.reads } else { &self.writes };
         let Some(slots) = slots.as_ref().filter(|_| !user.is_in(MASTERS)) else { return Ok(None) };
-        let slot = timeout(time / 4, slots.acquire()).await.ok().and_then(std::result::Result::ok);
-        slot.map(Some).ok_or_else(Status::too_many_requests)
+        slots.try_acquire().map(Some).map_err(|_| Status::too_many_requests())
     }
 }

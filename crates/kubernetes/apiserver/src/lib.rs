@@ -20,6 +20,7 @@ mod in_flight;
 mod list_options;
 mod list_writer;
 mod media;
+mod memory;
 mod metrics;
 mod node_index;
 mod proxy;

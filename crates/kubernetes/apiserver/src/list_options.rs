@@ -1,6 +1,7 @@
 //! The query parameters of lists and watches, and the tokens that continue a list.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use golang::quote;
 use kube_storage::At;
 use serde_json::{Value, json};
 
@@ -163,8 +164,11 @@ pub(crate) fn state_of(query: &Query) -> Result<At> {
         Some(0) => Ok(At::Any),
         Some(revision) => Ok(At::NotOlder(i64::try_from(revision).unwrap_or(i64::MAX))),
         None => {
-            let message =
-                format!("resourceVersion: Invalid value: {text:?}: {}", not_a_number("ParseUint", text));
+            let message = format!(
+                "resourceVersion: Invalid value: {}: {}",
+                quote(text),
+                not_a_number("ParseUint", text)
+            );
             Err(Status { code: 500, reason: "", message, details: None })
         }
     }
@@ -189,7 +193,7 @@ fn integer(query: &Query, name: &str) -> Result<i64> {
 fn not_a_number(function: &str, text: &str) -> String {
     let why =
         if text.bytes().all(|byte| byte.is_ascii_digit()) { "value out of range" } else { "invalid syntax" };
-    format!("strconv.{function}: parsing {text:?}: {why}")
+    format!("strconv.{function}: parsing {}: {why}", quote(text))
 }
 
 fn forbidden_match(why: &str) -> Cause {

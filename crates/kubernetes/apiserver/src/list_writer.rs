@@ -30,6 +30,8 @@ pub(crate) struct ListWriter<'r> {
     /// Whether stored bytes can be copied.
     copies: bool,
     pieces: Vec<Bytes>,
+    /// The size of all pieces.
+    piece_bytes: usize,
     out: Vec<u8>,
     is_empty: bool,
     /// If the audit log needs the list: the function that formats an item, and the items so far.
@@ -52,6 +54,7 @@ impl<'r> ListWriter<'r> {
             form,
             copies,
             pieces: Vec::new(),
+            piece_bytes: 0,
             out: Vec::new(),
             is_empty: true,
             kept,
@@ -95,9 +98,15 @@ impl<'r> ListWriter<'r> {
         if self.out.len() >= PIECE_BYTES {
             // Copying leaves the piece without spare capacity.
             self.pieces.push(Bytes::copy_from_slice(&self.out));
+            self.piece_bytes += self.out.len();
             self.out.clear();
         }
         Ok(())
+    }
+
+    /// The memory that the list takes so far. The text for the audit log is copied once more at the end.
+    pub(crate) fn bytes(&self) -> usize {
+        self.piece_bytes + self.out.len() + self.kept.as_ref().map_or(0, |(_, items)| 2 * items.len())
     }
 
     fn write(&mut self, item: &Value) -> Result<()> {
@@ -157,7 +166,7 @@ impl<'r> ListWriter<'r> {
             true => self.pieces.push([head, self.out].concat().into()),
             false => {
                 self.pieces.insert(0, head.into());
-                self.pieces.push(self.out.into());
+                self.pieces.push(Bytes::copy_from_slice(&self.out));
             }
         }
         let kept =
@@ -171,7 +180,7 @@ impl<'r> ListWriter<'r> {
         put_bytes(&mut metadata, 1, &encode(meta_type("ListMeta")?, &list["metadata"]));
         let [kind, version] = ["kind", "apiVersion"].map(|name| list[name].as_str().unwrap_or_default());
         let mut head = envelope_head(kind, version);
-        let items = self.pieces.iter().map(Bytes::len).sum::<usize>() + self.out.len();
+        let items = self.piece_bytes + self.out.len();
         put_varint(&mut head, (metadata.len() + items) as u64);
         head.extend(metadata);
         Ok(head)

@@ -1,5 +1,6 @@
 //! Content negotiation: the form of requests and responses, from `Accept` and `Content-Type`.
 
+use golang::quote;
 use http::{HeaderMap, header};
 
 use crate::{
@@ -107,7 +108,8 @@ pub(crate) fn negotiate(headers: &HeaderMap, query: &Query, offer: Offer) -> Res
         Some("Object") => Include::Object,
         Some(other) => {
             return Err(Status::bad_request(format!(
-                "Unable to convert to Table as requested: includeObject: Invalid value: {other:?}: must be 'Metadata', 'Object', 'None', or empty"
+                "Unable to convert to Table as requested: includeObject: Invalid value: {}: must be 'Metadata', 'Object', 'None', or empty",
+                quote(other)
             )));
         }
     };

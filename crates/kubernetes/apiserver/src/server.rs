@@ -31,7 +31,7 @@ use crate::{
     catalog::Catalog,
     encryption::Encryption,
     engine::{Engine, index_pods},
-    handler,
+    handler, memory,
     metrics::Metrics,
     registry::Registry,
     settings::{Issuers, Settings, why_ignored},
@@ -47,8 +47,9 @@ const SIGNAL_PAUSE: Duration = Duration::from_millis(100);
 const STOP_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
-/// Maximum number of worker threads. Most of them wait, for the store or for a webhook.
-const WORKERS_MAX: usize = 1024;
+/// Limits for the headers of a request: their size as in Kubernetes, and their number.
+const HEADER_BYTES_MAX: u32 = (1 << 20) + (4 << 10);
+const HEADERS_MAX: usize = 5000;
 /// The stack size of threads that handle objects, with room for the deepest object, schema and expression.
 pub(crate) const STACK_BYTES: usize = kube_model::object::STACK_BYTES;
 
@@ -188,7 +189,7 @@ pub fn start(
         stop: Some(stop),
         background: Some(background),
     };
-    let limits = serve::Limits { streams_max: engine.settings.serving.streams_max, ..Default::default() };
+    let limits = network_limits(&engine);
     let config =
         serve::Config { limits, threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
     let api = Arc::new(handler::Api::new(engine));
@@ -245,6 +246,19 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
         outbound,
         audit: audit.map(Arc::new),
     })
+}
+
+fn network_limits(engine: &Engine) -> serve::Limits {
+    let memory = &engine.memory.limits;
+    serve::Limits {
+        streams_max: engine.settings.serving.streams_max,
+        connections_max: memory.connections,
+        header_bytes_max: HEADER_BYTES_MAX,
+        http1_headers_max: Some(HEADERS_MAX),
+        buffer_bytes_max: Some(memory.buffers / threads()),
+        bytes_in_flight_max: memory.streams,
+        ..serve::Limits::default()
+    }
 }
 
 fn threads() -> usize {
@@ -329,7 +343,9 @@ fn begin(
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Begun, StartError> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.thread_name("worker").thread_stack_size(STACK_BYTES).max_blocking_threads(WORKERS_MAX);
+    // Most worker threads wait, for the store or for a webhook.
+    let workers_max = memory::Limits::within(settings.memory_limit).threads;
+    runtime.thread_name("worker").thread_stack_size(STACK_BYTES).max_blocking_threads(workers_max);
     let runtime = runtime.on_thread_start(telemetry::panics::watch_thread).enable_all().build()?;
     let (opened, wait) = mpsc::channel();
     let (stop, mut stopped) = oneshot::channel::<()>();

@@ -140,6 +140,8 @@ pub struct Settings {
     pub uncached: Vec<String>,
     /// Whether the server does the work of a controller manager, such as garbage collection.
     pub controllers: bool,
+    /// The memory that the process may use, in bytes.
+    pub memory_limit: Option<u64>,
     /// `--request-timeout`.
     pub request_timeout: Duration,
     /// Flags that were specified but have no effect.
@@ -330,6 +332,7 @@ impl Given {
             has_flow_control: self.switch("enable-priority-and-fairness", true)?,
             uncached: self.uncached()?,
             controllers: is_ours,
+            memory_limit: None,
             request_timeout: self.time("request-timeout", "1m0s")?,
             ignored,
         };
@@ -411,6 +414,7 @@ fn help(program: Program) -> String {
         "\nEnvironment:\n      {CONTROLLERS_VARIABLE:<30} collect garbage, empty deleted namespaces, release claims, count quotas (default {})\n",
         program == Program::Mainstay
     ));
+    text.push_str("      MAINSTAY_MEMORY_LIMIT_MIB      the memory to divide among requests (default: the limit of the control group)\n");
     text.push_str("\nOther flags of kube-apiserver have no effect here and are accepted with a warning. Flags that would restrict\nor protect something are refused.\n");
     text
 }

@@ -16,15 +16,13 @@ use tokio::{
     sync::{RwLock, Semaphore, oneshot},
 };
 
-use crate::status::{Result, Status};
+use crate::{
+    memory::{Memory, Trees},
+    status::{Result, Status},
+};
 
 /// Number of jobs that compute concurrently, per CPU. With more than one, a short job rarely waits for long jobs.
 const TURNS_PER_PROCESSOR: usize = 2;
-/// Maximum total size of the large objects that are being written at one time, in bytes. Decoded, they can be hundreds
-/// of times as large.
-const BYTES_MAX: u32 = 12 << 20;
-/// Smaller objects are not counted, and so never wait behind large objects.
-const COUNTED_BYTES_MIN: u32 = 64 << 10;
 
 static TURNS: LazyLock<usize> =
     LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) * TURNS_PER_PROCESSOR);
@@ -46,23 +44,22 @@ pub(crate) struct Workers {
     /// The runtime that runs the jobs on its blocking threads, and drives their sockets and timers.
     runtime: Handle,
     turns: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
+    trees: Trees,
     /// Each job holds a read lock on this.
     running: Arc<RwLock<()>>,
 }
 
 impl Workers {
-    pub(crate) fn new(runtime: Handle) -> Workers {
-        Workers::with_turns(runtime, *TURNS)
+    pub(crate) fn new(runtime: Handle, memory: &Memory) -> Workers {
+        Workers::with_turns(runtime, memory.limits.computing.min(*TURNS), memory.trees.clone())
     }
 
-    fn with_turns(runtime: Handle, turns: usize) -> Workers {
-        let [turns, bytes] = [turns, BYTES_MAX as usize].map(|permits| Arc::new(Semaphore::new(permits)));
-        Workers { runtime, turns, bytes, running: Arc::default() }
+    fn with_turns(runtime: Handle, turns: usize, trees: Trees) -> Workers {
+        Workers { runtime, turns: Arc::new(Semaphore::new(turns)), trees, running: Arc::default() }
     }
 
-    /// Runs a job on another thread. `bytes` is the size of the job's objects. If the caller stops waiting, the job is
-    /// dropped at its next await point.
+    /// Runs a job on another thread. `bytes` is the memory of its trees, unless a request pays for them. If the caller
+    /// stops waiting, the job is dropped at its next await point.
     ///
     /// # Errors
     /// The job's errors, and `InternalError` if it panics.
@@ -81,9 +78,7 @@ impl Workers {
         bytes: usize,
         job: impl AsyncFnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let bytes = u32::try_from(bytes).unwrap_or(BYTES_MAX).min(BYTES_MAX);
-        let counted = if bytes < COUNTED_BYTES_MIN { 0 } else { bytes };
-        let memory = Arc::clone(&self.bytes).acquire_many_owned(counted).await.map_err(Status::internal)?;
+        let memory = self.trees.reserve(bytes).await?;
         lanes.push(Lane(Arc::clone(&self.turns)));
         let job = async move || {
             let _memory = memory;
@@ -92,7 +87,7 @@ impl Workers {
         self.run_beside(job).await
     }
 
-    /// Like [`Workers::run`], but takes no turn and is not counted against `BYTES_MAX`. Use it for work that must not
+    /// Like [`Workers::run`], but takes no turn and no memory. Use it for work that must not
     /// wait behind requests.
     pub(crate) async fn run_beside<T: Send + 'static>(
         &self,
@@ -151,7 +146,7 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_that_wait_hold_no_turn() {
-        let workers = Workers::with_turns(Handle::current(), 1);
+        let workers = Workers::with_turns(Handle::current(), 1, Trees::new(0));
         let (tell, told) = oneshot::channel();
         let first = workers.run(0, async || told.await.map_err(Status::internal));
         let second = workers.run(0, async || Ok(tell.send(thread::current().id()).is_ok()));
@@ -161,8 +156,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_job_holds_its_part_of_the_budget_while_it_computes() {
-        let workers = Workers::with_turns(Handle::current(), 2);
-        let left = || (workers.turns.available_permits(), workers.bytes.available_permits());
+        let workers = Workers::with_turns(Handle::current(), 2, Trees::new(12 << 20));
+        let left = || (workers.turns.available_permits(), workers.trees.free_bytes());
         let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel());
         let job = workers.run(1 << 20, async move || Ok(begin.send(()).is_ok() && ended.recv().is_ok()));
         let (job, during) = tokio::join!(job, async {
@@ -194,7 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_end_with_their_request_and_can_fail() {
-        let workers = Workers::with_turns(Handle::current(), 1);
+        let workers = Workers::with_turns(Handle::current(), 1, Trees::new(0));
         let ((begin, begun), (alive, dropped)) = (oneshot::channel(), oneshot::channel::<()>());
         let job = workers.run(0, async move || {
             let _held = (alive, begin.send(()));

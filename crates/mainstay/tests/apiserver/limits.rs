@@ -13,6 +13,10 @@ fn nested(levels: usize) -> Value {
     (0..levels).fold(json!(1), |value, _| json!([value]))
 }
 
+fn nested_text(levels: usize) -> String {
+    format!("{}1{}", "[".repeat(levels), "]".repeat(levels))
+}
+
 fn book(spec: &Value) -> Value {
     json!({"apiVersion": "library.example/v1", "kind": "Book", "metadata": {"name": "b"}, "spec": spec})
 }
@@ -34,10 +38,36 @@ fn refuses_patches_that_double_the_depth(api: &Api) {
 fn refuses_deep_bodies(api: &Api) {
     let path = format!("{BOOKS}?dryRun=All");
     for kind in ["json", "yaml"] {
-        let post = |levels| api.admin_asks("POST", &path, kind, &book(&json!({"x": nested(levels)})));
-        assert_eq!((post(118).0, post(119).0), (201, 400), "{kind}");
+        let post = |levels: usize| {
+            let body = book(&json!({"x": "X"})).to_string().replace("\"X\"", &nested_text(levels));
+            api.ask(true, "POST", &path, &format!("Content-Type: application/{kind}\r\n"), &body).0
+        };
+        assert_eq!((post(998), post(999)), (201, 400), "{kind}");
     }
     assert_refused(api.post(BOOKS, &book(&json!({"x": "x".repeat(2_500_000)}))), 413, "too large");
+}
+
+/// Kubernetes stores objects with up to 10,000 levels.
+fn serves_deep_stored_objects(api: &Api) {
+    for (levels, patched) in [(130, 200), (9990, 400)] {
+        let spec = format!("{}1{}", r#"{"a":"#.repeat(levels), "}".repeat(levels));
+        let mut stored = book(&json!("X"));
+        stored["metadata"] = json!({"name": "b", "namespace": "default", "uid": "u", "generation": 1});
+        let stored = stored.to_string().replace("\"X\"", &spec);
+        api.etcdctl(&["put", "/registry/library.example/books/default/b", &stored]);
+        let own = format!("{BOOKS}/b");
+        for path in [BOOKS, &own] {
+            for accepted in ["json", "json;as=Table;v=v1;g=meta.k8s.io"] {
+                assert_eq!(
+                    api.ask(true, "GET", path, &format!("Accept: application/{accepted}\r\n"), "").0,
+                    200
+                );
+            }
+        }
+        let (code, reply) = api.merge(&own, &json!({"metadata": {"labels": {"a": "b"}}}));
+        assert_eq!(code, patched, "{:.500}", reply.to_string());
+        assert_eq!(api.admin_asks("DELETE", &own, "json", &Value::Null).0, 200);
+    }
 }
 
 fn refuses_mutations_that_grow_without_end(api: &Api) {
@@ -59,7 +89,7 @@ fn refuses_mutations_that_grow_without_end(api: &Api) {
     };
     let (code, twice) = under(vec![apply.clone(); 2], 0);
     assert!(code == 201 && twice.pointer(&format!("/spec{}", "/x".repeat(101))).is_some(), "{twice}");
-    assert_refused(under(vec![apply; 3], 0), 403, "nested too deeply");
+    assert_refused(under(vec![apply; 20], 0), 403, "nested too deeply");
     assert_eq!(under(vec![patch.clone()], 10).0, 201);
     assert_refused(under(vec![patch], 10_000), 403, "may produce at most");
 }
@@ -82,6 +112,7 @@ fn huge_and_deep_values_are_refused() {
     assert_eq!(scaled(3).0, 201);
     crate::apiserver::until(|| (api.get(BOOKS).0 == 200).then_some(()));
     refuses_deep_bodies(&api);
+    serves_deep_stored_objects(&api);
     refuses_mutations_that_grow_without_end(&api);
     api.stop();
 }

@@ -160,10 +160,15 @@ fn flags_restrict_pods_apis_and_requests() {
 
     // A write whose body does not arrive holds the only slot.
     const JANE: &str = "Authorization: Bearer jane-token\r\nContent-Type: application/merge-patch+json\r\n";
-    let write = || api.ask(false, "PATCH", &format!("{PODS}/new?timeout=400ms"), JANE, "{}").0;
+    let write = || api.ask(false, "PATCH", &format!("{PODS}/new"), JANE, "{}").0;
     let mut slow = api.open(false);
-    write!(slow, "PATCH {PODS}/new HTTP/1.1\r\nHost: localhost\r\n{JANE}Content-Length: 2\r\n\r\n").unwrap();
-    until(|| (write() == 429).then_some(()));
+    let head = format!("PATCH {PODS}/new HTTP/1.1\r\nHost: localhost\r\n{JANE}Content-Length: 2\r\n");
+    write!(slow, "{head}Expect: 100-continue\r\n\r\n").unwrap();
+    // The server asks for the body once the request has its slot.
+    std::io::Read::read_exact(&mut slow, &mut [0; 12]).unwrap();
+    let begun = std::time::Instant::now();
+    assert_eq!(write(), 429);
+    assert!(begun.elapsed().as_secs() < 15, "the refusal has waited for a quarter of the timeout");
     assert_eq!(
         (api.ask(false, "GET", PODS, JANE, "").0, api.merge(&format!("{PODS}/new"), &json!({})).0),
         (200, 200)

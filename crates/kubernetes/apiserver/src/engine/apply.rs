@@ -18,7 +18,10 @@ use super::Call;
 /// Decodes a configuration. No defaults are applied, since the field manager would then own the defaulted fields.
 pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
     // Most clients send JSON, which is also valid YAML but is faster to parse as JSON.
-    let as_json = json::read(bytes).ok().filter(|read| read.duplicates.is_empty());
+    let as_json = json::is_valid(bytes)
+        .then(|| json::read(bytes).ok())
+        .flatten()
+        .filter(|read| read.duplicates.is_empty());
     let read = as_json.map_or_else(|| yaml::read_body(bytes), Ok);
     let mut read = read.map_err(|why| {
         Status::bad_request(format!("error decoding patch: error converting YAML to JSON: {why}"))

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use golang::quote;
 use kube_access::Cluster;
 use kube_model::{
     api::core_v1::{Endpoints, Node, Pod, Service},
@@ -119,7 +120,7 @@ fn kubelet(call: &Call<'_>, node: &Value, path: String) -> Result<Backend> {
 /// The name in the path is `[SCHEME:]NAME[:PORT]`.
 async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
     let (plural, id) = (call.resource.plural.as_str(), &call.target.name);
-    let invalid = || Status::bad_request(format!("invalid {} request {id:?}", call.resource.singular));
+    let invalid = || Status::bad_request(format!("invalid {} request {}", call.resource.singular, quote(id)));
     let (scheme, name, port) = match id.split(':').collect::<Vec<_>>()[..] {
         [name] if !name.is_empty() => ("", name, ""),
         [name, port] if !name.is_empty() => ("", name, port),
@@ -165,7 +166,7 @@ async fn endpoint(call: &Call<'_>, service: Service<'_>, port: &str) -> Result<(
             let found = service.spec().ports().iter().find(|own| own.port().get() == number);
             found
                 .ok_or_else(|| {
-                    Status::unavailable(format!("no service port {number} found for service {name:?}"))
+                    Status::unavailable(format!("no service port {number} found for service {}", quote(name)))
                 })?
                 .name()
                 .get()
@@ -186,7 +187,7 @@ async fn endpoint(call: &Call<'_>, service: Service<'_>, port: &str) -> Result<(
             }
         }
     }
-    Err(Status::unavailable(format!("no endpoints available for service {:?}", call.target.name)))
+    Err(Status::unavailable(format!("no endpoints available for service {}", quote(&call.target.name))))
 }
 
 /// Resolves a host. The connection uses this address, so that a second DNS lookup cannot redirect it.

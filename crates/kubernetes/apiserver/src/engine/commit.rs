@@ -65,6 +65,10 @@ pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
         return Ok(Encoded { bytes, reread: None });
     }
     let mut reread = codec::load(resource, codec::Raw { key: key.as_bytes(), bytes: &bytes, revision: 0 })?;
+    // The storage version can have other defaults.
+    if is_converted {
+        call.charge(&reread)?;
+    }
     converters::convert_all(&call.engine.cluster, resource, std::slice::from_mut(&mut reread)).await?;
     meta_mut(&mut reread).resource_version().copy_from(meta(object).resource_version());
     Ok(Encoded { bytes, reread: Some(reread) })
@@ -102,6 +106,7 @@ pub(super) async fn put(
         write.others.push((key.clone(), *revision));
         write.also.push((key.clone(), value.clone()));
     }
+    call.note_write();
     let revision = match call.engine.store.commit(write).await? {
         Outcome::Written(revision) => revision,
         Outcome::Changed { .. } => return Ok(Stored::Changed),
@@ -137,6 +142,7 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     if dry_run {
         return Ok(Some(expected));
     }
+    call.note_write();
     let revision = match call.engine.store.delete_if(call.key(meta(old).name().get()), expected).await {
         Ok(revision) => revision,
         Err(Error::Conflict { .. }) => return Ok(None),

@@ -98,6 +98,7 @@ async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
         take(PodDisruptionBudgetMut::of(&mut budget), meta(pod).name().get());
         let key = store.key(&resource.storage, call.namespace(), meta(&budget).name().get());
         let value = codec::store(resource, &key, &budget)?;
+        call.note_write();
         match store.update_if(key, revision_of(&budget)?.unwrap_or_default(), value).await {
             Ok(_) => return Ok(true),
             Err(Error::Conflict { .. }) => {}

@@ -10,6 +10,7 @@ use crate::{
     catalog::Resource,
     cluster::{ClusterView, converters},
     list_options::{ListOptions, Token, state_of},
+    memory::RequestMemory,
     selector::Selector,
     status::{Result, Status},
 };
@@ -42,7 +43,7 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
     if at != At::Latest {
         let state = call.store().state(at).await?;
         if call.store().is_cached(&key) {
-            let mut object = call.load(state.get(&key).ok_or_else(|| call.not_found())?)?;
+            let mut object = call.load_charged(state.get(&key).ok_or_else(|| call.not_found())?)?;
             converters::convert_all(&call.engine.cluster, call.resource, std::slice::from_mut(&mut object))
                 .await?;
             return Ok(object);
@@ -150,6 +151,9 @@ async fn page(
     let (mut page, mut left) = (Page { revision: revision.0, ..Page::default() }, options.limit);
     while left > 0 && rest.peek().is_some() {
         let batch = next_batch(&mut rest, if has_selector { usize::MAX } else { left });
+        if let Some(memory) = call.memory {
+            memory.charge(RequestMemory::of_batch(resource, batch.iter().map(|object| &****object)))?;
+        }
         for (object, converted) in selected(&call.engine.cluster, resource, &selection, &batch, left).await? {
             take(object, converted)?;
             left -= 1;

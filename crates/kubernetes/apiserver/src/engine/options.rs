@@ -1,5 +1,6 @@
 //! The options of writes: `CreateOptions`, `UpdateOptions` and `PatchOptions` in the query, and `DeleteOptions`.
 
+use golang::quote;
 use kube_model::{
     api::meta_v1::{DeleteOptions, DeleteOptionsMut},
     codec::Validation,
@@ -147,7 +148,7 @@ impl Deletion {
         let mut options = deletion.change();
         if let Some(text) = query.all("gracePeriodSeconds").next() {
             let wrong =
-                |_| Status::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
+                |_| Status::bad_request(format!("strconv.ParseInt: parsing {}: invalid syntax", quote(text)));
             options.grace_period_seconds().set(text.parse().map_err(wrong)?);
         }
         if query.has("orphanDependents") {

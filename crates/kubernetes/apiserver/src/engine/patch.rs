@@ -4,7 +4,7 @@ use http::HeaderMap;
 use kube_model::{
     catalog::{Resource, Schema},
     codec::{self, BodyKind},
-    go, json,
+    footprint, go, json,
     object::{api_version_of, kind_of, set_type},
     patches::{OPERATIONS_MAX, json_patch, merge_patch, strategic_patch},
     status::{Cause, Named, Result, Status},
@@ -67,6 +67,7 @@ pub(crate) async fn patch(call: &Call<'_>, kind: PatchKind, bytes: &[u8]) -> Res
             .then(|| Cause::forbidden("force", "may not be specified for non-apply patch")),
     };
     options::check(call.query, "PatchOptions", fault.into_iter().collect())?;
+    call.charge_text(bytes, || patch_footprint(call, kind, bytes))?;
     let change = match kind {
         PatchKind::Apply => Change::Apply(apply::read(call, bytes)?),
         _ => Change::Patch(read(kind, bytes)?),
@@ -79,7 +80,21 @@ pub(crate) async fn patch(call: &Call<'_>, kind: PatchKind, bytes: &[u8]) -> Res
             Change::Apply(object) | Change::Replace(object) => record.sent(object),
         }
     }
+    let (Change::Apply(tree) | Change::Patch(Patch { change: tree, .. }) | Change::Replace(tree)) = &change;
+    call.charge(tree)?;
     change.make(call).await
+}
+
+/// Estimates the memory of a patch, and of what it adds to an object.
+fn patch_footprint(call: &Call<'_>, kind: PatchKind, bytes: &[u8]) -> usize {
+    let tree = match kind {
+        PatchKind::Apply if !json::is_valid(bytes) => footprint::of_yaml(bytes),
+        _ => footprint::of_json(bytes, json::Shape::Any),
+    };
+    match call.resource.schema {
+        Schema::BuiltIn(_) => tree + footprint::of_empty_structures(bytes),
+        Schema::Custom(_) => tree,
+    }
 }
 
 fn is_of_other_kind(call: &Call<'_>, config: &Value) -> bool {

@@ -35,6 +35,7 @@ pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Res
     let (mut object, warnings) = kind.shape(body, call.validation)?;
     warnings.iter().for_each(|warning| call.warn(warning));
     call.strategy()?.default(&mut object);
+    call.charge(&object)?;
     // Only now is the body known to be of the kind that the audit policy has selected.
     if let Some(record) = call.record {
         record.name(meta(&object).name().get());
@@ -88,6 +89,8 @@ pub(super) async fn mutate(
     object: &mut Value,
     old: Option<&Value>,
 ) -> Result<()> {
+    // The object now has the owners of its fields.
+    call.charge(object)?;
     if old.is_none() {
         hooks::check_container(call, object, Reads::Cache).await?;
     }
@@ -104,6 +107,7 @@ pub(super) async fn mutate(
     }
     Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
     strategy.default(object);
+    call.charge(object)?;
     place(call, object)
 }
 

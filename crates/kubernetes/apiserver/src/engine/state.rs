@@ -8,9 +8,19 @@ use tokio::{runtime::Handle, sync::Notify};
 
 use super::addresses::Addresses;
 use crate::{
-    aggregated::Aggregated, backend_tls::BackendTls, cluster::ClusterView, flow_control::FlowControl,
-    metrics::Metrics, node_index::NodeIndex, quota::Quotas, readiness::Readiness, registry::Registry,
-    roles::Indexed, settings::Settings, workers::Workers,
+    aggregated::Aggregated,
+    backend_tls::BackendTls,
+    cluster::ClusterView,
+    flow_control::FlowControl,
+    memory::{Limits, Memory},
+    metrics::Metrics,
+    node_index::NodeIndex,
+    quota::Quotas,
+    readiness::Readiness,
+    registry::Registry,
+    roles::Indexed,
+    settings::Settings,
+    workers::Workers,
 };
 
 /// The state that both requests and controllers read and write through.
@@ -28,6 +38,7 @@ pub(crate) struct Engine {
     pub(crate) addresses: Addresses,
     pub(crate) readiness: Readiness,
     pub(crate) workers: Workers,
+    pub(crate) memory: Memory,
     pub(crate) backends: BackendTls,
     pub(crate) aggregated: Aggregated,
     pub(crate) flow_control: Option<FlowControl>,
@@ -48,6 +59,7 @@ impl Engine {
         address: String,
     ) -> Engine {
         let (registry, outbound) = (Arc::new(registry), Arc::clone(&access.outbound));
+        let memory = Memory::new(Limits::within(settings.memory_limit));
         let flow_control = FlowControl::new(&settings, &metrics);
         let cluster =
             ClusterView { store: store.clone(), registry: Arc::clone(&registry), outbound, metrics };
@@ -62,7 +74,8 @@ impl Engine {
             cluster,
             addresses: Addresses::default(),
             readiness: Readiness::default(),
-            workers: Workers::new(Handle::current()),
+            workers: Workers::new(Handle::current(), &memory),
+            memory,
             backends,
             aggregated: Aggregated::default(),
             flow_control,

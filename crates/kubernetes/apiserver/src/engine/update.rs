@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use kube_model::{
     codec::Body,
-    object::{is_deleting, meta, meta_mut},
+    object::{check_depth, is_deleting, meta, meta_mut},
     request::{Target, Verb},
     status::{Cause, Result, Status},
 };
@@ -86,7 +86,11 @@ impl Change {
         let sent = revision_of(object).ok().flatten();
         let cached =
             call.store().cache.any().get(&key).filter(|entry| Some(entry.mod_revision) == sent).cloned();
-        let Some(Ok(old)) = cached.map(|entry| call.load(&entry)) else { return Ok(None) };
+        let old = match cached.map(|entry| call.load_charged(&entry)) {
+            Some(Ok(old)) => old,
+            Some(Err(status)) if status.code == 429 => return Err(status),
+            Some(Err(_)) | None => return Ok(None),
+        };
         // An update can remove an object that is being deleted, and the result then has no new revision.
         if is_deleting(&old) {
             return Ok(None);
@@ -123,6 +127,9 @@ impl Change {
         };
         pipeline::place(call, &mut object)?;
         pipeline::check_name(call, &object)?;
+        if matches!(self, Change::Patch(_)) {
+            call.charge(&object)?;
+        }
         if !matches!(self, Change::Apply(_)) {
             owners.manager().update(old, &mut object).await;
         }
@@ -131,6 +138,8 @@ impl Change {
 
     /// Returns `None` if another write came first.
     async fn attempt(&self, call: &Call<'_>, mut old: Value) -> Result<Option<Value>> {
+        // Another program may have stored an object that is too deep for the steps of a write.
+        check_depth(&old).map_err(Status::bad_request)?;
         let scaled = scale::paths(call);
         let strategy = if scaled.is_some() { call.strategy_of("")? } else { call.strategy()? };
         // An earlier release may have had fewer defaults. New defaults must not look like changes by the client.

@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
-use self::encoder::Encoder;
+use self::encoder::{Encoder, SHARED_BYTES_MIN};
 use super::{
     Call, Engine,
     list::{narrow, next_batch, only_name, selector},
@@ -21,6 +21,7 @@ use crate::{
     cluster::converters,
     list_options::{WatchOptions, selector_bytes},
     media::Form,
+    memory::{Access, Account, Hold, RequestMemory, Stage},
     query::Query,
     random,
     status::{Result, Status},
@@ -36,6 +37,10 @@ const BEFORE_END: Duration = Duration::from_secs(2);
 /// How many bytes of stored objects a watch processes before it yields. An object larger than this is handed to a
 /// worker.
 const LIGHT_BYTES: usize = 32 << 10;
+/// Events up to this size are covered by the memory that each open request is charged.
+const UNCHARGED_BYTES_MAX: usize = 4 << 10;
+/// How long a watch waits for memory before it ends. Clients that do not read are disconnected sooner.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// An open watch.
 pub(crate) struct Watching {
@@ -90,8 +95,9 @@ pub(crate) async fn watch(
     // Watches that started together, as after a restart, must not time out together.
     let spread = 1.0 + f64::from(random::jitter()) / f64::from(u32::MAX);
     let usual_time = engine.settings.serving.watch_time_min.mul_f64(spread);
+    let account = engine.memory.accounts.of(&call.user.name);
     Ok(Watching {
-        encoder: Arc::new(Encoder { engine, resource, selection, form, has_begun: false.into() }),
+        encoder: Arc::new(Encoder { engine, resource, selection, form, account, has_begun: false.into() }),
         prefix,
         selector_bytes: selector_bytes(call.query),
         initial,
@@ -172,6 +178,22 @@ impl Watching {
         Some(events).filter(|events| !events.is_empty())
     }
 
+    /// Joins the result of [`Watching::next`] into one piece, which is charged until it is sent.
+    pub(crate) fn join(&self, mut events: Vec<Bytes>) -> Bytes {
+        // Usually there is only one event. It is not copied, since all watches share it.
+        let is_shared = events.len() == 1;
+        let piece = if is_shared { events.remove(0) } else { events.concat().into() };
+        let is_charged = piece.len() <= UNCHARGED_BYTES_MAX || (is_shared && piece.len() >= SHARED_BYTES_MIN);
+        if is_charged { piece } else { self.encoder.account.attach(piece) }
+    }
+
+    /// Waits until the user has room for more events.
+    async fn reserve(&self, bytes: usize, stage: Stage) -> Result<Hold> {
+        let deadline = self.ends.min(Instant::now() + MEMORY_TIMEOUT);
+        // The future is boxed, because it would enlarge the state of every watch.
+        Box::pin(self.encoder.account.hold_by(bytes, stage, deadline)).await
+    }
+
     async fn step(&mut self, events: &mut Vec<Bytes>) -> Result<()> {
         if self.initial.is_some() {
             return self.send_initial(events).await;
@@ -180,6 +202,9 @@ impl Watching {
             self.wait(events).await?;
         } else {
             yield_now().await;
+        }
+        if !self.unsent.is_empty() && !self.encoder.account.has_room(Stage::Finish) {
+            self.reserve(0, Stage::Finish).await?;
         }
         self.send_changes(events).await
     }
@@ -197,9 +222,16 @@ impl Watching {
         let has_more = objects.count(self.prefix.as_bytes(), start) > 0;
         let encoder = Arc::clone(&self.encoder);
         let bytes: usize = batch.iter().map(|object| object.value.len() + self.selector_bytes).sum();
+        // JSON is larger than the stored form.
+        let _events = self
+            .reserve(2 * batch.iter().map(|object| object.value.len()).sum::<usize>(), Stage::Begin)
+            .await?;
         events.extend(match bytes <= LIGHT_BYTES && encoder.resource.converter.is_none() {
             true => encoder.initial(&batch).await?,
-            false => self.encoder.engine.workers.run(0, async move || encoder.initial(&batch).await).await?,
+            false => {
+                let trees = trees_of(&encoder, batch.clone()).await?;
+                self.encoder.engine.workers.run(trees, async move || encoder.initial(&batch).await).await?
+            }
         });
         if !has_more {
             self.initial = None;
@@ -247,6 +279,8 @@ impl Watching {
         let mut bytes = 0;
         while bytes < LIGHT_BYTES
             && !self.is_over
+            // A large event is sent on its own, so that it is not copied.
+            && (bytes == 0 || self.unsent.front().is_some_and(|event| event.bytes() <= LIGHT_BYTES))
             && let Some(event) = self.unsent.pop_front()
         {
             bytes += event.bytes() + self.selector_bytes;
@@ -269,11 +303,30 @@ impl Watching {
         let prepare = async move {
             let _turn = event.turn.lock().await;
             let (own, change) = (Arc::clone(&encoder), Arc::clone(&event));
-            match encoder.is_prepared(&event) {
-                true => encoder.change(&event).await,
-                false => encoder.engine.workers.run(0, async move || own.change(&change).await).await,
+            if encoder.is_prepared(&event) {
+                return encoder.change(&event).await;
             }
+            // Other watches of this user may have used up its memory in the meantime.
+            if !encoder.account.has_room(Stage::Finish) {
+                return Err(Account::exhausted());
+            }
+            let trees =
+                trees_of(&encoder, event.object.iter().chain(&event.previous).cloned().collect()).await?;
+            encoder.engine.workers.run(trees, async move || own.change(&change).await).await
         };
         tokio::spawn(prepare).await.map_err(Status::internal)?
     }
+}
+
+/// The memory for decoding these objects. A worker scans them, unless all are small.
+async fn trees_of(encoder: &Encoder, objects: Vec<Arc<Object>>) -> Result<usize> {
+    let resource = Arc::clone(&encoder.resource);
+    if resource.converter.is_none() && objects.iter().all(|object| object.value.len() <= LIGHT_BYTES) {
+        return Ok(0);
+    }
+    let scan = async move || {
+        let tree = RequestMemory::of_batch(&resource, objects.iter().map(|object| &***object));
+        Ok(RequestMemory::shared_part(tree.saturating_mul(Access::Read.copies())))
+    };
+    encoder.engine.workers.run(0, scan).await
 }

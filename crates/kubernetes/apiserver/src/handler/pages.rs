@@ -133,8 +133,8 @@ fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
 fn schemas(form: Form, group: &str, version: &Version) -> Result<Reply> {
     let mut bytes = v3::document(group, version);
     if form.media != Media::Json || form.pretty {
-        let document: Value =
-            serde_json::from_slice(&bytes).map_err(|error| Status::internal(error.to_string()))?;
+        let document: Value = kube_model::json::value(&bytes, kube_model::object::STORED_DEPTH_MAX)
+            .map_err(Status::internal)?;
         bytes = codec::write(form.media, &document, form.pretty)?;
     }
     Ok(Reply::new(200, form.media.name(), bytes))

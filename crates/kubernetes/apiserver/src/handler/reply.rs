@@ -17,6 +17,7 @@ use super::relay;
 use crate::{
     engine::Watching,
     media::{self, Media},
+    memory::compact,
     metrics::MeasuredWatch,
     status::Status,
 };
@@ -38,7 +39,7 @@ impl Reply {
     }
 
     pub(super) fn of_pieces(code: u16, kind: &'static str, pieces: Vec<Bytes>) -> Reply {
-        let mut response = Response::new(pieces);
+        let mut response = Response::new(pieces.into_iter().map(compact).collect::<Vec<_>>());
         *response.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         Reply(response).with(header::CONTENT_TYPE, kind).with(header::CACHE_CONTROL, "no-cache, private")
     }
@@ -89,7 +90,8 @@ impl Reply {
         record: Option<Record>,
     ) -> Answer {
         let events = Events(Some(Box::pin(step(Box::new((watching, measured, record))))));
-        self.0.map(|_| Box::pin(events) as Streamed).into()
+        // A client that does not read must not keep its events in memory.
+        Answer { in_time: true, ..self.0.map(|_| Box::pin(events) as Streamed).into() }
     }
 }
 
@@ -162,10 +164,10 @@ type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
 type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
 
 async fn step(mut watch: Watch) -> Option<(Watch, Bytes)> {
-    let mut events = relay::run(pin!(watch.0.next())).await?;
+    let events = relay::run(pin!(watch.0.next())).await?;
     events.iter().for_each(|event| watch.1.event(event.len()));
-    // Usually there is only one event. It is not copied, since all watches share it.
-    Some((watch, if events.len() == 1 { events.remove(0) } else { events.concat().into() }))
+    let piece = watch.0.join(events);
+    Some((watch, piece))
 }
 
 /// The body of a watch. `None` after its end.

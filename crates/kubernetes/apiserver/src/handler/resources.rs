@@ -5,15 +5,17 @@ use std::sync::Arc;
 use http::HeaderMap;
 use kube_access::audit::Record;
 use kube_model::user::User;
+use kube_storage::Object;
 use serde_json::Value;
 
 use super::reply::Reply;
 use crate::{
     catalog::Resource,
-    codec::{self, BodyKind, read_body},
+    codec::{self, Body, BodyKind},
     engine::{self, Call, Deletion, Engine, Listed, PatchKind, Take, Watching, Written},
     list_writer::{ListWriter, Shown},
-    media::{self, Form, View},
+    media::{self, Form, Media, View},
+    memory::{Access, RequestMemory},
     query::Query,
     request::{Target, Verb},
     status::Result,
@@ -30,6 +32,7 @@ pub(super) struct Incoming {
     pub(super) headers: HeaderMap,
     pub(super) form: Form,
     pub(super) record: Option<Record>,
+    pub(super) memory: RequestMemory,
 }
 
 impl Incoming {
@@ -37,6 +40,7 @@ impl Incoming {
         let agent = media::agent(&self.headers);
         let mut call = Call::new(&self.engine, &self.resource, &self.target, &self.query, &self.user, agent)?;
         call.record = self.record.as_ref();
+        call.memory = Some(&self.memory);
         let deprecations =
             [kube_validation::Rules::of(&self.resource).deprecated, &self.resource.deprecation];
         deprecations.into_iter().filter(|warning| !warning.is_empty()).for_each(|warning| call.warn(warning));
@@ -52,12 +56,14 @@ impl Incoming {
     }
 
     /// Serves any other request. An engine error is returned as a `Reply`, since the response can also carry warnings.
+    /// A lack of memory is returned as an error, since the request is then served again.
     pub(super) async fn run(&self, body: &[u8]) -> Result<Reply> {
         let call = self.call()?;
-        let reply = self
-            .dispatch(&call, body)
-            .await
-            .unwrap_or_else(|status| Reply::recorded_refusal(&status, call.record));
+        let reply = match self.dispatch(&call, body).await {
+            Ok(reply) => reply,
+            Err(status) if self.memory.is_short() => return Err(status),
+            Err(status) => Reply::recorded_refusal(&status, call.record),
+        };
         Ok(reply.warn(&call.take_warnings()))
     }
 
@@ -87,7 +93,11 @@ impl Incoming {
         let shown = record.map(|record| |item: &Value| record.text_of(item));
         let mut writer =
             ListWriter::new(&self.resource, form, shown.as_ref().map(|shown| shown as Shown<'_>));
-        let metadata = match list(&mut |object, converted| writer.add(object, converted)).await? {
+        let mut take = |object: &Object, converted| {
+            writer.add(object, converted)?;
+            self.memory.charge_list(writer.bytes())
+        };
+        let metadata = match list(&mut take).await? {
             Listed::Page(metadata) => metadata,
             Listed::Expired(status) => return Ok(Reply::new(410, media::JSON, format!("{status}\n"))),
         };
@@ -106,7 +116,7 @@ impl Incoming {
         }
         let media = media::of_body(&self.headers)?;
         let expected = BodyKind::of(&self.resource, &target.subresource);
-        let read = || read_body(media, bytes, expected.kind, &expected.api_version);
+        let read = || decode(call, media, bytes, expected.kind, &expected.api_version);
         let body = read()?;
         match target.verb {
             Verb::Create => self.finish(engine::create(call, body).await?),
@@ -115,10 +125,13 @@ impl Incoming {
     }
 
     async fn delete(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
+        // A deletion is never too large, but its options can be.
+        self.memory.set_access(Access::Write);
         let body = match bytes.is_empty() {
             true => None,
-            false => Some(read_body(media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
+            false => Some(decode(call, media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
         };
+        self.memory.set_access(Access::Delete);
         let deletion = Deletion::read(call, body.as_ref())?;
         if let (Some(record), Some(body)) = (&self.record, &body) {
             record.sent(&deletion.in_version_of(body));
@@ -149,4 +162,11 @@ impl Incoming {
         }
         Ok(Reply::new(code, self.form.media.name(), codec::write(self.form.media, object, self.form.pretty)?))
     }
+}
+
+/// Decodes a body, within the memory of its request.
+fn decode(call: &Call<'_>, media: Media, bytes: &[u8], kind: &str, version: &str) -> Result<Body> {
+    call.charge_text(bytes, || codec::body_footprint(media, bytes, kind, version))?;
+    let body = codec::read_body(media, bytes, kind, version)?;
+    call.charge(&body.object).map(|()| body)
 }

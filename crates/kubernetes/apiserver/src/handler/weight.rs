@@ -7,6 +7,7 @@ use kube_storage::{NODE, Snapshot, Store};
 use crate::{
     catalog::{Catalog, Resource},
     list_options::{WatchOptions, limit_of, selector_bytes},
+    memory::Access,
     query::Query,
     request::{Target, Verb},
 };
@@ -19,8 +20,6 @@ const STORED_MAX: usize = 16 << 10;
 const SCHEMA_WORK_MAX: usize = 2 << 20;
 /// Maximum length of a light request's selectors, in bytes. Each selector term is evaluated for each object.
 const SELECTORS_MAX: usize = 2 << 10;
-/// The size that is charged to the workers' budget for a write whose size is not known in advance.
-const UNKNOWN_BYTES: usize = 1 << 20;
 /// The fixed cost of an object, in addition to its bytes.
 const OBJECT_BYTES: usize = 128;
 
@@ -96,16 +95,26 @@ impl Weighed<'_> {
         }
     }
 
-    /// The size of the objects that a request keeps decoded while it waits. A read keeps none.
-    pub(super) fn held_bytes(&self, body: &[u8]) -> usize {
-        let prefix = self.prefix(self.resource);
-        let state = self.store.cached(&prefix);
-        let sent = if body.len() < UNKNOWN_BYTES && can_grow(body) { UNKNOWN_BYTES } else { body.len() };
+    /// What the request does with its object. No webhook or policy sees a light request.
+    pub(super) fn access(&self, is_light: bool) -> Access {
         match self.target.verb {
-            Verb::Get | Verb::List | Verb::Watch => 0,
-            Verb::DeleteCollection if !is_small(&state, &prefix) => sent + UNKNOWN_BYTES,
-            _ => sent + stored_bytes(&state, &prefix, &self.target.name),
+            Verb::Get | Verb::List | Verb::Watch => Access::Read,
+            Verb::Delete | Verb::DeleteCollection => Access::Delete,
+            _ if is_light || !self.has_admission_rules(&self.store.cache.any()) => Access::Write,
+            _ => Access::AdmittedWrite,
         }
+    }
+
+    /// The size of the stored object that the request names.
+    pub(super) fn stored_bytes(&self) -> usize {
+        let prefix = self.prefix(self.resource);
+        stored_bytes(&self.store.cached(&prefix), &prefix, &self.target.name)
+    }
+
+    fn has_admission_rules(&self, state: &Snapshot) -> bool {
+        let mut resources =
+            ADMISSION_RULES.iter().filter_map(|plural| self.catalog.resource(ADMISSION, "v1", plural));
+        resources.any(|resource| state.prefix(&self.prefix(resource)).next().is_some())
     }
 
     /// How many objects a request for a collection reads. `narrowed` includes the object name, if the request's field
@@ -156,7 +165,7 @@ impl Weighed<'_> {
                     .is_none_or(|entry| entry.value.len() <= STORED_MAX)
         };
         let mut read = READ_BY_PLUGINS.iter().filter(|(written, ..)| *written == resource.plural);
-        ADMISSION_RULES.iter().all(|plural| is_absent(prefix(ADMISSION, plural)))
+        !self.has_admission_rules(state)
             && (target.subresource == "status"
                 || read.all(|(_, group, plural)| is_small(state, &prefix(group, plural))))
             && resource.definition.as_ref().is_none_or(definition_is_light)
@@ -205,7 +214,7 @@ mod tests {
             let target = &Target::read(&method, &format!("/api/v1/namespaces/{path}"), query);
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
             let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query };
-            (weighed.is_light(body.as_bytes()), weighed.held_bytes(body.as_bytes()))
+            (weighed.is_light(body.as_bytes()), weighed.access(false))
         };
         let is_light = |method: Method, uri: &str, body: &str| weigh(method, uri, body).0;
         put("pods/a/small", 2000).await;
@@ -236,16 +245,9 @@ mod tests {
         ] {
             assert_eq!(is_light(method.clone(), uri, body), expected, "{method} {uri}");
         }
-        for (method, uri, body, bytes) in [
-            (Method::GET, "b/pods/large", "", 0),
-            (Method::PATCH, "b/pods/large", "{}", STORED_MAX + 3),
-            (Method::POST, "b/pods", "{a: &x [1], b: *x}", UNKNOWN_BYTES),
-            (Method::DELETE, "a/pods", "", 0),
-            (Method::DELETE, "b/pods", "", UNKNOWN_BYTES),
-        ] {
-            assert_eq!(weigh(method.clone(), uri, body).1, bytes, "{method} {uri}");
-        }
+        assert_eq!(weigh(Method::POST, "b/pods", "{}").1, Access::Write);
         put("validatingadmissionpolicybindings/any", 10).await;
+        assert_eq!(weigh(Method::POST, "b/pods", "{}").1, Access::AdmittedWrite);
         assert!(!is_light(Method::POST, "b/pods", "{}") && is_light(Method::GET, "a/pods/small", ""));
     }
 }

@@ -17,6 +17,9 @@ use crate::{error::Error, event::Event, snapshot::Snapshot, watchers::Scope};
 
 /// Maximum number of events that a watcher examines while it holds the lock.
 const BATCH_MAX: u64 = 128;
+/// A batch ends when its objects reach this size. A watcher that has stalled keeps its batch in memory, even after the
+/// history has dropped it.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// A running cache. It stops when its last reader is dropped.
 #[derive(Debug)]
@@ -84,13 +87,29 @@ impl Watcher {
             statistics.terminated += 1;
             return Poll::Ready(Err(Error::Compacted { oldest: history.oldest() }));
         }
-        let batch = slot.unread.start..slot.unread.end.min(slot.unread.start + BATCH_MAX);
-        slot.unread.start = batch.end;
-        let concerns = watchers.filter(self.id);
-        let is_own = |event: &&Arc<Event>| {
-            event.revision > self.after && concerns(event) && event.key.starts_with(self.prefix.as_bytes())
-        };
-        Poll::Ready(Ok(batch.filter_map(|number| history.get(number)).filter(is_own).cloned().collect()))
+        let unread = slot.unread.clone();
+        let mut next = unread.start;
+        let mut events = Vec::new();
+        let mut bytes = 0;
+        {
+            let concerns = watchers.filter(self.id);
+            let is_own = |event: &&Arc<Event>| {
+                event.revision > self.after
+                    && concerns(event)
+                    && event.key.starts_with(self.prefix.as_bytes())
+            };
+            while next < unread.end.min(unread.start + BATCH_MAX) && bytes < BATCH_BYTES {
+                if let Some(event) = history.get(next).filter(is_own) {
+                    bytes += event.bytes();
+                    events.push(Arc::clone(event));
+                }
+                next += 1;
+            }
+        }
+        if let Some(slot) = watchers.slot(self.id) {
+            slot.unread.start = next;
+        }
+        Poll::Ready(Ok(events))
     }
 
     /// The revision up to which all events have been returned. `None` while there are unread events.

@@ -15,11 +15,16 @@ use crate::{
     codec,
     engine::{Engine, list::selected},
     media::{Form, Media, View},
+    memory::{Account, Stage},
     object::set,
     status::{Result, Status},
     types::TYPES,
     view,
 };
+
+/// A larger event is charged once, to the watch that has encoded it. A smaller one is charged to each watch that sends
+/// it, and not while it is only cached.
+pub(super) const SHARED_BYTES_MIN: usize = 32 << 10;
 
 /// The part of a watch that does not change. Workers use it, too.
 pub(super) struct Encoder {
@@ -27,6 +32,8 @@ pub(super) struct Encoder {
     pub(super) resource: Arc<Resource>,
     pub(super) selection: Selection,
     pub(super) form: Form,
+    /// Pays for the events until they are sent.
+    pub(super) account: Arc<Account>,
     /// Only the first table of a watch includes the column definitions.
     pub(super) has_begun: AtomicBool,
 }
@@ -37,8 +44,14 @@ impl Encoder {
         let batch: Vec<&Arc<Object>> = batch.iter().collect();
         let selected =
             selected(&self.engine.cluster, &self.resource, &self.selection, &batch, usize::MAX).await?;
-        let event =
-            |(object, converted): (&Object, _)| self.encode("ADDED", object, object.mod_revision, converted);
+        let event = |(object, converted): (&Object, _)| {
+            let event = self.encode("ADDED", object, object.mod_revision, converted)?;
+            // With its defaults, an object can be much larger than its stored form.
+            match event.len() < SHARED_BYTES_MIN || self.account.has_room(Stage::Finish) {
+                true => Ok(self.charged(event)),
+                false => Err(Account::exhausted()),
+            }
+        };
         selected.into_iter().map(event).collect()
     }
 
@@ -66,9 +79,13 @@ impl Encoder {
             true => converters::load(&self.engine.cluster, &self.resource, &[object]).await?.pop(),
             false => None,
         };
-        let bytes = self.encode(kind, object, event.revision, converted)?;
+        let bytes = self.charged(self.encode(kind, object, event.revision, converted)?);
         self.encoding(kind).into_iter().for_each(|encoding| event.keep(encoding, &bytes));
         Ok(Some(bytes))
+    }
+
+    fn charged(&self, event: Bytes) -> Bytes {
+        if event.len() < SHARED_BYTES_MIN { event } else { self.account.attach(event) }
     }
 
     /// The type of the event, and its object. An object that leaves the selection counts as deleted.
