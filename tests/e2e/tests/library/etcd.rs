@@ -1,6 +1,11 @@
 //! Runs the same tests with etcd.
 
-use std::{env, path::PathBuf, process::Command};
+use std::{
+    env,
+    path::PathBuf,
+    process::Command,
+    sync::{Mutex, PoisonError},
+};
 
 /// Tests with clusters are slow, so they run with one version only.
 const NO_CLUSTERS: [&str; 2] = ["--skip", "a_leader"];
@@ -21,6 +26,9 @@ fn again_with(name: &str, skip: &[&str]) {
         return;
     }
     let Some(binary) = upstream(name) else { return };
+    // Three runs at once start so many servers that tests exceed their time limit.
+    static RUNNING: Mutex<()> = Mutex::new(());
+    let _running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let ran = Command::new(env::current_exe().unwrap())
         // More threads than CPUs, because the tests mostly wait for servers.
         .args(["library::", "--skip", "etcd::", "--test-threads", "8"])
