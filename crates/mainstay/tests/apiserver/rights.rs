@@ -145,6 +145,7 @@ fn a_policy_needs_the_right_to_read_all_its_parameters() {
         assert_refused(author.tries(&policies, &policy(family, "new", "Unknown")), 422, "(kind=Unknown");
         author.grant(CLUSTER, &rule("get", "", "*"));
         assert_done(author.tries(&policies, &policy(family, "new", "Unknown")));
+        assert_refused(author.tries(&policies, &policy(family, "a.static.k8s.io", "")), 422, "are reserved");
     }
 }
 

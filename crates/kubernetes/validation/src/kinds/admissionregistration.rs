@@ -5,6 +5,7 @@ pub(super) mod client;
 mod expressions;
 mod matching;
 mod mutating_policy;
+mod names;
 mod policy;
 mod validating_policy;
 mod webhooks;

@@ -8,7 +8,7 @@ use kube_model::api::admissionregistration_v1::{
     ValidatingAdmissionPolicyBindingSpec,
 };
 
-use super::{matching, policy};
+use super::{matching, names, policy};
 use crate::prelude::*;
 
 pub(super) struct Validating;
@@ -19,6 +19,7 @@ impl Strategy for Validating {
     const RULES: Rules = policy::RULES;
 
     fn validate_create(new: ValidatingAdmissionPolicyBinding<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         binding(new.spec(), e);
         let (actions, mut seen) = (new.spec().validation_actions(), HashSet::new());
         for action in actions {
@@ -44,6 +45,7 @@ impl Strategy for Mutating {
     const RULES: Rules = policy::RULES;
 
     fn validate_create(new: MutatingAdmissionPolicyBinding<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         binding(new.spec().cast(), e);
         matching::mutable_operations(new.spec().match_resources(), e);
     }

@@ -4,7 +4,7 @@ use kube_model::api::admissionregistration_v1::{
     MutatingAdmissionPolicy as Policy, MutatingAdmissionPolicyMut as PolicyMut, Mutation,
 };
 
-use super::{expressions::Scope, matching, policy};
+use super::{expressions::Scope, matching, names, policy};
 use crate::prelude::*;
 
 pub(super) struct Policies;
@@ -15,6 +15,7 @@ impl Strategy for Policies {
     const RULES: Rules = policy::RULES;
 
     fn validate_create(new: Policy<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         let spec = new.spec();
         let variables = policy::validate(spec.cast(), e);
         matching::mutable_operations(spec.match_constraints(), e);

@@ -6,7 +6,7 @@ use kube_model::api::admissionregistration_v1::{
     ValidatingAdmissionPolicy as Policy, ValidatingAdmissionPolicyMut as PolicyMut, Validation,
 };
 
-use super::{expressions::Scope, policy};
+use super::{expressions::Scope, names, policy};
 use crate::prelude::*;
 
 const ANNOTATIONS_MAX: usize = 20;
@@ -20,6 +20,7 @@ impl Strategy for Policies {
     const RULES: Rules = policy::RULES.resets(&["status"]).status_creates();
 
     fn validate_create(new: Policy<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         let spec = new.spec();
         let variables = policy::validate(spec, e);
         let scope =

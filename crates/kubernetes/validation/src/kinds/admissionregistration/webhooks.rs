@@ -10,7 +10,7 @@ use kube_model::{
     webhook::REVIEWS,
 };
 
-use super::{client, expressions::Scope, matching};
+use super::{client, expressions::Scope, matching, names};
 use crate::prelude::*;
 
 const RULES: Rules = Rules::named(Format::DnsSubdomain).generation(&["webhooks"]).conditional();
@@ -23,6 +23,7 @@ impl Strategy for Validating {
     const RULES: Rules = RULES;
 
     fn validate_create(new: ValidatingWebhookConfiguration<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         webhooks(new.webhooks(), e);
     }
 
@@ -39,6 +40,7 @@ impl Strategy for Mutating {
     const RULES: Rules = RULES;
 
     fn validate_create(new: MutatingWebhookConfiguration<'_>, _: &Context<'_>, e: &mut Errors) {
+        names::validate(new.metadata().name(), e);
         webhooks(new.webhooks().cast(), e);
         for webhook in new.webhooks() {
             e.check(webhook.reinvocation_policy()).one_of(&matching::REINVOCATION_POLICIES);
