@@ -144,7 +144,8 @@ impl Target {
                 &words[3..]
             }
             _ => {
-                target.form.has_gap = decoded.contains("//");
+                target.form.has_gap =
+                    decoded.starts_with("//") || decoded.trim_end_matches('/').contains("//");
                 return Target { verb: method.as_str().to_ascii_lowercase().as_str().into(), ..target };
             }
         };

@@ -57,7 +57,7 @@ fn of_log(pod: &str, query: &Query) -> Result<Options> {
     let mut causes = Vec::new();
     causes.extend(below("tailLines", tail_lines, 0, "must be greater than or equal to 0"));
     causes.extend(below("limitBytes", limit_bytes, 1, "must be greater than 0"));
-    if since_seconds.is_some() && since_time.is_some() {
+    if since_seconds.is_some() && query.has("sinceTime") {
         causes.push(Cause::forbidden("[]", "at most one of `sinceTime` or `sinceSeconds` may be specified"));
     } else {
         causes.extend(below("sinceSeconds", since_seconds, 1, "must be greater than 0"));
@@ -125,6 +125,7 @@ mod tests {
             ("log", "limitBytes=0", Err(422)),
             ("log", "sinceSeconds=0", Err(422)),
             ("log", "sinceSeconds=1&sinceTime=2026-01-02T03:04:05Z", Err(422)),
+            ("log", "sinceSeconds=1&sinceTime=", Err(422)),
             ("log", "stream=Stdout", Err(422)),
             ("log", "tailLines=many", Err(400)),
             ("log", "sinceTime=today", Err(400)),

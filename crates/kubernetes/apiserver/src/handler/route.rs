@@ -219,7 +219,7 @@ mod tests {
             (Method::POST, "/apis/g/v1/things/x/proxy/a//b", Ok(())),
             (Method::POST, "/apis/g/v1/watch/things", Err(405)),
             (Method::GET, "/apis/g/v1//things", Err(404)),
-            (Method::GET, "/apis/g/v1//", Err(404)),
+            (Method::GET, "/apis/g/v1//", Ok(())),
             (Method::GET, "/apis/g/v1/namespaces/%2Fa/things", Err(404)),
             (Method::GET, "/apis/g/v1/things/x//status", Err(404)),
             (Method::GET, "/apis/g/v1/namespaces/a/things/x/status/%2e%2e/../../../b/things", Err(404)),
