@@ -9,6 +9,7 @@ mod jwt;
 mod keys;
 mod service_accounts;
 mod token_file;
+mod token_size;
 mod webhook;
 
 use std::sync::Arc;
@@ -172,6 +173,9 @@ impl Authenticators {
         token: &str,
         audiences: &[String],
     ) -> Result<Option<Identity>> {
+        if token_size::is_too_costly(token) {
+            return Ok(None);
+        }
         for authenticator in &self.of_tokens {
             if let Some(Identity { user, audiences }) =
                 authenticator.identify(cluster, token, audiences).await?
