@@ -136,7 +136,7 @@ fn describe(rights: &mut dyn Iterator<Item = Right<'_>>) -> String {
 }
 
 fn quoted<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    format!("[{}]", words.map(|word| quote(word)).collect::<Vec<_>>().join(" "))
+    format!("[{}]", words.map(quote).collect::<Vec<_>>().join(" "))
 }
 
 /// Whether an update changes only the metadata that controllers edit to delete an object. Such an update grants
