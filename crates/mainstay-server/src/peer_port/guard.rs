@@ -72,11 +72,9 @@ impl Guard {
             Confirmation::Unsupported if access == Access::Member => Ok(()),
             // This keeps the repairs of earlier releases working where the caller could read everything as a client.
             Confirmation::Silent if self.would_serve_as_client(peer) => Ok(()),
-            Confirmation::Denied | Confirmation::Unsupported => {
-                Err("no member has confirmed that it sent this request".into())
-            }
-            Confirmation::Silent => Err(
-                "the member does not answer at its peer URL, so it has not confirmed this request. If it runs an earlier release and repairs its files, upgrade it first"
+            Confirmation::Denied => Err("no member has confirmed that it sent this request".into()),
+            Confirmation::Unsupported | Confirmation::Silent => Err(
+                "the member has not confirmed this request at its peer URL. If it runs an earlier release and repairs its files, upgrade it first"
                     .into(),
             ),
             Confirmation::Failed(why) => {
@@ -119,5 +117,33 @@ fn certificate_name(peer: &Peer) -> String {
     match &peer.certificate {
         Some(names) => format!("CN={}", names.common_name.as_deref().unwrap_or_default()),
         None => "none".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::certs_dir::MEMBERS;
+    use tls::der::Names;
+
+    use super::*;
+
+    #[test]
+    fn only_the_authority_that_marks_members_is_believed() {
+        let user = Names::default();
+        let with_hosts = Names { hosts: vec!["db1".into()], ..Names::default() };
+        let marked = Names { organizations: vec![MEMBERS.into()], ..with_hosts.clone() };
+        let holders = |admits, marks_members| {
+            [None, Some(&user), Some(&with_hosts), Some(&marked)]
+                .map(|names| holder(Trust { admits, marks_members }, names))
+        };
+        assert_eq!(holders(PeerPort::ClientCertificates, false), [Holder::Unknown; 4]);
+        assert_eq!(
+            holders(PeerPort::ClientCertificates, true),
+            [Holder::Unknown, Holder::User, Holder::Unknown, Holder::Member]
+        );
+        assert_eq!(
+            holders(PeerPort::Members, false),
+            [Holder::Unknown, Holder::Member, Holder::Member, Holder::Member]
+        );
     }
 }

@@ -248,9 +248,12 @@ fn other_programs_show_no_secrets(setup: &Setup) {
     let endpoint = setup.members[0].client;
     fs::write(dir.join("password"), "secret").unwrap();
     let clusters = format!(
-        "clusters:\n- name: a\n  endpoints: ['{endpoint}']\n  user: root\n  password-file: password\n"
+        "clusters:\n- name: a\n  endpoints: ['{endpoint}']\n  user: root\n  password-file: password\n  backup: password/{LOCATION}\n"
     );
     fs::write(dir.join("clusters.yaml"), clusters).unwrap();
+    // The backup is below a file, so it cannot be read. In a terminal, the error names it.
+    let report = setup.run(&["fleet", dir.join("clusters.yaml").to_str().unwrap()]);
+    assert!(report.stdout.contains(LOCATION), "{report:?}");
     let proxy = format!(
         "grpc-proxy start --listen-addr=127.0.0.1:0 --endpoints={endpoint} --enable-pprof --advertise-client-url={endpoint}"
     );

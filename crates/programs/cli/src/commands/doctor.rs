@@ -4,7 +4,7 @@ mod certificates;
 mod peer_ports;
 
 use backup::{MemberAnswer, Summary, Verdict};
-use client::{Client, Endpoint};
+use client::{Client, Endpoint, Reason};
 use doctor::{Finding, Metrics, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use serde_json::json;
@@ -43,8 +43,11 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     let client = context.connect().await?;
     let mut found = doctor::of_cluster(&seen, &alarms);
     hashes(context, &seen, &mut found).await?;
-    access(context, &client, &seen, &mut found).await;
-    peer_ports::look(&client, &seen, &mut found).await;
+    let has_users = has_users(&client).await;
+    access(context, has_users, &seen, &mut found);
+    if has_users == Some(true) {
+        peer_ports::look(&client, &seen, &mut found).await;
+    }
     certificates::look(context, &seen, &mut found).await?;
     let pages = pages(context, &seen).await?;
     let backup = keepers::ask(&context.settings()?, &seen).await.or_else(|| {
@@ -123,7 +126,17 @@ async fn hashes(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> D
     Ok(())
 }
 
-async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut Vec<Finding>) {
+/// Whether authentication is enabled; `None` if the cluster does not answer, which is reported elsewhere.
+async fn has_users(client: &Client) -> Option<bool> {
+    match client.auth_status(pb::AuthStatusRequest {}).await {
+        Ok(status) => Some(status.enabled),
+        Err(error) => {
+            matches!(error.reason(), Some(Reason::NoUser | Reason::PermissionDenied)).then_some(true)
+        }
+    }
+}
+
+fn access(context: &Context, has_users: Option<bool>, seen: &[Seen], found: &mut Vec<Finding>) {
     let plain = seen.iter().any(|one| one.endpoint.starts_with("http://"));
     let mut endpoints = seen.iter().map(|one| &one.endpoint).filter(|endpoint| !endpoint.is_empty());
     let local = endpoints.all(|endpoint| endpoint.contains("//127.") || endpoint.contains("//localhost"));
@@ -136,9 +149,8 @@ async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut V
             next: "set `--certs-dir`, or `--cert-file`, `--key-file`, `--trusted-ca-file` and `--client-cert-auth`".into(),
         });
     }
-    let asked = client.auth_status(pb::AuthStatusRequest {}).await;
     // A certificate identifies the client as well as a password does.
-    if asked.is_ok_and(|status| !status.enabled) && context.flags.get(flag::CERT).is_empty() && !local {
+    if has_users == Some(false) && context.flags.get(flag::CERT).is_empty() && !local {
         found.push(Finding {
             weight: Weight::Warn,
             what: "clients need neither a certificate nor a password".into(),

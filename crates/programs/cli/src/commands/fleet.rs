@@ -140,7 +140,9 @@ fn write(format: Format, reports: &[Report]) -> Done {
     let screen = Screen::of_stdout();
     for report in sorted.iter().filter(|report| !report.troubles.is_empty()) {
         output::say(format!("\n{}\n", report.name))?;
-        for Trouble { health, what, since, next } in &report.troubles {
+        for trouble in &report.troubles {
+            let Trouble { health, since, next, .. } = trouble;
+            let what = trouble.text();
             let tone = if *health == Health::Red { Tone::Bad } else { Tone::Warn };
             let since = since.as_ref().map_or_else(String::new, |since| format!(" ({since})"));
             let what = screen.paint(&screen.hang("  ", &format!("{}{since}", shown(what.as_bytes()))), tone);

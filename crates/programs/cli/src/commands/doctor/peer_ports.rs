@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Client, Endpoint, Reason, Settings, Tls, fetch};
+use client::{Client, Endpoint, Settings, Tls, fetch};
 use doctor::{Finding, PeerPort, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use routes::Route;
@@ -11,16 +11,8 @@ use tokio::task::JoinSet;
 /// Timeout of each request. A firewall may drop those for a peer port.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks each member that answers, if authentication is enabled.
+/// Checks each member that answers.
 pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding>) {
-    let has_users = match client.auth_status(pb::AuthStatusRequest {}).await {
-        Ok(status) => status.enabled,
-        // Without a quorum there is no answer, and that is reported elsewhere.
-        Err(error) => matches!(error.reason(), Some(Reason::NoUser | Reason::PermissionDenied)),
-    };
-    if !has_users {
-        return;
-    }
     let listed = client.member_list(pb::MemberListRequest { linearizable: false }).await;
     let members = listed.map(|reply| reply.members).unwrap_or_default();
     let settings =

@@ -123,8 +123,13 @@ mod tests {
     use super::*;
 
     fn report(name: &str, healths: &[Health]) -> Report {
-        let trouble =
-            |&health| Trouble { health, what: name.into(), since: None, next: "run `a <b>` ` c".into() };
+        let trouble = |&health| Trouble {
+            health,
+            what: name.into(),
+            error: None,
+            since: None,
+            next: "run `a <b>` ` c".into(),
+        };
         let troubles = healths.iter().map(trouble).collect();
         Report { name: name.into(), state: "1 member".into(), troubles, targets: vec![], backup: None }
     }

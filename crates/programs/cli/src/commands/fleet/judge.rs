@@ -46,6 +46,8 @@ impl Health {
 pub(super) struct Trouble {
     pub(super) health: Health,
     pub(super) what: String,
+    /// The error of a backup, which may name its location. The page has no login, and leaves it out.
+    pub(super) error: Option<String>,
     /// How long it has existed, if known.
     pub(super) since: Option<String>,
     /// What to do.
@@ -54,15 +56,20 @@ pub(super) struct Trouble {
 
 impl Trouble {
     fn red(what: impl Into<String>, next: impl Into<String>) -> Trouble {
-        Trouble { health: Health::Red, what: what.into(), since: None, next: next.into() }
+        Trouble { health: Health::Red, what: what.into(), error: None, since: None, next: next.into() }
     }
 
     fn amber(what: impl Into<String>, next: impl Into<String>) -> Trouble {
         Trouble { health: Health::Amber, ..Trouble::red(what, next) }
     }
 
+    /// The problem with its error.
+    pub(super) fn text(&self) -> String {
+        self.error.as_ref().map_or(self.what.clone(), |error| format!("{}: {error}", self.what))
+    }
+
     pub(super) fn json(&self) -> Value {
-        json!({ "health": self.health.name(), "what": self.what, "since": self.since, "do": self.next })
+        json!({ "health": self.health.name(), "what": self.text(), "since": self.since, "do": self.next })
     }
 }
 
@@ -192,14 +199,14 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
         _ => (None, None),
     };
     let worst = look.kept.clone().into_iter().chain(found).max_by_key(|summary| summary.verdict)?;
-    let what = error.map_or(worst.headline.clone(), |error| format!("{}: {error}", worst.headline));
+    let error = error.map(ToString::to_string);
     match worst.verdict {
         Verdict::Current => {}
         Verdict::Incomplete | Verdict::Empty | Verdict::Foreign => {
-            troubles.push(Trouble::red(what, &worst.next));
+            troubles.push(Trouble { error, ..Trouble::red(&worst.headline, &worst.next) });
         }
         Verdict::DrillFailed | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
-            troubles.push(Trouble::amber(what, &worst.next));
+            troubles.push(Trouble { error, ..Trouble::amber(&worst.headline, &worst.next) });
         }
     }
     Some(worst)

@@ -48,6 +48,7 @@ impl Latest {
         let mut since = BTreeMap::new();
         for report in &mut reports {
             for trouble in &mut report.troubles {
+                trouble.error = None;
                 let name = (report.name.clone(), trouble.what.clone());
                 let first = self.since.get(&name).copied().unwrap_or(now);
                 since.insert(name, first);
