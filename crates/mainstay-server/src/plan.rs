@@ -93,6 +93,8 @@ fn texts(urls: &[Url]) -> Vec<String> {
 fn node(settings: &Settings) -> node::Config {
     let Settings { member, cluster, raft, storage, limits, compaction, checks, gates, .. } = settings;
     let features = gates.all().map(|(facts, on)| (facts.name.to_string(), facts.stage.to_string(), on));
+    let defaults = node::Config::new(&member.name, &member.data_dir);
+    let memory = crate::memory::limit();
     node::Config {
         wal_dir: member.wal_dir.clone().map(named),
         initial_cluster: cluster.initial.clone(),
@@ -124,7 +126,10 @@ fn node(settings: &Settings) -> node::Config {
         backend_busy_interval: storage.backend_busy_interval,
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
-        work_limits: work_limits(crate::memory::limit()),
+        work_limits: work_limits(memory),
+        log_queue_bytes_max: queue_bytes_max(defaults.log_queue_bytes_max, memory, 8),
+        unflushed_bytes_max: queue_bytes_max(defaults.unflushed_bytes_max, memory, 4),
+        watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),
         compaction_batch_limit: size(compaction.batch_limit),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
@@ -141,7 +146,7 @@ fn node(settings: &Settings) -> node::Config {
         warning_apply: settings.monitoring.warning_apply,
         features: features.collect(),
         seed: seed(),
-        ..node::Config::new(&member.name, &member.data_dir)
+        ..defaults
     }
 }
 
@@ -267,6 +272,12 @@ fn connections_max() -> usize {
 fn bytes_in_flight_max(memory: Option<u64>) -> usize {
     let most = rpc::Limits::default().bytes_in_flight_max;
     memory.map_or(most, |bytes| size(bytes / 4).clamp(BYTES_IN_FLIGHT_MIN, most))
+}
+
+/// The size of a queue: `default`, or the process's memory limit divided by `divisor` if that is less.
+fn queue_bytes_max(default: u64, memory: Option<u64>, divisor: u64) -> u64 {
+    const QUEUE_BYTES_MIN: u64 = 16 << 20;
+    memory.map_or(default, |bytes| (bytes / divisor).max(QUEUE_BYTES_MIN).min(default))
 }
 
 /// Sorted lists get at most three eighths of the process's memory limit.

@@ -117,6 +117,16 @@ impl RangeRows {
         }
     }
 
+    /// The memory that sending these rows takes: their list, and the longest row that must be read for it.
+    pub fn memory(&self) -> usize {
+        const ENTRY_BYTES: usize = 40;
+        let rows_bytes = match &self.0 {
+            Source::Stored(rows) => (0..rows.len()).map(|i| rows.row_len(i) as usize).max().unwrap_or(0),
+            Source::Encoded(rows) => rows.iter().map(Bytes::len).sum(),
+        };
+        ENTRY_BYTES * self.len() + rows_bytes
+    }
+
     /// Reads row `i`, an encoded `KeyValue`.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 //!
 //! Keys and options are not checked here: `rpc::validate` has already refused malformed requests.
 
+mod abandoned;
 pub(crate) mod call;
 mod error;
 mod handle;
@@ -12,10 +13,13 @@ pub(crate) mod port;
 pub(crate) mod range_reply;
 mod range_stream;
 mod signal;
+pub(crate) mod simple_token;
 mod snapshot_image;
 pub(crate) mod streamed_reply;
 pub(crate) mod watch;
 pub(crate) mod write;
+
+use std::sync::{Arc, OnceLock};
 
 pub use call::{AuthCall, Authenticated, Credentials, Login};
 pub use error::Error;
@@ -46,6 +50,9 @@ pub struct Caller {
     pub remote: Option<String>,
     /// The member itself, for example for health checks: passes every permission check.
     pub internal: bool,
+    /// Receives the user when the core identifies the caller, for the audit log. A later lookup would fail if the call
+    /// itself has ended the token.
+    pub judged_as: Option<Arc<OnceLock<String>>>,
 }
 
 /// The claims of a signed token.

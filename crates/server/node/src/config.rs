@@ -84,6 +84,11 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Bytes of proposals that may wait for the log. A stalled disk must not fill the memory.
     pub log_queue_bytes_max: u64,
+    /// Bytes of puts that may wait in memory for the backend. The limit is reached only when the backend is far slower
+    /// than the log.
+    pub unflushed_bytes_max: u64,
+    /// Bytes of events that may wait for all watch streams together.
+    pub watch_queue_bytes_max: usize,
     /// How much work the core does at a time for large requests, and the memory limit for sorted lists.
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
@@ -214,6 +219,8 @@ impl Config {
             backend_batch_limit: 10_000,
             request_bytes_max: defaults::REQUEST_BYTES_MAX,
             log_queue_bytes_max: 256 << 20,
+            unflushed_bytes_max: 512 << 20,
+            watch_queue_bytes_max: watch::Limits::default().queued_bytes_max,
             work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
             compaction_sleep: Duration::from_millis(10),

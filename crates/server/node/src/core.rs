@@ -214,7 +214,7 @@ impl Core {
             Input::Write { reply_to, caller, draft } => self.write(reply_to, caller, draft),
             Input::Call { reply_to, caller, request } => self.call(reply_to, caller, request),
             Input::RangeDropped(id) => self.large_reads.ranges.forget(id),
-            Input::CallDropped(reply_to) => self.large_reads.abandon(reply_to),
+            Input::CallDropped(reply_to) => self.large_reads.abandon(reply_to, &mut self.outbox),
             Input::ReadFailed(reason) => self.damaged(&reason),
             Input::PortOpened(port, mailbox) => self.outbox.register(port, mailbox),
             Input::WatchOpened { port, stream, caller } => {
@@ -222,6 +222,9 @@ impl Core {
             }
             Input::Watch { stream, request } => {
                 self.watches.request(stream, request, &mut self.identities, &self.state, &self.local);
+            }
+            Input::WatchOverBudget { stream } => {
+                self.watches.over_budget(stream, &mut self.identities, &self.state, &self.local);
             }
             Input::WatchGathers { stream, interval } => self.watches.hub.gather(stream, interval),
             Input::WatchTaken { stream, frames } => self.watches.hub.sent(stream, frames),

@@ -38,6 +38,8 @@ pub(crate) enum Input {
     WatchGathers { stream: StreamId, interval: Duration },
     /// A request on an open watch stream.
     Watch { stream: StreamId, request: WatchRequest },
+    /// A request to create a watcher, for which there is no memory. It is refused in its turn.
+    WatchOverBudget { stream: StreamId },
     /// The network has taken the next frames of a stream.
     WatchTaken { stream: StreamId, frames: usize },
     /// A stream was closed.

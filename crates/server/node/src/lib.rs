@@ -38,7 +38,7 @@ pub use api::{
     Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, SnapshotImage, StreamedReply,
     Subject, Summary, WatchFrame, WatchInput, WatchOutput,
 };
-pub use auth::Rejection as AuthRejection;
+pub use auth::{ROOT, Rejection as AuthRejection};
 pub use boot::{
     BootError, Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption,
     is_new, open_disk, plaintext_files, start, start_among,

@@ -45,6 +45,12 @@ pub trait Peers: Send {
         false
     }
 
+    /// Whether that member runs an earlier Mainstay, which accepts a simple token only with the index of the login's
+    /// own entry.
+    fn needs_legacy_tokens(&self, _id: MemberId) -> bool {
+        false
+    }
+
     /// The server version `X.Y.Z` that the member last reported; `None` while it cannot be reached. The
     /// leader derives the cluster version from the lowest one (contract/semantics.md 8.14).
     fn server_version(&self, _id: MemberId) -> Option<String> {

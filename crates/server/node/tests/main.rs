@@ -11,6 +11,7 @@ mod forced;
 mod full_disk;
 mod install;
 mod leases;
+mod logins;
 #[path = "support/members.rs"]
 mod members;
 mod power;

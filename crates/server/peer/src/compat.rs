@@ -33,6 +33,10 @@ pub(crate) const PROOF: &str = "x-mainstay-proof";
 /// Set in the response that confirms a proof.
 pub(crate) const CONFIRMED: &str = "x-mainstay-confirmed";
 
+/// Set in the response to a stream request if the server accepts simple tokens in etcd's form. Earlier releases send
+/// only [`FAILOVER`] ([`node::Peers::needs_legacy_tokens`]).
+pub(crate) const ETCD_TOKENS: &str = "x-mainstay-etcd-tokens";
+
 /// The oldest cluster version that this member can be part of.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
 /// Assumed version of a member that sends no version header.

@@ -157,7 +157,9 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     let (head, body) = response.into_parts();
     match head.status {
         StatusCode::OK => {
-            peer.status.opened(stream, head.headers.contains_key(compat::FAILOVER));
+            let is_mainstay = head.headers.contains_key(compat::FAILOVER);
+            peer.status.set_legacy_tokens(is_mainstay && !head.headers.contains_key(compat::ETCD_TOKENS));
+            peer.status.opened(stream, is_mainstay);
             Ok(body)
         }
         StatusCode::GONE => Err(DialError::Removed),

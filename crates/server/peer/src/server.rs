@@ -163,6 +163,7 @@ impl Server {
         page.headers_mut()
             .insert(SERVER_VERSION, HeaderValue::from_static(self.shared.config.release.text()));
         page.headers_mut().insert(compat::FAILOVER, HeaderValue::from_static("true"));
+        page.headers_mut().insert(compat::ETCD_TOKENS, HeaderValue::from_static("true"));
         let sender = compat::parse_id(compat::text(&head.headers, compat::SERVER_FROM));
         let is_refused = page.status() == StatusCode::PRECONDITION_FAILED;
         if is_refused && sender.is_some_and(|id| self.shared.is_removed(id)) {

@@ -24,6 +24,7 @@ pub(crate) struct Status {
     /// The last version that the member reported.
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
+    legacy_tokens: AtomicBool,
     /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
     streams: AtomicU8,
 }
@@ -37,6 +38,7 @@ impl Status {
             is_active: AtomicBool::new(false),
             version: Mutex::default(),
             fails_over: AtomicBool::new(false),
+            legacy_tokens: AtomicBool::new(false),
             streams: AtomicU8::new(0),
         }
     }
@@ -65,6 +67,15 @@ impl Status {
     /// See [`node::Peers::fails_over`].
     pub(crate) fn fails_over(&self) -> bool {
         self.fails_over.load(Ordering::Relaxed)
+    }
+
+    /// See [`node::Peers::needs_legacy_tokens`].
+    pub(crate) fn needs_legacy_tokens(&self) -> bool {
+        self.legacy_tokens.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_legacy_tokens(&self, is_needed: bool) {
+        self.legacy_tokens.store(is_needed, Ordering::Relaxed);
     }
 
     /// Records that the member has opened a stream, and whether it announced fast failover.

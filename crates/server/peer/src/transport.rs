@@ -140,6 +140,10 @@ impl Peers for Transport {
         self.shared.peer(id.0).is_some_and(|peer| peer.status.fails_over())
     }
 
+    fn needs_legacy_tokens(&self, id: MemberId) -> bool {
+        self.shared.peer(id.0).is_some_and(|peer| peer.status.needs_legacy_tokens())
+    }
+
     fn server_version(&self, id: MemberId) -> Option<String> {
         self.shared.peer(id.0)?.status.version()
     }

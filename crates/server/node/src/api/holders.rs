@@ -5,6 +5,8 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
+use super::simple_token;
+
 /// Users by token. Only the core writes them, because it decides whether a token is valid. Other threads only
 /// look up names.
 #[derive(Clone, Debug, Default)]
@@ -12,7 +14,8 @@ pub(crate) struct Holders(Arc<RwLock<HashMap<Arc<str>, Arc<str>>>>);
 
 impl Holders {
     pub(crate) fn user_of(&self, token: &str) -> Option<Arc<str>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(token).cloned()
+        let holders = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        holders.get(token).or_else(|| holders.get(simple_token::from_legacy(token)?.as_str())).cloned()
     }
 
     /// Changes the map.

@@ -1,6 +1,7 @@
 //! The connection of one network thread to the core.
 
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     future::{Future, poll_fn},
     rc::Rc,
@@ -13,6 +14,7 @@ use std::{
 
 use super::{
     Caller, Error,
+    abandoned::Abandoned,
     call::{Reply, Request},
     mailbox::Mailbox,
     range_reply::RangeParts,
@@ -37,7 +39,7 @@ pub(crate) enum Delivery {
 
 /// Identifies a waiting call of this port. The generation distinguishes it from earlier calls in the same
 /// slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SlotId {
     index: u32,
     generation: u32,
@@ -153,6 +155,7 @@ pub(super) struct Shared {
     inbox: Arc<Inbox<Input>>,
     mailbox: Arc<Mailbox<Delivery>>,
     slots: RefCell<Slots>,
+    abandoned: RefCell<Abandoned>,
     pub(super) streams: RefCell<WatchStreams>,
     pub(super) buffers: RefCell<Buffers>,
     /// Inputs of this turn of the runtime. `drive` sends them together.
@@ -214,6 +217,7 @@ impl Shared {
 
     fn stop(&self) {
         self.stopped.set(true);
+        drop(self.abandoned.take());
         let mut wakers = Vec::new();
         for slot in &mut self.slots.borrow_mut().slots {
             if let SlotState::Waiting(waker) = &mut slot.state {
@@ -248,6 +252,7 @@ impl Port {
                 inbox,
                 mailbox,
                 slots: RefCell::default(),
+                abandoned: RefCell::default(),
                 streams: RefCell::default(),
                 buffers: RefCell::default(),
                 outgoing: RefCell::default(),
@@ -305,6 +310,7 @@ impl Port {
                         if slots.waits(slot) {
                             slots.fill(slot, answer)
                         } else {
+                            shared.abandoned.borrow_mut().answered(slot);
                             shared.abandon(answer);
                             None
                         }
@@ -336,6 +342,18 @@ impl Port {
             self.shared.post(input(ReplyTo { port: self.shared.id, slot }));
         }
         Call { shared: Rc::clone(&self.shared), slot }
+    }
+
+    /// Whether a call was dropped before its answer since the last [`Port::keep_until_answered`].
+    #[inline]
+    pub fn has_abandoned_calls(&self) -> bool {
+        self.shared.abandoned.borrow().has_recent()
+    }
+
+    /// Keeps `value` until the core has answered those calls, and so has released their requests.
+    pub fn keep_until_answered(&self, value: impl Any) {
+        let value: Rc<dyn Any> = Rc::new(value);
+        self.shared.abandoned.borrow_mut().keep(&value);
     }
 
     /// Opens a stream that can carry many watchers.
@@ -382,6 +400,7 @@ impl Drop for Call {
         if let Some(answer) = answer {
             self.shared.abandon(answer);
         } else if is_unanswered {
+            self.shared.abandoned.borrow_mut().add(self.slot);
             self.shared.post_report(Input::CallDropped(ReplyTo { port: self.shared.id, slot: self.slot }));
         }
     }

@@ -99,7 +99,18 @@ impl Port {
         let RangeParts { header, rows, more, count, rest } = parts;
         let rest = rest.map(|(id, framed_bytes)| (RemainingRows::new(self, id), framed_bytes));
         let (header, port, rows_bytes) = (Some(header), self.clone(), rows.framed_bytes() as usize);
-        RangeReply { header, rows, rows_bytes, rest, more, count, next: 0, stage: Stage::Header, port }
+        RangeReply {
+            header,
+            rows,
+            rows_bytes,
+            memory: None,
+            rest,
+            more,
+            count,
+            next: 0,
+            stage: Stage::Header,
+            port,
+        }
     }
 }
 
@@ -115,6 +126,8 @@ pub struct RangeReply {
     rows: RangeRows,
     /// Their size in the message, in bytes.
     rows_bytes: usize,
+    /// [`RangeRows::memory`] of `rows`, once it is known.
+    memory: Option<usize>,
     /// The other rows, and their size.
     rest: Option<(RemainingRows, u64)>,
     more: bool,
@@ -173,6 +186,11 @@ impl RangeReply {
     /// incomplete, if it is for a large range in which most keys were deleted.
     pub fn is_complete(&self) -> bool {
         self.rest.is_none()
+    }
+
+    /// The memory that sending the rows received so far takes, in bytes.
+    pub fn memory(&mut self) -> usize {
+        *self.memory.get_or_insert_with(|| self.rows.memory())
     }
 
     /// Turns this into a chunk that is followed by others.
@@ -258,6 +276,7 @@ impl RangeReply {
         let Some((rest, framed_bytes)) = &mut self.rest else { return Ok(false) };
         self.rows = rest.next_rows(framed_bytes).await?;
         self.next = 0;
+        self.memory = None;
         self.rows_bytes = self.rows.framed_bytes() as usize;
         self.rest.take_if(|(_, framed_bytes)| *framed_bytes == 0);
         Ok(true)

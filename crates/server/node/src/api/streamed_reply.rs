@@ -82,6 +82,10 @@ pub struct StreamedReply {
     len: usize,
     /// The parts that have not been sent yet.
     parts: VecDeque<Part>,
+    /// The size of the encoded parts.
+    parts_memory: usize,
+    /// The highest [`RangeRows::memory`] so far.
+    rows_memory: usize,
     rest: Option<RemainingRows>,
     has_written: bool,
     port: Port,
@@ -112,10 +116,20 @@ impl StreamedReply {
             Some(Part::Rows { .. }) | None => Bytes::new(),
         };
         let rest = rest.map(|id| RemainingRows::new(port, id));
+        // Rows that are read from the store are sent one operation at a time.
+        let rows_memory = |part: &Part| match part {
+            Part::Encoded(_) => 0,
+            Part::Rows { missing, .. } => missing.rows.memory(),
+        };
+        let encoded_len = |part: &Part| if let Part::Encoded(bytes) = part { bytes.len() } else { 0 };
+        let parts_memory: usize = encoder.parts.iter().map(encoded_len).sum();
+        let rows_memory = encoder.parts.iter().map(rows_memory).max().unwrap_or(0);
         Box::new(StreamedReply {
             head,
             len,
             parts: encoder.parts.into(),
+            parts_memory,
+            rows_memory,
             rest,
             has_written,
             port: port.clone(),
@@ -125,6 +139,11 @@ impl StreamedReply {
     /// Length of the encoded message in bytes; the total of all pieces.
     pub fn encoded_len(&self) -> usize {
         self.len
+    }
+
+    /// The memory that sending the rows received so far takes, in bytes.
+    pub fn memory(&self) -> usize {
+        self.parts_memory + self.rows_memory
     }
 
     /// The message without its operations and rows, encoded.
@@ -172,6 +191,7 @@ impl StreamedReply {
                     }
                     if let Some(rest) = self.rest.as_ref().filter(|_| *rest_bytes > 0) {
                         (*rows, *next) = (rest.next_rows(rest_bytes).await?, 0);
+                        self.rows_memory = self.rows_memory.max(rows.memory());
                         continue;
                     }
                 }

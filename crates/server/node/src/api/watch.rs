@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use proto::etcdserverpb::WatchRequest;
 use types::KeyRange;
 
@@ -91,6 +92,11 @@ impl WatchInput {
     pub fn send(&self, request: WatchRequest) {
         self.shared.post(Input::Watch { stream: self.id, request });
     }
+
+    /// Takes the place of a request to create a watcher, which is refused with "too many requests".
+    pub fn send_over_budget(&self) {
+        self.shared.post(Input::WatchOverBudget { stream: self.id });
+    }
 }
 
 /// The server's half of a watch stream. Dropping it ends all its watchers.
@@ -127,6 +133,15 @@ impl WatchOutput {
             Poll::Pending
         })
         .await
+    }
+
+    /// Calls `each` with the bodies of the newest responses that were not taken, at most `count`. Returns how many
+    /// responses are waiting in all. `waker` is woken when another one arrives.
+    pub fn peek_newest(&self, count: usize, waker: &Waker, each: impl FnMut(&Bytes)) -> usize {
+        let stream = &mut *self.stream.borrow_mut();
+        stream.waker = Some(waker.clone());
+        stream.frames.iter().rev().take(count).map(WatchFrame::body).for_each(each);
+        stream.frames.len()
     }
 
     /// The next response, if it has arrived.

@@ -15,6 +15,7 @@ use super::{
     apply_log::{log_applied, log_cluster_version},
     apply_queue::AfterApply,
     compaction::{self, AfterCompaction},
+    contact::Contact,
     local::Local,
     member_changes,
     meters::nanos,
@@ -197,8 +198,10 @@ impl Core {
         if let Ok(state::Reply::LeaseGrant(granted)) = &outcome {
             metrics().debugging_lease_ttl_total.observe(granted.ttl as f64);
         }
-        let issued = outcome.as_ref().ok();
-        let token = issued.and_then(|reply| self.identities.issue(reply, self.state.applied(), &self.local));
+        let token = outcome.as_ref().ok().and_then(|reply| {
+            let contact = Contact::new(&self.local, &self.state, &*self.peers);
+            self.identities.issue(reply, self.state.applied(), contact)
+        });
         let wait_for_compaction = match effect {
             None => false,
             Some(effect) => {

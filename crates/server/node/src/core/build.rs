@@ -84,7 +84,11 @@ impl Core {
             TokenKind::Signed | TokenKind::None => Duration::ZERO,
         };
         let limits = watch::Limits::for_request_bytes(config.request_bytes_max);
-        let limits = watch::Limits { large_rows: config.work_limits.slice_rows, ..limits };
+        let limits = watch::Limits {
+            large_rows: config.work_limits.slice_rows,
+            queued_bytes_max: config.watch_queue_bytes_max,
+            ..limits
+        };
         let hub = Hub::new(limits, state.store().revision(), state.store().compacted());
         let auto = AutoCompactor::new(config.auto_compaction, now);
         let (backend, last_snapshot) = (parts.backend, parts.last_snapshot);

@@ -1,20 +1,26 @@
 //! Finds the user whose permissions apply to a request, from its token or certificate (contract/semantics.md
 //! 7.6).
 //!
-//! A simple token contains the log index of the entry that created it. A request with a token waits until
-//! this member has applied that index, because until then it cannot know whether the token exists.
+//! A simple token contains the log index of the entry that created it, or of the one before. A request with an unknown
+//! token waits until this member has applied both, because until then it cannot know whether the token exists.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+};
 
 use state::{Guarded, Rejection, State, Subject};
 use types::Moment;
 
 use super::{
+    contact::Contact,
     local::Local,
-    tokens::{Tokens, index_of},
+    tokens::{TokenForm, Tokens},
 };
 use crate::{
-    api::{Error, MaybeCaller, call::Request, port::ReplyTo, watch::StreamId, write::Draft},
+    api::{
+        Caller, Error, MaybeCaller, call::Request, port::ReplyTo, simple_token, watch::StreamId, write::Draft,
+    },
     config::TokenKind,
 };
 
@@ -48,6 +54,9 @@ struct WaitingCaller {
 /// Owns the simple tokens, and the callers that wait for their tokens.
 pub(super) struct Identities {
     tokens: Tokens,
+    /// The token of the last login, in the legacy form. Once it has expired, it must not wait for the next entry, which
+    /// an idle cluster may never write.
+    last_legacy_token: String,
     /// Ordered by the index of the entry that creates the token, then by arrival, newest first.
     waiting: BTreeMap<(u64, Reverse<u64>), WaitingCaller>,
     arrivals: u64,
@@ -68,7 +77,13 @@ impl Unidentified {
 
 impl Identities {
     pub(super) fn new(tokens: Tokens) -> Identities {
-        Identities { tokens, waiting: BTreeMap::new(), arrivals: 0, displaced: Vec::new() }
+        Identities {
+            tokens,
+            last_legacy_token: String::new(),
+            waiting: BTreeMap::new(),
+            arrivals: 0,
+            displaced: Vec::new(),
+        }
     }
 
     /// The user of a caller, according to the current state. Authentication must be enabled.
@@ -82,6 +97,14 @@ impl Identities {
         local: &Local,
     ) -> Result<Identity, Error> {
         let Some(caller) = caller else { return Ok(Identity::Known(Subject::default())) };
+        let identity = self.identity_of(caller, state, local)?;
+        if let (Some(judged_as), Identity::Known(subject)) = (&caller.judged_as, &identity) {
+            judged_as.get_or_init(|| subject.user.clone());
+        }
+        Ok(identity)
+    }
+
+    fn identity_of(&mut self, caller: &Caller, state: &State, local: &Local) -> Result<Identity, Error> {
         let revision = state.auth().revision();
         let known = |user: &str| Ok(Identity::Known(Subject { user: user.to_owned(), revision }));
         if caller.internal {
@@ -96,11 +119,15 @@ impl Identities {
         };
         match local.config.tokens {
             TokenKind::Simple { .. } => {
-                let index = index_of(token).ok_or(Error::InvalidToken)?;
-                if index > state.applied() {
-                    return Ok(Identity::Later(index));
+                if let Some(user) = self.tokens.user_of(token, local.now) {
+                    return known(user);
                 }
-                known(self.tokens.user_of(token, local.now).ok_or(Error::InvalidToken)?)
+                let index = simple_token::index_of(token).ok_or(Error::InvalidToken)?;
+                match index.cmp(&state.applied()) {
+                    Ordering::Greater => Ok(Identity::Later(index)),
+                    Ordering::Equal if *token != self.last_legacy_token => Ok(Identity::Later(index + 1)),
+                    Ordering::Equal | Ordering::Less => Err(Error::InvalidToken),
+                }
             }
             TokenKind::Signed => match &caller.claims {
                 Some(claims) if claims.are_good_at(local.clock.unix_ms()) => {
@@ -157,15 +184,25 @@ impl Identities {
 
     /// Issues the token of an applied login. Members with other types of tokens propose logins without a
     /// random part. No token is issued for these, because it could be guessed.
-    pub(super) fn issue(&mut self, outcome: &state::Reply, index: u64, local: &Local) -> Option<String> {
+    pub(super) fn issue(
+        &mut self,
+        outcome: &state::Reply,
+        index: u64,
+        contact: Contact<'_>,
+    ) -> Option<String> {
         let state::Reply::Authenticated { user, simple_token: prefix } = outcome else { return None };
+        let local = contact.local;
         let is_simple = matches!(local.config.tokens, TokenKind::Simple { .. });
         if !is_simple || prefix.is_empty() {
             return None;
         }
-        let token = format!("{prefix}.{index}");
+        let token = format!("{prefix}.{}", index - 1);
         self.tokens.assign(token.clone(), user, local.now);
-        Some(token)
+        self.last_legacy_token = format!("{prefix}.{index}");
+        Some(match contact.token_form() {
+            TokenForm::Etcd => token,
+            TokenForm::Legacy => self.last_legacy_token.clone(),
+        })
     }
 
     /// Revokes the tokens that a change to users has invalidated.

@@ -245,14 +245,16 @@ impl LargeReads {
         }
     }
 
-    /// Cancels the read of a caller that is gone. It might take minutes, and would block compactions.
-    pub(super) fn abandon(&mut self, reply_to: ReplyTo) {
+    /// Cancels the read of a caller that is gone. It might take minutes, and would block compactions. The
+    /// call is still answered, because its port keeps its memory reserved until then.
+    pub(super) fn abandon(&mut self, reply_to: ReplyTo, outbox: &mut Outbox) {
         let is_it = |reading: &Reading| reading.reply_to == reply_to;
         let ready = self.ready.iter().position(is_it).and_then(|position| self.ready.remove(position));
         let found =
             ready.or_else(|| Some(self.waiting.extract_if(.., |_, reading| is_it(reading)).next()?.1));
         if let Some(Reading { work, finished, .. }) = found {
             self.discard((work, finished));
+            outbox.reply(reply_to, Err(Error::Timeout));
         }
     }
 

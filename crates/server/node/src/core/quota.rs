@@ -15,9 +15,6 @@ use crate::{log_thread::Journal, space::Level};
 
 /// Number of committed but unapplied entries beyond which proposals are refused (contract/semantics.md 9.12).
 const APPLY_LAG_MAX: u64 = 5000;
-/// Maximum bytes of puts that wait in memory for the backend. The limit is reached only when the backend
-/// is far slower than the log.
-const UNFLUSHED_BYTES_MAX: u64 = 512 << 20;
 
 /// Limits for new proposals. Computed once for many proposals, and again when an entry was applied, or a worker
 /// has finished a job.
@@ -48,7 +45,7 @@ impl Room {
         };
         let quota = local.config.quota_bytes.map(|quota| quota.saturating_sub(persist.size().total));
         let is_behind = raft.basic_status().hard_state.commit > state.applied() + APPLY_LAG_MAX
-            || persist.unflushed_bytes(put_bytes) > UNFLUSHED_BYTES_MAX;
+            || persist.unflushed_bytes(put_bytes) > local.config.unflushed_bytes_max;
         let unlogged = local.config.log_queue_bytes_max.checked_sub(journal.bytes());
         Room { level, quota: quota.unwrap_or(u64::MAX), unlogged_bytes: unlogged.filter(|_| !is_behind) }
     }

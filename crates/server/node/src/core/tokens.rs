@@ -10,13 +10,20 @@ use std::{
 
 use types::Moment;
 
-use crate::api::holders::Holders;
+use crate::api::{holders::Holders, simple_token};
 
 /// Maximum number of tokens; beyond that, the least recently used are dropped. A login is cheap for a client,
 /// and a token takes about 200 bytes on every member.
 const TOKENS_MAX: usize = 1 << 18;
 /// Maximum number of recently used tokens to skip, per new token, when looking for a token to evict.
 const SPARED_MAX: usize = 64;
+
+/// The index that the token of a login contains ([`simple_token`]).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TokenForm {
+    Etcd,
+    Legacy,
+}
 
 /// See the module.
 #[derive(Debug)]
@@ -53,9 +60,14 @@ impl Tokens {
         self.due.push_back((until, token));
     }
 
-    /// Returns the user of a token, and restarts its lifetime.
+    /// Returns the user of a token in either form, and restarts its lifetime.
     pub(super) fn user_of(&mut self, token: &str, now: Moment) -> Option<&str> {
-        let held = self.held.get_mut(token).filter(|held| now < held.until)?;
+        let held = if self.held.contains_key(token) {
+            self.held.get_mut(token)
+        } else {
+            self.held.get_mut(simple_token::from_legacy(token)?.as_str())
+        };
+        let held = held.filter(|held| now < held.until)?;
         held.until = now + self.ttl;
         Some(&held.user)
     }
@@ -106,13 +118,6 @@ impl Tokens {
     }
 }
 
-/// The log index in a simple token; `None` when the token is malformed.
-pub(super) fn index_of(token: &str) -> Option<u64> {
-    let (_, index) = token.split_once('.')?;
-    let is_number = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
-    index.parse().ok().filter(|_| is_number)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,23 +162,15 @@ mod tests {
     fn unused_tokens_make_room_for_new_ones() {
         let mut tokens = Tokens { max: 3, ..Tokens::new(TTL, Holders::default()) };
         for n in 0..3 {
-            tokens.assign(format!("t.{n}"), "u", at(0));
+            tokens.assign(format!("t{n}.1"), "u", at(0));
         }
-        assert!(tokens.user_of("t.0", at(1)).is_some());
-        tokens.assign("t.3".into(), "u", at(1));
-        let live: Vec<bool> = (0..4).map(|n| tokens.user_of(&format!("t.{n}"), at(1)).is_some()).collect();
+        assert!(tokens.user_of("t0.1", at(1)).is_some());
+        tokens.assign("t3.1".into(), "u", at(1));
+        let live: Vec<bool> = (0..4).map(|n| tokens.user_of(&format!("t{n}.1"), at(1)).is_some()).collect();
         assert_eq!(live, [true, false, true, true]);
         for n in 4..100 {
-            tokens.assign(format!("t.{n}"), "u", at(1));
+            tokens.assign(format!("t{n}.1"), "u", at(1));
             assert!(tokens.held.len() <= 3 && tokens.due.len() <= 3);
-        }
-    }
-
-    #[test]
-    fn simple_tokens_contain_an_index() {
-        assert_eq!(index_of("abc.17"), Some(17));
-        for token in ["", "abc", "abc.", "abc.x", "abc.+1", "abc.1.2", "abc.18446744073709551616"] {
-            assert_eq!(index_of(token), None, "{token}");
         }
     }
 }

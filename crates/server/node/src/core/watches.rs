@@ -17,6 +17,7 @@ use super::{
     large_reads::LargeReads,
     local::Local,
     outbox::Outbox,
+    revoked_watches::Login,
 };
 use crate::{
     api::{Error, MaybeCaller, SlowWatcher, port::PortId, watch::StreamId},
@@ -44,10 +45,19 @@ pub(super) struct Watches {
 pub(super) struct OpenStream {
     port: PortId,
     pub(super) caller: MaybeCaller,
-    /// The user for whom the last watcher was created; `None` before that, and without authentication.
-    pub(super) user: Option<String>,
+    /// The login for which the last watcher was created; `None` before that, and without authentication.
+    pub(super) login: Option<Login>,
     /// Requests that wait until the caller's token can be checked, in order.
-    held: VecDeque<Request>,
+    held: VecDeque<Queued>,
+    /// Whether the stream has waited for its token in vain. It does not wait again.
+    has_timed_out: bool,
+}
+
+/// A request that is handled in its turn.
+enum Queued {
+    Request(Request),
+    /// The creation of a watcher for which the network thread has no memory.
+    OverBudget,
 }
 
 /// Whether a watcher may be created.
@@ -69,7 +79,8 @@ impl Watches {
         let jitter = interval.as_millis() as u64 * PROGRESS_JITTER_PERCENT / 100;
         let jitter = Duration::from_millis(if jitter == 0 { 0 } else { share % jitter });
         self.hub.open_stream(stream, interval + jitter, local.now);
-        self.streams.insert(stream, OpenStream { port, caller, user: None, held: VecDeque::new() });
+        let open = OpenStream { port, caller, login: None, held: VecDeque::new(), has_timed_out: false };
+        self.streams.insert(stream, open);
         metrics().debugging_mvcc_watch_stream_total.add(1);
     }
 
@@ -89,8 +100,31 @@ impl Watches {
         state: &State,
         local: &Local,
     ) {
+        if let Some(request) = Request::from_wire(request) {
+            self.enqueue(stream, Queued::Request(request), identities, state, local);
+        }
+    }
+
+    /// Refuses the creation of a watcher, after the answers to all earlier requests.
+    pub(super) fn over_budget(
+        &mut self,
+        stream: StreamId,
+        identities: &mut Identities,
+        state: &State,
+        local: &Local,
+    ) {
+        self.enqueue(stream, Queued::OverBudget, identities, state, local);
+    }
+
+    fn enqueue(
+        &mut self,
+        stream: StreamId,
+        request: Queued,
+        identities: &mut Identities,
+        state: &State,
+        local: &Local,
+    ) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
-        let Some(request) = Request::from_wire(request) else { return };
         if open.held.is_empty() {
             return self.run(stream, request, identities, state, local);
         }
@@ -105,11 +139,12 @@ impl Watches {
     fn run(
         &mut self,
         stream: StreamId,
-        request: Request,
+        request: Queued,
         identities: &mut Identities,
         state: &State,
         local: &Local,
     ) {
+        let Queued::Request(request) = request else { return self.refuse_over_budget(stream) };
         let judged = match &request {
             Request::Create(create) => self.may_watch(stream, create, identities, state, local),
             Request::Cancel { .. } | Request::Progress => Ok(MayWatch::Yes),
@@ -118,7 +153,7 @@ impl Watches {
             Ok(MayWatch::Yes) => self.hub.request(stream, request, Ok(())),
             Ok(MayWatch::Later(index)) => {
                 if let Some(open) = self.streams.get_mut(&stream) {
-                    open.held.push_front(request);
+                    open.held.push_front(Queued::Request(request));
                     identities.wait(index, Unidentified::Watch(stream), local.deadline());
                 }
             }
@@ -139,6 +174,7 @@ impl Watches {
         }
         let Some(open) = self.streams.get_mut(&stream) else { return Ok(MayWatch::Yes) };
         match identities.identify(&open.caller, state, local)? {
+            Identity::Later(_) if open.has_timed_out => Err(Error::InvalidToken),
             Identity::Later(index) => Ok(MayWatch::Later(index)),
             Identity::Known(subject) => {
                 let range = create.range_wanted();
@@ -148,7 +184,7 @@ impl Watches {
                     ..WatchCreateRequest::default()
                 };
                 judge(state, &subject, &wanted)?;
-                open.user = Some(subject.user);
+                open.login = Some(Login::new(subject.user, state));
                 Ok(MayWatch::Yes)
             }
         }
@@ -176,9 +212,20 @@ impl Watches {
     /// The token of a stream was not found in time: refuses the requests that waited for it.
     pub(super) fn refuse(&mut self, stream: StreamId) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
+        open.has_timed_out |= !open.held.is_empty();
         for request in std::mem::take(&mut open.held) {
-            self.hub.request(stream, request, Err(refusal(&Error::InvalidToken)));
+            match request {
+                Queued::Request(request) => {
+                    self.hub.request(stream, request, Err(refusal(&Error::InvalidToken)));
+                }
+                Queued::OverBudget => self.refuse_over_budget(stream),
+            }
         }
+    }
+
+    fn refuse_over_budget(&mut self, stream: StreamId) {
+        let reason = "rpc error: code = ResourceExhausted desc = etcdserver: too many requests";
+        self.hub.request(stream, Request::Create(watch::Create::default()), Err(reason));
     }
 
     /// Records the changes of an entry, for [`Watches::notify`]. `effect` is the entry's effect.
@@ -241,12 +288,16 @@ impl Watches {
     /// The watchers that are furthest behind, with their users.
     pub(super) fn slowest(&self) -> Vec<SlowWatcher> {
         let named = |behind: Behind| {
-            let OpenStream { caller, user, .. } = self.streams.get(&behind.stream)?;
+            let OpenStream { caller, login, .. } = self.streams.get(&behind.stream)?;
             let caller = caller.as_deref();
             Some(SlowWatcher {
                 range: behind.range,
                 behind: behind.revisions,
-                user: user.as_ref().or_else(|| caller?.common_name.as_ref()).cloned(),
+                user: login
+                    .as_ref()
+                    .map(|login| &login.user)
+                    .or_else(|| caller?.common_name.as_ref())
+                    .cloned(),
                 remote: caller.and_then(|caller| caller.remote.clone()).unwrap_or_default(),
             })
         };
