@@ -75,8 +75,11 @@ fn weigh(schema: &Schema, bytes: &[u8], depth: usize) -> usize {
                 let within = weigh(&MESSAGES[usize::from(inner)], &bytes[start..at], depth - 1);
                 GROWTH * ELEMENT_BYTES + within
             }
-            Kind::Text | Kind::Bytes if field.repeated => GROWTH * TEXT_BYTES,
-            Kind::Message(_) | Kind::Text | Kind::Bytes => 0,
+            // Texts are copied, whereas `bytes` fields share the message's buffer.
+            Kind::Text if field.repeated => GROWTH * TEXT_BYTES + (at - start),
+            Kind::Text => at - start,
+            Kind::Bytes if field.repeated => GROWTH * TEXT_BYTES,
+            Kind::Message(_) | Kind::Bytes => 0,
             // A single value, or packed values, of which there is at most one per byte.
             _ if field.repeated => GROWTH * NUMBER_BYTES * (at - start).max(1),
             _ => 0,
@@ -111,6 +114,8 @@ mod tests {
         assert!(of(&urls) >= 1000 * size_of::<String>());
         let create = pb::WatchCreateRequest { filters: vec![0; 1000], ..Default::default() };
         assert!(of(&create) >= 1000 * size_of::<i32>());
+        let login = pb::AuthenticateRequest { name: "n".repeat(1000), password: "p".repeat(500) };
+        assert_eq!(of(&login), 1500);
     }
 
     #[test]

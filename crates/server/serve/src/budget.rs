@@ -23,6 +23,7 @@ const OVERDRAFT_DIVISOR: usize = 8;
 /// The common budget.
 #[derive(Debug)]
 pub struct Budget {
+    total: usize,
     free: AtomicUsize,
     /// Bytes that are left for overdrafts.
     overdraft_free: AtomicUsize,
@@ -32,7 +33,7 @@ impl Budget {
     /// A budget of this many bytes.
     pub fn new(bytes: usize) -> Arc<Budget> {
         let overdraft_free = AtomicUsize::new(bytes / OVERDRAFT_DIVISOR);
-        Arc::new(Budget { free: AtomicUsize::new(bytes), overdraft_free })
+        Arc::new(Budget { total: bytes, free: AtomicUsize::new(bytes), overdraft_free })
     }
 
     fn take(&self, bytes: usize) -> bool {
@@ -56,6 +57,16 @@ impl Share {
     /// An empty share for one thread.
     pub fn new(common: Arc<Budget>) -> Rc<Share> {
         Rc::new(Share { common, free: Cell::new(0) })
+    }
+
+    /// The size of the whole budget, in bytes.
+    pub fn total(&self) -> usize {
+        self.common.total
+    }
+
+    /// The bytes that this thread could reserve now.
+    pub fn available(&self) -> usize {
+        self.free.get() + self.common.free.load(Relaxed)
     }
 
     /// Reserves `bytes` until the `Hold` is dropped; `None` when the budget is exhausted.

@@ -51,6 +51,8 @@ pub struct Framed {
     len_max: usize,
     /// Received but not yet parsed.
     fresh: Bytes,
+    /// Size of the buffer that `fresh` is a part of. Every message in it keeps all of it in memory.
+    fresh_bytes: usize,
     /// A message that arrives in several frames.
     partial: BytesMut,
     /// Consumed bytes of the flow-control window that are not yet returned to the client.
@@ -79,6 +81,7 @@ impl Framed {
             encoding,
             len_max,
             fresh: Bytes::new(),
+            fresh_bytes: 0,
             partial: BytesMut::new(),
             unreleased: 0,
             share,
@@ -114,6 +117,7 @@ impl Framed {
             self.patience.renew();
         }
         self.patience.came(chunk.len());
+        self.fresh_bytes = chunk.len();
         self.fresh = chunk;
     }
 
@@ -148,6 +152,11 @@ impl Framed {
         if held { Ok(()) } else { Err(ReadError::Refused(Status::over_budget())) }
     }
 
+    /// Hands the memory reservation of the last message over to the caller.
+    pub fn take_hold(&mut self) -> Option<Hold> {
+        self.hold.take()
+    }
+
     /// Returns the consumed bytes to the client's flow-control window. Dropping the body does the same.
     #[inline]
     pub fn release(&mut self) {
@@ -164,7 +173,7 @@ impl Framed {
             if let Some(len) = self.framed_len(&self.fresh)?
                 && self.fresh.len() >= len
             {
-                self.hold(len)?;
+                self.hold(self.fresh_bytes)?;
                 return Ok(Some(self.fresh.split_to(len)));
             }
             if self.fresh.is_empty() {
@@ -184,7 +193,8 @@ impl Framed {
                 // If the remaining bytes stayed in this buffer, all its memory would stay allocated.
                 let mut whole = std::mem::take(&mut self.partial);
                 let framed = whole.split_to(len).freeze();
-                self.fresh = whole.freeze();
+                self.fresh = Bytes::copy_from_slice(&whole);
+                self.fresh_bytes = whole.len();
                 self.patience.renew();
                 Ok(Some(framed))
             }
@@ -221,7 +231,7 @@ impl Framed {
             (1, Encoding::Gzip) => {
                 self.hold(self.len_max)?;
                 let message = gunzip(&message, self.len_max).map_err(ReadError::Refused)?;
-                self.hold(message.len())?;
+                self.hold(message.len() + self.fresh_bytes)?;
                 Ok(message)
             }
             (1, Encoding::Identity) => {

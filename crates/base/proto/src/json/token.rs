@@ -34,6 +34,11 @@ pub(super) enum Kind<'a> {
 impl Token<'_> {
     /// The token in the form for error texts.
     pub(super) fn shown(&self) -> Cow<'_, str> {
+        // A token may be as long as a request, and an error stays in memory until its client reads it.
+        const SHOWN_BYTES_MAX: usize = 4 << 10;
+        if self.raw.len() > SHOWN_BYTES_MAX {
+            return format!("{}...", String::from_utf8_lossy(&self.raw[..SHOWN_BYTES_MAX])).into();
+        }
         String::from_utf8_lossy(self.raw)
     }
 }

@@ -17,11 +17,13 @@ pub struct Values {
     /// Number of spaces before the value.
     start: usize,
     scan: Scan,
+    /// Size of the returned values that share their allocation with `bytes`.
+    returned: usize,
 }
 
 impl Default for Values {
     fn default() -> Values {
-        Values { bytes: BytesMut::new(), seen: 0, start: 0, scan: Scan::new() }
+        Values { bytes: BytesMut::new(), seen: 0, start: 0, scan: Scan::new(), returned: 0 }
     }
 }
 
@@ -77,7 +79,28 @@ impl Values {
     fn cut(&mut self, end: usize) -> Bytes {
         let mut value = self.bytes.split_to(end);
         value.advance(self.start);
+        self.returned += end;
+        if self.returned > self.bytes.len() {
+            // A short rest would keep the whole allocation alive, although `held` does not count it.
+            self.bytes = BytesMut::from(&self.bytes[..]);
+            self.returned = 0;
+        }
         (self.seen, self.start, self.scan) = (0, 0, Scan::new());
         value.freeze()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_of_the_next_value_does_not_keep_the_last_one_in_memory() {
+        let mut values = Values::default();
+        values.push(format!("\"{}\"{{", "x".repeat(10_000)).as_bytes());
+        let value = values.next_value().unwrap().unwrap();
+        assert!(value.is_unique());
+        values.push(b"}");
+        assert_eq!(values.next_value().unwrap().unwrap(), "{}");
     }
 }
