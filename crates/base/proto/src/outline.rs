@@ -23,14 +23,20 @@ pub struct Outline<'a> {
     pub fields: &'a [&'a str],
     /// Writes a value of the kind `bytes` as JSON.
     pub bytes: &'a dyn Fn(&[u8], &mut Vec<u8>),
-    /// The size after which no more fields are added.
-    pub len_max: usize,
+    /// The size after which no more elements are added to a list. Other fields are always written, so that a long
+    /// value cannot hide the next one.
+    pub list_bytes_max: usize,
+    /// Texts are truncated to this many bytes.
+    pub text_bytes_max: usize,
 }
 
 impl Outline<'_> {
     /// Appends an object with the selected fields of a message, sorted by number. An invalid message is read up to the
     /// first error. If anything was omitted because of its size, the object contains `"cut":true`. Returns whether the
     /// type is known.
+    ///
+    /// Repeated occurrences of a message field or a `oneof` are not merged as a decoder merges them. To show what was
+    /// decoded, encode the decoded message again.
     pub fn write(&self, name: &str, message: &[u8], out: &mut Vec<u8>) -> bool {
         let Some(schema) = schema(name) else { return false };
         self.object(schema, message, DEPTH_MAX, out);
@@ -42,10 +48,6 @@ impl Outline<'_> {
         out.push(b'{');
         let mut first = true;
         for (field, elements) in found.values() {
-            if out.len() >= self.len_max {
-                cut = true;
-                break;
-            }
             separate(&mut first, out);
             quote(field.name, Style::Within, out);
             out.push(b':');
@@ -55,8 +57,13 @@ impl Outline<'_> {
                 continue;
             }
             out.push(b'[');
+            let start = out.len();
             let mut first = true;
             for element in elements {
+                if out.len() - start >= self.list_bytes_max {
+                    cut = true;
+                    break;
+                }
                 separate(&mut first, out);
                 self.value(field, element, depth, out);
             }
@@ -96,16 +103,16 @@ impl Outline<'_> {
     }
 
     fn value(&self, field: &Field, value: &[u8], depth: usize, out: &mut Vec<u8>) {
-        if out.len() >= self.len_max {
-            return out.extend_from_slice(b"null");
-        }
         match field.kind {
             Kind::Message(inner) => match depth.checked_sub(1) {
                 Some(left) => self.object(&MESSAGES[usize::from(inner)], value, left, out),
                 None => out.extend_from_slice(b"{\"cut\":true}"),
             },
             Kind::Bytes => (self.bytes)(value, out),
-            Kind::Text => quote(&String::from_utf8_lossy(value), Style::Within, out),
+            Kind::Text => {
+                let shown = &value[..value.len().min(self.text_bytes_max)];
+                quote(&String::from_utf8_lossy(shown), Style::Within, out);
+            }
             Kind::Bool | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Enum(_) => {
                 number(field.kind, varint(value, &mut 0).unwrap_or(0), out);
             }
@@ -156,9 +163,9 @@ mod tests {
     const FIELDS: [&str; 9] =
         ["key", "range_end", "name", "success", "request_put", "request_txn", "ID", "result", "filters"];
 
-    fn outline<M: Message + Name>(message: &M, len_max: usize) -> String {
+    fn outline<M: Message + Name>(message: &M, list_bytes_max: usize) -> String {
         let mut out = Vec::new();
-        let outline = Outline { fields: &FIELDS, bytes: &show, len_max };
+        let outline = Outline { fields: &FIELDS, bytes: &show, list_bytes_max, text_bytes_max: 8 };
         assert!(outline.write(&M::full_name(), &message.encode_to_vec(), &mut out));
         assert!(serde_json_like(&out), "{}", String::from_utf8_lossy(&out));
         String::from_utf8(out).unwrap()
@@ -209,7 +216,12 @@ mod tests {
         let txn = pb::TxnRequest { success: vec![op("key"); 1000], ..Default::default() };
         let whole = outline(&txn, usize::MAX);
         assert!(whole.ends_with("],\"cut\":true}") && whole.len() < 3000, "{whole}");
-        assert!(outline(&txn, 100).len() < 600);
+        let short = outline(&txn, 100);
+        assert!(short.len() < 200 && short.ends_with("}}],\"cut\":true}"), "{short}");
+        let user = pb::AuthUserAddRequest { name: "0123456789".into(), ..Default::default() };
+        assert_eq!(outline(&user, 1), r#"{"name":"01234567"}"#);
+        let range = pb::RangeRequest { key: "long".into(), range_end: "z".into(), ..Default::default() };
+        assert_eq!(outline(&range, 1), r#"{"key":"long","range_end":"z"}"#);
         let mut nested = pb::TxnRequest { success: vec![op("deep")], ..Default::default() };
         for _ in 0..20 {
             let inner = pb::RequestOp { request: Some(pb::request_op::Request::RequestTxn(nested)) };
@@ -222,7 +234,7 @@ mod tests {
     #[test]
     fn invalid_messages_are_shown_up_to_the_error() {
         let mut out = Vec::new();
-        let outline = Outline { fields: &FIELDS, bytes: &show, len_max: 100 };
+        let outline = Outline { fields: &FIELDS, bytes: &show, list_bytes_max: 100, text_bytes_max: 8 };
         assert!(outline.write("etcdserverpb.PutRequest", &[0x0a, 1, b'a', 0x12, 9], &mut out));
         assert_eq!(out, br#"{"key":"a"}"#);
         assert!(!outline.write("etcdserverpb.Nope", &[], &mut out));

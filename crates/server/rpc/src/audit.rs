@@ -6,9 +6,12 @@
 //! no request waits for the log.
 //!
 //! The log never contains values, passwords or tokens: there is a list of request fields that are shown
-//! ([`trail`]), and all others are omitted.
+//! ([`request`]), and all others are omitted. Requests are shown as they were decoded, and users as the core has
+//! identified them, so the way in which a client encodes a request has no effect on its line.
 
+mod request;
 mod trail;
+mod txn;
 mod writer;
 
 use std::{

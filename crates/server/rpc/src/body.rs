@@ -1,5 +1,7 @@
 //! Replies that are encoded in pieces.
 
+use std::rc::Rc;
+
 use bytes::Bytes;
 use node::{Error, StreamedReply};
 use prost::{
@@ -8,12 +10,23 @@ use prost::{
 };
 use proto::etcdserverpb::LeaseTimeToLiveResponse;
 
-use crate::{port::RangeReply, slow};
+use serve::{
+    budget::{Hold, Overdraft, Share},
+    exchange::End,
+};
+
+use crate::{call::Call, errors::Status, port::RangeReply, slow};
+
+/// Rows that take less memory than this are covered by the charge for the pieces of a reply.
+const ROWS_BYTES_FREE: usize = 64 << 10;
 
 /// A message of a known length that is read while it is sent.
 pub(crate) trait Body {
     /// The message's length, and its summary for the log of slow calls.
     fn for_log(&self) -> slow::Reply<'_>;
+
+    /// The memory that the body needs now besides pieces of the usual size, in bytes.
+    fn memory(&mut self) -> usize;
 
     /// See [`node::RangeReply::fill`].
     fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> impl Future<Output = Result<(), Error>>;
@@ -22,6 +35,10 @@ pub(crate) trait Body {
 impl Body for RangeReply {
     fn for_log(&self) -> slow::Reply<'_> {
         slow::Reply { bytes: &[], len: self.encoded_len(), count: self.count() }
+    }
+
+    fn memory(&mut self) -> usize {
+        RangeReply::memory(self)
     }
 
     fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> impl Future<Output = Result<(), Error>> {
@@ -34,8 +51,75 @@ impl Body for Box<StreamedReply> {
         slow::Reply { bytes: self.head(), len: self.encoded_len(), count: 0 }
     }
 
+    fn memory(&mut self) -> usize {
+        StreamedReply::memory(self)
+    }
+
     fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> impl Future<Output = Result<(), Error>> {
         StreamedReply::fill(self, piece, full)
+    }
+}
+
+/// A body whose rows are charged to the memory budget. One row can be far longer than a piece.
+pub(crate) struct Charged<B> {
+    body: B,
+    charge: RowsCharge,
+}
+
+impl<B: Body> Charged<B> {
+    /// # Errors
+    /// As [`RowsCharge::raise_to`].
+    pub(crate) fn new(mut body: B, call: &Call) -> Result<Charged<B>, End> {
+        let mut charge = RowsCharge::new(call);
+        charge.raise_to(body.memory())?;
+        Ok(Charged { body, charge })
+    }
+}
+
+impl<B: Body> Body for Charged<B> {
+    fn for_log(&self) -> slow::Reply<'_> {
+        self.body.for_log()
+    }
+
+    fn memory(&mut self) -> usize {
+        self.body.memory()
+    }
+
+    async fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {
+        self.body.fill(piece, full).await?;
+        // The body may have received its next rows.
+        self.charge.raise_to(self.body.memory()).map_err(|_| Error::TooManyRequests)
+    }
+}
+
+/// The memory reserved for the rows of a reply. It never shrinks.
+pub(crate) struct RowsCharge {
+    share: Rc<Share>,
+    bytes: usize,
+    hold: Option<Hold>,
+    /// The reply to a write may overdraw the budget.
+    may_overdraw: bool,
+    overdraft: Option<Box<Overdraft>>,
+}
+
+impl RowsCharge {
+    pub(crate) fn new(call: &Call) -> RowsCharge {
+        let share = Rc::clone(&call.thread.net.share);
+        RowsCharge { share, bytes: 0, hold: None, may_overdraw: call.writes, overdraft: None }
+    }
+
+    /// # Errors
+    /// Fails if the budget is exhausted. [`Call::end_of`] replaces that error if the call has written.
+    pub(crate) fn raise_to(&mut self, memory: usize) -> Result<(), End> {
+        let bytes = memory.saturating_sub(ROWS_BYTES_FREE);
+        let is_reserved = bytes <= self.bytes
+            || self.share.hold_in(&mut self.hold, bytes)
+            || self.may_overdraw && self.share.overdraw(&mut self.overdraft, bytes);
+        if !is_reserved {
+            return Err(Status::over_budget().into());
+        }
+        self.bytes = self.bytes.max(bytes);
+        Ok(())
     }
 }
 
@@ -61,6 +145,10 @@ impl LeaseKeys {
 impl Body for LeaseKeys {
     fn for_log(&self) -> slow::Reply<'_> {
         slow::Reply { bytes: &[], len: self.len, count: 0 }
+    }
+
+    fn memory(&mut self) -> usize {
+        self.keys.len() * size_of::<Bytes>() + self.encoded.len()
     }
 
     async fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {

@@ -21,6 +21,7 @@ pub(crate) use self::{
     request::{Form, decode_next},
 };
 use crate::{
+    audit::Record,
     errors::{Code, Reason, Status},
     head::Head,
     messages::Messages,
@@ -35,6 +36,10 @@ use crate::{
 const CALL_BYTES: usize = 2 << 10;
 /// A reply up to this size fits into the memory that the call had in the core.
 const SHORT_REPLY_BYTES: usize = 256;
+/// Further memory of a call while the audit log is on: its record, with the request as it is shown.
+const AUDIT_BYTES: usize = 4 << 10;
+/// Number of copies of a call's token: in its headers, here, and in the requests that it makes of the core.
+const TOKEN_COPIES: usize = 4;
 
 /// A call in progress.
 pub(crate) struct Call {
@@ -97,9 +102,21 @@ impl Call {
 
     /// Completes the entry in the audit log and the trace. Does nothing the second time.
     fn leave_trail(&mut self, code: Code, error: Option<&str>) {
-        if let Some(trail) = self.trail.take() {
-            trail.ended(&self.thread.member.summary, code, error);
+        if self.thread.member.port.has_abandoned_calls() {
+            return self.leave_to_core(code, error);
         }
+        if let Some(trail) = self.trail.take() {
+            drop(trail.ended(code, error));
+        }
+    }
+
+    /// Ends a call whose request the core still holds. Its memory stays reserved until the core has answered. If its
+    /// user is not known yet, its line in the audit log waits as well, because the request may still take effect.
+    #[cold]
+    fn leave_to_core(&mut self, code: Code, error: Option<&str>) {
+        let record = self.trail.take().and_then(|trail| trail.ended(code, error));
+        let kept = (self.hold.take(), self.messages.take_hold(), record.filter(Record::lacks_user));
+        self.thread.member.port.keep_until_answered(kept);
     }
 
     /// The identity of the caller; `None` without credentials.
@@ -222,5 +239,5 @@ impl Drop for Call {
 
 /// Memory of an open call with this head, in bytes. The token may be long.
 pub(crate) fn cost(head: &Head) -> usize {
-    CALL_BYTES + head.token.as_ref().map_or(0, String::len)
+    CALL_BYTES + TOKEN_COPIES * head.token.as_ref().map_or(0, String::len)
 }

@@ -204,6 +204,11 @@ impl Documents {
         }
     }
 
+    /// Hands the memory reservation of the last message over to the caller.
+    pub(crate) fn take_hold(&mut self) -> Option<Hold> {
+        self.hold.take()
+    }
+
     /// Adds a piece of the body.
     fn take(&mut self, piece: &Bytes) -> Result<(), Status> {
         let len_max = self.len_max.saturating_mul(JSON_FACTOR);

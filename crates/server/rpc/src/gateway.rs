@@ -67,22 +67,22 @@ pub(crate) fn refuses_site(thread: &Thread, peer: &Peer, request: &Parts) -> Opt
 /// Answers a request. Dropping the answer cancels the call.
 pub(crate) async fn serve(
     thread: &Rc<Thread>,
-    remote: &str,
+    peer: &Peer,
     request: &Parts,
     body: Inbound,
 ) -> Response<Streamed> {
-    serve_as(thread, remote, None, request, body).await
+    serve_as(thread, peer, None, request, body).await
 }
 
 /// Like [`serve`], for a client that is identified by its certificate.
 pub(crate) async fn serve_as(
     thread: &Rc<Thread>,
-    remote: &str,
+    peer: &Peer,
     common_name: Option<String>,
     request: &Parts,
     body: Inbound,
 ) -> Response<Streamed> {
-    match translate(thread, remote, common_name, request, body).await {
+    match translate(thread, peer, common_name, request, body).await {
         Ok((running, method)) => {
             let share = Rc::clone(&thread.net.share);
             let reply = types_of(method).1;
@@ -104,7 +104,7 @@ pub(crate) async fn serve_as(
 
 async fn translate(
     thread: &Rc<Thread>,
-    remote: &str,
+    peer: &Peer,
     common_name: Option<String>,
     request: &Parts,
     body: Inbound,
@@ -124,7 +124,7 @@ async fn translate(
     }
     let replies = Rc::new(ReplyBuffer::default());
     let mut call =
-        Call::translated(thread, method, (head, common_name), remote, documents, Rc::clone(&replies));
+        Call::translated(thread, method, (head, common_name), peer, documents, Rc::clone(&replies));
     let call = async move { service::run(&mut call).await };
     Ok((Running::new(Box::pin(call), replies), method))
 }

@@ -1,7 +1,10 @@
 //! The requests of a call, from gRPC or JSON.
 
 use bytes::Bytes;
-use serve::message::{Framed, ReadError};
+use serve::{
+    budget::Hold,
+    message::{Framed, ReadError},
+};
 
 use crate::documents::Documents;
 
@@ -28,6 +31,14 @@ impl Messages {
             Messages::Framed(framed) => framed.next().await,
             // Boxed, because its state would otherwise enlarge the state of every call.
             Messages::Json(documents) => Box::pin(documents.next()).await,
+        }
+    }
+
+    /// Hands the memory reservation of the last message over to the caller.
+    pub(crate) fn take_hold(&mut self) -> Option<Hold> {
+        match self {
+            Messages::Framed(framed) => framed.take_hold(),
+            Messages::Json(documents) => documents.take_hold(),
         }
     }
 

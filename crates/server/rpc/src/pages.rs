@@ -106,7 +106,7 @@ async fn translated(
                 let response = opening.response().map(whole);
                 let upgrade = Upgrade::Protocol(Box::new(move |stream, early| {
                     Box::pin(async move {
-                        websocket::run(&thread, &peer.remote, opening, stream, early).await;
+                        websocket::run(&thread, &peer, opening, stream, early).await;
                     })
                 }));
                 return Answer { response, in_time: false, upgrade: Some(upgrade) };
@@ -114,7 +114,7 @@ async fn translated(
             Err(status) => websocket::refusal(status).map(whole),
         }
     } else {
-        gateway::serve(&thread, &peer.remote, &parts, Inbound::Http(body)).await
+        gateway::serve(&thread, &peer, &parts, Inbound::Http(body)).await
     };
     response.headers_mut().extend(cors);
     let in_time = response.extensions().get::<InTime>().is_some();

@@ -63,7 +63,9 @@ impl Passwords {
     ///
     /// # Errors
     /// Fails if the queue is full.
-    pub(crate) async fn verify(&self, password: String, hash: Bytes) -> Result<bool, Reason> {
+    pub(crate) async fn verify(&self, password: &str, hash: Bytes) -> Result<bool, Reason> {
+        // bcrypt ignores the rest, and the job stays in the queue even if its caller leaves.
+        let password = password.as_bytes()[..password.len().min(PASSWORD_BYTES_MAX)].to_vec();
         let mark = self.verified.mark(&password, &hash)?;
         if self.verified.knows(&mark) {
             return Ok(true);
@@ -155,7 +157,7 @@ struct Marks {
 impl Verified {
     /// # Errors
     /// Fails if the system provides no random numbers.
-    fn mark(&self, password: &str, hash: &[u8]) -> Result<Mark, Reason> {
+    fn mark(&self, password: &[u8], hash: &[u8]) -> Result<Mark, Reason> {
         let secret = match self.secret.get() {
             Some(secret) => secret,
             None => {
@@ -217,20 +219,29 @@ mod tests {
         let (first, second) = (stored("pw").await, stored("other").await);
         assert!(first.starts_with(b"$2a$04$"));
         for _ in 0..2 {
-            assert!(passwords.verify("pw".into(), first.clone()).await.unwrap());
-            assert!(!passwords.verify("pw".into(), second.clone()).await.unwrap());
-            assert!(!passwords.verify("other".into(), first.clone()).await.unwrap());
-            assert!(!passwords.verify("pw".into(), Bytes::from_static(b"no hash")).await.unwrap());
+            assert!(passwords.verify("pw", first.clone()).await.unwrap());
+            assert!(!passwords.verify("pw", second.clone()).await.unwrap());
+            assert!(!passwords.verify("other", first.clone()).await.unwrap());
+            assert!(!passwords.verify("pw", Bytes::from_static(b"no hash")).await.unwrap());
         }
         assert_eq!(passwords.verified.marks().known.len(), 1, "only a right password is remembered");
-        assert!(passwords.verified.knows(&passwords.verified.mark("pw", &first).unwrap()));
+        assert!(passwords.verified.knows(&passwords.verified.mark(b"pw", &first).unwrap()));
+    }
+
+    #[tokio::test]
+    async fn only_the_first_72_bytes_of_a_password_count() {
+        let passwords = Passwords::new(4);
+        let longest = "p".repeat(PASSWORD_BYTES_MAX);
+        let hash = Bytes::from(STANDARD.decode(passwords.hash(longest.clone()).await.unwrap()).unwrap());
+        assert!(passwords.verify(&longest.repeat(1000), hash.clone()).await.unwrap());
+        assert!(!passwords.verify(&longest[1..], hash).await.unwrap());
     }
 
     #[test]
     fn the_number_of_remembered_passwords_is_bounded() {
         let verified = Verified::default();
         for n in 0..VERIFIED_MAX + 10 {
-            verified.remember(verified.mark(&n.to_string(), b"hash").unwrap());
+            verified.remember(verified.mark(&n.to_be_bytes(), b"hash").unwrap());
         }
         let marks = verified.marks();
         assert_eq!((marks.known.len(), marks.order.len()), (VERIFIED_MAX, VERIFIED_MAX));

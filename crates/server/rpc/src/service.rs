@@ -8,6 +8,7 @@ use prost::{Message, Name};
 use proto::{EncodedPut, etcdserverpb::PutResponse};
 
 use crate::{
+    body::Charged,
     call::{Call, Failure, Form, Unproposed},
     errors::{Reason, Status},
     method::{Method, for_methods},
@@ -31,6 +32,7 @@ mod watch;
 
 #[cfg(test)]
 pub(crate) use watch::ANSWERS_WAITING_MAX;
+pub(crate) use watch::{ConnectionWatchers, UnreadBodies};
 
 /// Serves a call until it ends.
 pub(crate) async fn run(call: &mut Call) {
@@ -149,7 +151,7 @@ async fn streamed<Q: Message + Name + Default, P: Message>(
     let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
     let framed = match answer.map_err(|error| proposed.verdict(error))? {
         Answered::Whole(reply) => call.answer(message::append, &reply)?,
-        Answered::Streamed(body) => return Ok(Box::pin(call.send_body(body)).await?),
+        Answered::Streamed(body) => return Ok(Box::pin(call.send_body(Charged::new(body, call)?)).await?),
     };
     let Some(framed) = framed else { return Ok(()) };
     Ok(Box::pin(call.send_framed(framed)).await?)

@@ -2,6 +2,7 @@
 //! clients.
 
 mod audit;
+mod audit_member;
 mod bench;
 mod client;
 mod counts;
@@ -14,6 +15,7 @@ mod gateway;
 mod http;
 mod keepalive;
 mod member;
+mod memory;
 mod noninterference;
 mod peer;
 pub(crate) mod port;

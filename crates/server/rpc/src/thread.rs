@@ -4,14 +4,22 @@ use std::{cell::Cell, rc::Rc, sync::Arc};
 
 use node::Outage;
 use serve::exchange::Cut;
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::Instant,
+};
 
 use crate::{
     config::Common,
     errors::Reason,
     member::MemberClient,
     metrics::{Metrics, Shard},
+    service::{ConnectionWatchers, UnreadBodies},
 };
+
+/// Maximum number of requests of locks and elections that read stored keys at the same time. The core builds their
+/// replies before they can be charged, and a short request may return a long key.
+const KEY_READS_MAX: usize = 32;
 
 /// State shared by the calls of one network thread.
 pub(crate) struct Thread {
@@ -30,6 +38,10 @@ pub(crate) struct Thread {
     late_since: Cell<(Instant, Option<Instant>)>,
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
+    pub(crate) connection_watchers: ConnectionWatchers,
+    pub(crate) unread_bodies: UnreadBodies,
+    /// Has [`KEY_READS_MAX`] permits, and is never closed.
+    pub(crate) key_reads: Arc<Semaphore>,
 }
 
 impl Thread {
@@ -44,6 +56,9 @@ impl Thread {
             leaderless: watch::Sender::new(0),
             late_since: Cell::new((Instant::now(), None)),
             spare: Cell::default(),
+            connection_watchers: ConnectionWatchers::default(),
+            unread_bodies: UnreadBodies::default(),
+            key_reads: Arc::new(Semaphore::new(KEY_READS_MAX)),
         }
     }
 

@@ -25,6 +25,7 @@ pub(crate) struct Trail {
 pub(crate) struct Observers<'a> {
     pub(crate) audit: Option<&'a Arc<AuditLog>>,
     pub(crate) tracer: Option<&'a Arc<Tracer>>,
+    pub(crate) summary: &'a Summary,
 }
 
 /// Where a call comes from.
@@ -33,6 +34,8 @@ pub(crate) struct Origin<'a> {
     pub(crate) remote: Rc<str>,
     /// The local address of the connection, if known.
     pub(crate) local: &'a str,
+    /// The name in the client's certificate, even if it does not identify the user of this call.
+    pub(crate) common_name: Option<&'a str>,
     /// Whether the call came through the JSON gateway.
     pub(crate) gateway: bool,
     /// The header `traceparent`.
@@ -46,25 +49,28 @@ impl Trail {
     pub(crate) fn new(
         observers: Observers<'_>,
         method: Method,
-        caller: Option<&Caller>,
+        caller: Option<&mut Caller>,
         origin: &Origin<'_>,
     ) -> Option<Box<Trail>> {
         if observers.audit.is_none() && observers.tracer.is_none() {
             return None;
         }
-        let anonymous = Caller::default();
-        let caller = caller.unwrap_or(&anonymous);
-        let record = |log| Record::new(log, method, caller, &origin.remote, origin.gateway);
-        let record = observers.audit.and_then(record);
+        let record =
+            observers.audit.and_then(|log| Record::new(log, observers.summary, method, caller, origin));
         let trace = observers.tracer.and_then(|tracer| spans::Trace::begin(tracer, method, origin));
         let wanted = record.is_some() || trace.is_some();
         wanted.then(|| Box::new(Trail { record, trace: trace.map(RefCell::new) }))
     }
 
-    /// Records a message from the client; `name` is its type.
-    pub(crate) fn asked(&self, name: &str, message: &[u8]) {
+    /// The record for the audit log, if that is enabled.
+    pub(crate) fn record(&self) -> Option<&Record> {
+        self.record.as_ref()
+    }
+
+    /// Records that a message from the client has arrived.
+    pub(crate) fn asked(&self, message: &[u8]) {
         if let Some(record) = &self.record {
-            record.asked(name, message);
+            record.count_message();
         }
         if let Some(trace) = &self.trace {
             trace.borrow_mut().asked(message);
@@ -81,20 +87,14 @@ impl Trail {
         }
     }
 
-    /// Records an answer on a watch stream.
-    pub(crate) fn watch_answered(&self, summary: &Summary, answer: &[u8]) {
-        if let Some(record) = &self.record {
-            record.watch_answered(summary, answer);
-        }
-    }
-
-    /// Completes the data, because the call has ended.
-    pub(crate) fn ended(self, summary: &Summary, code: Code, error: Option<&str>) {
-        if let Some(record) = &self.record {
-            record.ended(summary, code, error);
+    /// Completes the data, because the call has ended. Dropping the returned record writes its line.
+    pub(crate) fn ended(mut self, code: Code, error: Option<&str>) -> Option<Record> {
+        if let Some(record) = &mut self.record {
+            record.ended(code, error);
         }
         if let Some(trace) = self.trace {
             trace.into_inner().ended(code, error);
         }
+        self.record
     }
 }

@@ -1,11 +1,13 @@
 use std::{fs, path::Path, time::Duration};
 
-use node::Caller;
-use prost::Message as _;
-use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion};
+use proto::etcdserverpb::{
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
+    WatchResponse, request_op::Request,
+};
+use serde_json::{Value, json};
 
 use super::*;
-use crate::{method::Method, port::Summary};
+use crate::{method::Method, port::Summary, trail::Origin};
 
 fn lines(path: &Path) -> Vec<String> {
     fs::read_to_string(path).unwrap_or_default().lines().map(str::to_owned).collect()
@@ -130,26 +132,111 @@ fn redacted_keys_are_shown_as_hashes() {
     assert_ne!(shown, show(&open(), b"key"), "a key cannot be found by hashing candidates");
 }
 
-/// A client may create thousands of watchers before it reads the first answer.
+/// A client may create many watchers before it reads the first answer.
 #[test]
 fn each_watcher_is_logged_with_its_own_request() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit");
     let log = Arc::new(AuditLog::start(AuditOutput::File(path.clone()), false).unwrap());
-    let record = Record::new(&log, Method::Watch, &Caller::default(), "client", false).unwrap();
-    let create = |key: &'static str| {
-        let create = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
-        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        record.asked("etcdserverpb.WatchRequest", &request.encode_to_vec());
+    let origin = Origin {
+        remote: "client".into(),
+        local: "",
+        common_name: None,
+        gateway: false,
+        traceparent: None,
+        open_requests: 1,
     };
-    let answer = WatchResponse { created: true, ..WatchResponse::default() }.encode_to_vec();
-    let answer = || record.watch_answered(&Summary::Member(Arc::default()), &answer);
+    let record = Record::new(&log, &Summary::Member(Arc::default()), Method::Watch, None, &origin).unwrap();
+    let create = |key: &'static str| {
+        record.watch_create(&WatchCreateRequest { key: key.into(), ..Default::default() });
+    };
+    let answer = || record.watch_answered(&WatchResponse { created: true, ..WatchResponse::default() });
     (0..2000).for_each(|_| create("early"));
     (0..1500).for_each(|_| answer());
     create("late");
     (0..501).for_each(|_| answer());
+    create("unanswered");
+    drop(record);
     log.close();
-    let found: Vec<usize> =
-        lines(&path).iter().enumerate().filter(|(_, line)| line.contains("late")).map(|(i, _)| i).collect();
+    let lines = lines(&path);
+    let found: Vec<usize> = (0..lines.len()).filter(|i| lines[*i].contains("late")).collect();
     assert_eq!(found, [2000]);
+    assert!(lines[2001].contains(r#""unanswered"}},"code":"Canceled""#), "{}", lines[2001]);
+}
+
+fn shown(txn: &TxnRequest) -> Value {
+    let dir = tempfile::tempdir().unwrap();
+    let log = AuditLog::start(AuditOutput::File(dir.path().join("audit")), false).unwrap();
+    let mut out = Vec::new();
+    log.show_txn(txn, &mut out);
+    assert!(out.len() < 16 << 10, "{} bytes", out.len());
+    serde_json::from_slice(&out).unwrap()
+}
+
+fn operation(request: Request) -> RequestOp {
+    RequestOp { request: Some(request) }
+}
+
+fn deletion(key: &str, range_end: &str) -> RequestOp {
+    let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
+    operation(Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false }))
+}
+
+#[test]
+fn a_short_transaction_is_shown_in_full() {
+    let inner = TxnRequest { failure: vec![deletion("b", "")], ..Default::default() };
+    let txn = TxnRequest {
+        compare: vec![Compare { key: "c".into(), ..Default::default() }],
+        success: vec![deletion("a", "z"), operation(Request::RequestTxn(inner))],
+        failure: vec![operation(Request::RequestTxn(TxnRequest::default()))],
+    };
+    let expected = json!({
+        "compare": [{ "key": "c" }],
+        "success": [
+            { "request_delete_range": { "key": "a", "range_end": "z" } },
+            { "request_txn": { "failure": [{ "request_delete_range": { "key": "b" } }] } },
+        ],
+        "failure": [{ "request_txn": {} }],
+    });
+    assert_eq!(shown(&txn), expected);
+}
+
+#[test]
+fn nothing_pushes_a_deletion_out_of_the_line() {
+    for key in ["k".to_owned(), "k".repeat(600), "\u{1}".repeat(200)] {
+        let compare = Compare { key: key.clone().into(), ..Default::default() };
+        let read =
+            operation(Request::RequestRange(RangeRequest { key: key.clone().into(), ..Default::default() }));
+        let put =
+            operation(Request::RequestPut(PutRequest { key: key.clone().into(), ..Default::default() }));
+        let empty = operation(Request::RequestTxn(TxnRequest::default()));
+        for padding in [read, put, empty] {
+            for depth in [0, 1, DEPTH_DEEP] {
+                let mut failure = vec![padding.clone(); 127];
+                failure.push(deletion("team/", "team0"));
+                for _ in 0..depth {
+                    failure =
+                        vec![operation(Request::RequestTxn(TxnRequest { failure, ..Default::default() }))];
+                }
+                let success = vec![deletion(&key, ""); 128];
+                let text =
+                    shown(&TxnRequest { compare: vec![compare.clone(); 128], success, failure }).to_string();
+                assert!(text.contains(r#"{"key":"team/","range_end":"team0"}"#), "{text}");
+                assert!(text.contains(r#""cut":true"#) && !text.contains("null"), "{text}");
+            }
+        }
+    }
+}
+
+/// Deeper than JSON parsers follow.
+const DEPTH_DEEP: usize = 60;
+
+#[test]
+fn writes_that_do_not_fit_are_summed_up() {
+    let mut success = vec![deletion(&"m".repeat(500), ""); 4];
+    success.extend([deletion("c", "d"), deletion("x", ""), deletion("b", "")]);
+    let mut txn = TxnRequest { success, ..Default::default() };
+    assert_eq!(shown(&txn)["omitted_writes"], json!({ "count": 3, "from": "b", "to": "x" }));
+    txn.success.insert(4, deletion("e", "\0"));
+    assert_eq!(shown(&txn)["omitted_writes"], json!({ "count": 4, "from": "b", "to": "\0" }));
 }

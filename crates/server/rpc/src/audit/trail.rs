@@ -3,88 +3,37 @@
 use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Instant, SystemTime},
 };
 
+use bytes::Bytes;
 use node::Caller;
-use prost::{Message, encoding::decode_varint};
+use prost::{Message, Name, encoding::decode_varint};
 use proto::{
-    etcdserverpb::{ResponseHeader, WatchResponse},
+    EncodedPut,
+    etcdserverpb::{
+        PutRequest, ResponseHeader, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+        watch_request::RequestUnion,
+    },
     json::{Style, quote},
-    outline::Outline,
 };
 use telemetry::log::timestamp;
 
-use super::AuditLog;
+use super::{AuditLog, request::clip};
 use crate::{
     errors::Code,
     method::{Kind, Method},
     port::Summary,
+    trail::Origin,
 };
 
-/// The request fields that are shown. Values, passwords and tokens must never be added.
-const FIELDS: &[&str] = &[
-    "key",
-    "range_end",
-    "revision",
-    "limit",
-    "serializable",
-    "count_only",
-    "keys_only",
-    "prev_kv",
-    "lease",
-    "ignore_value",
-    "ignore_lease",
-    "compare",
-    "result",
-    "target",
-    "success",
-    "failure",
-    "request_range",
-    "request_put",
-    "request_delete_range",
-    "request_txn",
-    "physical",
-    "create_request",
-    "start_revision",
-    "watch_id",
-    "ID",
-    "TTL",
-    "keys",
-    "peerURLs",
-    "isLearner",
-    "linearizable",
-    "action",
-    "memberID",
-    "alarm",
-    "targetID",
-    "version",
-    "name",
-    "user",
-    "role",
-    "options",
-    "no_password",
-    "perm",
-    "permType",
-    "leader",
-    "rev",
-];
-/// Longest request shown in a line, in bytes.
-const REQUEST_BYTES_MAX: usize = 2 << 10;
-/// Maximum length of other texts that come from a client or a certificate, in bytes.
-const TEXT_BYTES_MAX: usize = 512;
-/// Maximum number of unanswered watch create requests that a stream keeps for the log.
-const CREATES_MAX: usize = 1024;
-/// Placeholder for create requests beyond that limit. Answers come in request order, so each request
-/// needs an entry.
-const CUT: &str = r#"{"cut":true}"#;
+/// Maximum number of leases that the line of a keepalive stream lists.
+const LEASES_MAX: usize = 128;
 /// Wire key of `ResponseHeader`, the first field of every reply.
 const KEY_HEADER: u8 = 0x0a;
-/// Wire key of `WatchRequest.create_request`.
-const KEY_CREATE: u8 = 0x0a;
 
-/// The record of one call.
+/// The record of one call. Its line is written when it is dropped.
 pub(crate) struct Record {
     log: Arc<AuditLog>,
     method: Method,
@@ -92,26 +41,31 @@ pub(crate) struct Record {
     /// Whether the call came through the JSON gateway.
     gateway: bool,
     began: Instant,
-    token: Option<String>,
-    /// The user in a signed token.
-    claimed: Option<String>,
+    /// The user for whom the core has judged the call ([`Caller::judged_as`]); `None` without credentials.
+    judged_as: Option<Arc<OnceLock<String>>>,
+    /// The user that the credentials named when the call began, for calls that the core does not judge.
+    expected_user: Option<String>,
     common_name: Option<String>,
     /// The first message, as shown in the log.
     request: RefCell<Option<String>>,
     messages: Cell<u64>,
     revision: Cell<i64>,
     /// On a watch stream, the create requests that have not been answered yet, oldest first.
-    creates: RefCell<VecDeque<String>>,
+    creates: RefCell<VecDeque<WatchCreateRequest>>,
+    /// On a keepalive stream, the leases that were named; one more than [`LEASES_MAX`] at most.
+    leases: RefCell<Vec<i64>>,
+    code: Code,
+    error: Option<String>,
 }
 
 impl Record {
     /// Begins the record of a call. Returns `None` for the health service, which does not touch data.
     pub(crate) fn new(
         log: &Arc<AuditLog>,
+        summary: &Summary,
         method: Method,
-        caller: &Caller,
-        remote: &str,
-        gateway: bool,
+        caller: Option<&mut Caller>,
+        origin: &Origin<'_>,
     ) -> Option<Record> {
         if matches!(method, Method::HealthCheck | Method::HealthWatch | Method::HealthList) {
             return None;
@@ -119,42 +73,62 @@ impl Record {
         Some(Record {
             log: Arc::clone(log),
             method,
-            remote: remote.to_owned(),
-            gateway,
+            remote: origin.remote.to_string(),
+            gateway: origin.gateway,
             began: Instant::now(),
-            token: caller.token.clone(),
-            claimed: caller.claims.as_ref().map(|claims| claims.subject.user.clone()),
-            common_name: caller.common_name.clone(),
+            expected_user: caller.as_deref().and_then(|caller| expected_user(caller, summary)),
+            judged_as: caller.map(|caller| Arc::clone(caller.judged_as.get_or_insert_default())),
+            common_name: origin.common_name.map(str::to_owned),
             request: RefCell::default(),
             messages: Cell::default(),
             revision: Cell::default(),
             creates: RefCell::default(),
+            leases: RefCell::default(),
+            code: Code::Canceled,
+            error: None,
         })
     }
 
-    /// Records a message from the client; `name` is its type.
-    pub(crate) fn asked(&self, name: &str, message: &[u8]) {
+    /// Counts a message from the client.
+    pub(crate) fn count_message(&self) {
         self.messages.set(self.messages.get() + 1);
-        if self.method == Method::Watch {
-            if message.first() == Some(&KEY_CREATE) {
-                let mut creates = self.creates.borrow_mut();
-                let is_kept = creates.len() < CREATES_MAX;
-                creates.push_back(if is_kept { self.outline(name, message) } else { CUT.into() });
-            }
-            return;
-        }
-        let mut request = self.request.borrow_mut();
-        if request.is_none() {
-            *request = Some(self.outline(name, message));
+    }
+
+    /// Records a request that contains no transaction. Watchers have their own lines ([`Record::watch_create`]).
+    pub(crate) fn message<Q: Message + Name>(&self, request: &Q) {
+        if self.method != Method::Watch {
+            self.keep_first(|out| self.log.show_message(request, out));
         }
     }
 
-    fn outline(&self, name: &str, message: &[u8]) -> String {
-        let show = |key: &[u8], out: &mut Vec<u8>| self.log.show_key(clip(key), out);
-        let outline = Outline { fields: FIELDS, bytes: &show, len_max: REQUEST_BYTES_MAX };
-        let mut out = Vec::new();
-        outline.write(name, message, &mut out);
-        String::from_utf8(out).unwrap_or_default()
+    pub(crate) fn put(&self, put: &EncodedPut) {
+        let message = put.clone().into_message();
+        self.keep_first(|out| self.log.show_encoded(&PutRequest::full_name(), &message, out));
+    }
+
+    pub(crate) fn txn(&self, txn: &TxnRequest) {
+        self.keep_first(|out| self.log.show_txn(txn, out));
+    }
+
+    fn keep_first(&self, show: impl FnOnce(&mut Vec<u8>)) {
+        self.request.borrow_mut().get_or_insert_with(|| shown(show));
+    }
+
+    /// Records that a keepalive stream renews a lease.
+    pub(crate) fn renewal(&self, lease: i64) {
+        let mut leases = self.leases.borrow_mut();
+        if leases.len() <= LEASES_MAX && !leases.contains(&lease) {
+            leases.push(lease);
+        }
+    }
+
+    /// Records a request for a watcher. The stream must get exactly one answer for it, in order.
+    pub(crate) fn watch_create(&self, create: &WatchCreateRequest) {
+        self.creates.borrow_mut().push_back(WatchCreateRequest {
+            key: Bytes::copy_from_slice(clip(&create.key)),
+            range_end: Bytes::copy_from_slice(clip(&create.range_end)),
+            ..create.clone()
+        });
     }
 
     /// Records a reply, or its beginning, which contains the header.
@@ -166,62 +140,61 @@ impl Record {
         }
     }
 
-    /// Records an answer on a watch stream. Watcher creations are answered in order.
-    pub(crate) fn watch_answered(&self, summary: &Summary, answer: &[u8]) {
-        let Ok(answer) = WatchResponse::decode(answer) else { return };
-        if !answer.created {
-            return;
-        }
-        let Some(request) = self.creates.borrow_mut().pop_front() else { return };
+    /// Writes the line of the oldest request for a watcher, which `answer` has created or refused.
+    pub(crate) fn watch_answered(&self, answer: &WatchResponse) {
+        let Some(create) = self.creates.borrow_mut().pop_front() else { return };
         let (named, _) = proto::split_cancel_reason(&answer.cancel_reason);
-        let denied = [Code::PermissionDenied, Code::Unauthenticated]
+        let refused = [Code::PermissionDenied, Code::Unauthenticated, Code::ResourceExhausted]
             .into_iter()
             .find(|code| named == Some(code.name()));
-        let code = if answer.canceled { denied.unwrap_or(Code::Canceled) } else { Code::Ok };
-        let revision = answer.header.map_or(0, |header| header.revision);
+        let code = if answer.canceled { refused.unwrap_or(Code::Canceled) } else { Code::Ok };
+        let revision = answer.header.as_ref().map_or(0, |header| header.revision);
         let more = format!(",\"watch_id\":{}", answer.watch_id);
-        self.line(summary, &request, code.name(), Some(&answer.cancel_reason), revision, &more);
+        self.line(&self.show_create(create), code, Some(&answer.cancel_reason), revision, &more);
     }
 
-    /// Writes the line, because the call has ended.
-    pub(crate) fn ended(&self, summary: &Summary, code: Code, error: Option<&str>) {
-        let request = self.request.borrow_mut().take().unwrap_or_else(|| "{}".into());
-        let more = match self.method.kind() {
-            Kind::Unary => String::new(),
-            Kind::ServerStream | Kind::BidiStream => {
-                format!(",\"messages\":{},\"end\":true", self.messages.get())
-            }
-        };
-        self.line(summary, &request, code.name(), error, self.revision.get(), &more);
+    fn show_create(&self, create: WatchCreateRequest) -> String {
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        shown(|out| self.log.show_message(&request, out))
     }
 
-    /// The user whose permissions apply, as far as this member knows; `None` while authentication is
-    /// disabled.
-    fn user(&self, summary: &Summary) -> Option<String> {
-        if !summary.auth_enabled() {
-            return None;
+    /// Records the result of the call.
+    pub(crate) fn ended(&mut self, code: Code, error: Option<&str>) {
+        self.code = code;
+        self.error = error.map(str::to_owned);
+    }
+
+    /// Whether the call has credentials whose user is not known yet.
+    pub(crate) fn lacks_user(&self) -> bool {
+        self.judged_as.is_some() && self.user().is_none()
+    }
+
+    fn user(&self) -> Option<&str> {
+        let judged = self.judged_as.as_ref().and_then(|judged| judged.get());
+        judged.or(self.expected_user.as_ref()).map(String::as_str)
+    }
+
+    /// The fields that only the last line of a stream has.
+    fn stream_fields(&self) -> String {
+        if self.method.kind() == Kind::Unary {
+            return String::new();
         }
-        match (&self.claimed, &self.token) {
-            (Some(user), _) => Some(user.clone()),
-            (None, Some(token)) => summary.user_of_token(token),
-            (None, None) => self.common_name.clone(),
+        let mut fields = String::new();
+        let leases = self.leases.borrow();
+        if leases.len() > 1 {
+            let listed: Vec<String> = leases.iter().take(LEASES_MAX).map(i64::to_string).collect();
+            let cut = if leases.len() > LEASES_MAX { ",\"cut\":true" } else { "" };
+            fields = format!(",\"leases\":[{}]{cut}", listed.join(","));
         }
+        format!("{fields},\"messages\":{},\"end\":true", self.messages.get())
     }
 
-    fn line(
-        &self,
-        summary: &Summary,
-        request: &str,
-        code: &str,
-        error: Option<&str>,
-        revision: i64,
-        more: &str,
-    ) {
+    fn line(&self, request: &str, code: Code, error: Option<&str>, revision: i64, more: &str) {
         let mut out = format!("{{\"ts\":\"{}\",\"user\":", timestamp(SystemTime::now())).into_bytes();
         let text = |text: &str, out: &mut Vec<u8>| {
             quote(&String::from_utf8_lossy(clip(text.as_bytes())), Style::Within, out);
         };
-        text(&self.user(summary).unwrap_or_default(), &mut out);
+        text(self.user().unwrap_or_default(), &mut out);
         if let Some(name) = &self.common_name {
             out.extend_from_slice(b",\"common_name\":");
             text(name, &mut out);
@@ -231,7 +204,7 @@ impl Record {
         if self.gateway {
             out.extend_from_slice(b",\"gateway\":true");
         }
-        let (service, method) = (self.method.service(), self.method.name());
+        let (service, method, code) = (self.method.service(), self.method.name(), code.name());
         let head = format!(",\"method\":\"{service}/{method}\",\"request\":{request},\"code\":\"{code}\"");
         out.extend_from_slice(head.as_bytes());
         if let Some(error) = error.filter(|error| !error.is_empty()) {
@@ -243,12 +216,37 @@ impl Record {
         }
         let millis = self.began.elapsed().as_secs_f64() * 1000.0;
         out.extend_from_slice(format!("{more},\"ms\":{millis:.3}}}\n").as_bytes());
-        self.log.write(String::from_utf8(out).unwrap_or_default());
+        self.log.write(escape::controls(String::from_utf8(out).unwrap_or_default()));
     }
 }
 
-fn clip(text: &[u8]) -> &[u8] {
-    &text[..text.len().min(TEXT_BYTES_MAX)]
+impl Drop for Record {
+    fn drop(&mut self) {
+        for create in self.creates.take() {
+            self.line(&self.show_create(create), Code::Canceled, None, 0, "");
+        }
+        let request = self.request.take().unwrap_or_else(|| "{}".into());
+        self.line(&request, self.code, self.error.as_deref(), self.revision.get(), &self.stream_fields());
+    }
+}
+
+/// The user that the core would find now; `None` while authentication is disabled.
+fn expected_user(caller: &Caller, summary: &Summary) -> Option<String> {
+    if !summary.auth_enabled() {
+        return None;
+    }
+    match (&caller.claims, &caller.token) {
+        (Some(claims), _) => Some(claims.subject.user.clone()),
+        (None, Some(token)) => summary.user_of_token(token),
+        (None, None) if caller.is_member => Some(node::ROOT.to_owned()),
+        (None, None) => caller.common_name.clone(),
+    }
+}
+
+fn shown(show: impl FnOnce(&mut Vec<u8>)) -> String {
+    let mut out = Vec::new();
+    show(&mut out);
+    String::from_utf8(out).unwrap_or_default()
 }
 
 /// The revision in the header of a reply.

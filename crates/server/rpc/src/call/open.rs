@@ -11,7 +11,7 @@ use serve::{
     message::{Encoding, Framed},
 };
 
-use super::{Call, cost};
+use super::{AUDIT_BYTES, Call, cost};
 use crate::{
     documents::Documents,
     errors::{Reason, Status},
@@ -119,6 +119,7 @@ impl Call {
         let origin = Origin {
             remote: Rc::clone(&peer.remote),
             local: &peer.local,
+            common_name: peer.common_name.as_deref(),
             gateway: false,
             traceparent,
             open_requests: peer.open_requests(),
@@ -132,15 +133,21 @@ impl Call {
         thread: &Rc<Thread>,
         method: Method,
         (head, common_name): (Head, Option<String>),
-        remote: &str,
+        peer: &Peer,
         documents: Documents,
         replies: Rc<ReplyBuffer>,
     ) -> Call {
         let deadline = head.timeout.and_then(|timeout| Deadline::after(&thread.net, timeout));
         let exchange = || Exchange::new(ReplyTarget::Local(replies), Encoding::Identity, deadline);
         // The HTTP request that makes this call is already counted as an open request of its connection.
-        let origin =
-            Origin { remote: remote.into(), local: "", gateway: true, traceparent: None, open_requests: 1 };
+        let origin = Origin {
+            remote: Rc::clone(&peer.remote),
+            local: "",
+            common_name: peer.common_name.as_deref(),
+            gateway: true,
+            traceparent: None,
+            open_requests: 1,
+        };
         let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));
         Call::new(Rc::clone(thread), method, &settings, (common_name, false), origin, messages, exchange)
     }
@@ -157,13 +164,16 @@ impl Call {
         messages: impl FnOnce() -> Messages,
         exchange: impl FnOnce() -> Exchange,
     ) -> Call {
-        let cost = cost(head);
+        let cost = cost(head) + if thread.common.audit.is_some() { AUDIT_BYTES } else { 0 };
         let is_known = head.token.is_some() || common_name.is_some() || is_member;
-        let caller = is_known
+        let mut caller = is_known
             .then(|| Box::new(Caller { is_member, ..thread.common.caller(head.token.clone(), common_name) }));
-        let observers =
-            Observers { audit: thread.common.audit.as_ref(), tracer: thread.common.tracer.as_ref() };
-        let trail = Trail::new(observers, method, caller.as_deref(), &origin);
+        let observers = Observers {
+            audit: thread.common.audit.as_ref(),
+            tracer: thread.common.tracer.as_ref(),
+            summary: &thread.member.summary,
+        };
+        let trail = Trail::new(observers, method, caller.as_deref_mut(), &origin);
         let hold = thread.net.share.hold_request(cost, origin.open_requests);
         Call {
             method,

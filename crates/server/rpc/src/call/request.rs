@@ -6,12 +6,13 @@ use bytes::Bytes;
 use prost::{Message, Name};
 use proto::{
     EncodedPut, Malformed,
-    etcdserverpb::{PutRequest, RangeRequest, TxnRequest},
+    etcdserverpb::{RangeRequest, TxnRequest},
 };
 use serve::{exchange::End, message::ReadError};
 
 use super::Call;
 use crate::{
+    audit::Record,
     errors::{Code, Status},
     method::Method,
     slow,
@@ -31,8 +32,8 @@ type Read<Q> = (Q, Option<Bytes>);
 
 /// How a request is parsed for its handler.
 pub(crate) struct Form<Q> {
-    /// The name of the message type.
-    name: fn() -> String,
+    /// Adds the parsed request to the call's record for the audit log.
+    audit: fn(&Record, &Q),
     /// Estimates the memory of the parsed request, on top of the encoded message, in bytes.
     weigh: fn(&[u8]) -> usize,
     read: fn(Bytes) -> Result<Read<Q>, Malformed>,
@@ -42,8 +43,8 @@ impl<Q: Message + Name + Default> Form<Q> {
     /// The decoded message.
     pub(crate) fn decoded() -> Form<Q> {
         Form {
-            name: Q::full_name,
-            weigh: |bytes| proto::weight(&Q::full_name(), bytes),
+            audit: Record::message,
+            weigh: weight_of::<Q>,
             read: |message| Ok((proto::decode(message.clone())?, Some(message))),
         }
     }
@@ -57,20 +58,17 @@ impl Form<RangeRequest> {
 }
 
 impl Form<TxnRequest> {
-    /// A transaction, which has a specialized, faster memory estimate.
+    /// A transaction, which has a specialized, faster memory estimate. Even a short one is weighed, because four
+    /// bytes can stand for a nested transaction of several hundred.
     pub(crate) fn txn() -> Form<TxnRequest> {
-        Form { weigh: proto::txn_weight, ..Form::decoded() }
+        Form { audit: Record::txn, weigh: proto::txn_weight, ..Form::decoded() }
     }
 }
 
 impl Form<EncodedPut> {
     /// A put that is copied into the raft log without being decoded.
     pub(crate) fn encoded_put() -> Form<EncodedPut> {
-        Form {
-            name: PutRequest::full_name,
-            weigh: |_| 0,
-            read: |message| Ok((EncodedPut::new(message)?, None)),
-        }
+        Form { audit: Record::put, weigh: |_| 0, read: |message| Ok((EncodedPut::new(message)?, None)) }
     }
 }
 
@@ -105,9 +103,9 @@ impl Call {
         // up the flow-control window of the connection.
         self.messages.release();
         if let Some(trail) = &self.trail {
-            trail.asked(&(form.name)(), &bytes);
+            trail.asked(&bytes);
         }
-        let weight = weight_of(&bytes, &form);
+        let weight = (form.weigh)(&bytes);
         if weight > 0 {
             if weight > COUNTED_WEIGHT_MIN && self.method == Method::Txn {
                 validate::encoded_txn(&bytes, self.thread.common.limits.txn_ops_max)?;
@@ -117,11 +115,19 @@ impl Call {
         self.sample(&bytes);
         self.thread.shard.received_bytes.add(bytes.len() as u64);
         let (request, kept) = (form.read)(bytes).map_err(Status::unary_not_protobuf)?;
+        if let Some(record) = self.record() {
+            (form.audit)(record, &request);
+        }
         if let Some(message) = kept {
             self.keep_request(message);
         }
         self.begin();
         Ok(request)
+    }
+
+    /// The call's record for the audit log, if that is enabled.
+    pub(crate) fn record(&self) -> Option<&Record> {
+        self.trail.as_deref().and_then(Trail::record)
     }
 
     /// Keeps the request of a unary call until the call ends, for the log of slow calls.
@@ -176,15 +182,16 @@ pub(crate) fn decode_next<Q: Message + Name + Default>(
     next: Result<Option<Bytes>, ReadError>,
 ) -> Result<Option<Q>, End> {
     if let (Some(trail), Ok(Some(message))) = (trail, &next) {
-        trail.asked(&Q::full_name(), message);
+        trail.asked(message);
     }
     let refused = match next {
-        Ok(Some(bytes)) if thread.net.share.hold(weight_of(&bytes, &Form::<Q>::decoded())).is_none() => {
-            Status::over_budget()
-        }
+        Ok(Some(bytes)) if thread.net.share.hold(weight_of::<Q>(&bytes)).is_none() => Status::over_budget(),
         Ok(Some(bytes)) => match decode(thread, bytes) {
             Ok(request) => {
                 thread.shard.method(method).received.add(1);
+                if let Some(record) = trail.and_then(Trail::record) {
+                    record.message::<Q>(&request);
+                }
                 return Ok(Some(request));
             }
             Err(why) => Status::stream_not_protobuf(why),
@@ -200,8 +207,8 @@ pub(crate) fn decode_next<Q: Message + Name + Default>(
 
 /// The additional memory that a message needs when it is decoded. For small messages it is negligible and
 /// counts as zero.
-fn weight_of<Q>(bytes: &[u8], form: &Form<Q>) -> usize {
-    if bytes.len() > WEIGHED_BYTES_MIN { (form.weigh)(bytes) } else { 0 }
+fn weight_of<Q: Name>(bytes: &[u8]) -> usize {
+    if bytes.len() > WEIGHED_BYTES_MIN { proto::weight(&Q::full_name(), bytes) } else { 0 }
 }
 
 fn decode<Q: Message + Name + Default>(thread: &Thread, bytes: Bytes) -> Result<Q, Malformed> {

@@ -23,7 +23,7 @@ use crate::{
     thread::Thread,
 };
 use serve::{
-    Rewound,
+    Peer, Rewound,
     websocket::{
         self,
         frame::{self, Close, Frames, Message, Opcode},
@@ -109,7 +109,7 @@ pub(super) async fn read_frames(bytes: &[u8], len_max: usize, share: Rc<serve::b
 }
 
 /// Serves an open socket until it ends. `early`: bytes that were already read.
-pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, stream: Rewound, early: Bytes) {
+pub(crate) async fn run(thread: &Rc<Thread>, peer: &Peer, opening: Opening, stream: Rewound, early: Bytes) {
     let (reader, mut writer) = tokio::io::split(stream);
     let len_max = thread.common.message_bytes_max().saturating_mul(JSON_FACTOR);
     let limits = &thread.common.limits;
@@ -134,7 +134,7 @@ pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, str
         }
     };
     let answering = async {
-        let response = serve(thread, remote, &opening.request, Inbound::Socket(inbound)).await;
+        let response = serve(thread, peer, &opening.request, Inbound::Socket(inbound)).await;
         let in_time = response.extensions().get::<InTime>().is_some();
         let patience = if in_time { limits.reader_patience } else { Duration::MAX };
         let mut body = pin!(response.into_body());

@@ -30,7 +30,7 @@ pub(crate) async fn answer(
         Err(error) => return Answer::error(http::StatusCode::BAD_REQUEST, &error.to_string()),
     }
     let common_name = peer.common_name.clone();
-    let response = gateway::serve_as(thread, &peer.remote, common_name, &parts, Inbound::Http(body)).await;
+    let response = gateway::serve_as(thread, peer, common_name, &parts, Inbound::Http(body)).await;
     let in_time = response.extensions().get::<InTime>().is_some();
     Answer { response, in_time, upgrade: None }
 }

@@ -88,7 +88,7 @@ async fn log_in(
 ) -> Result<AuthenticateResponse, Reason> {
     for _ in 0..LOGIN_ATTEMPTS_MAX {
         let credentials = port.credentials(Caller::internal(), request.name.clone()).await?;
-        if !common.passwords.verify(request.password.clone(), credentials.hash).await? {
+        if !common.passwords.verify(&request.password, credentials.hash).await? {
             return Err(Reason::AuthFailed);
         }
         let login = Login { user: request.name.clone(), token_prefix: common.tokens.prefix()? };

@@ -7,6 +7,7 @@
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
+    sync::Arc,
     task::Poll,
 };
 
@@ -24,7 +25,12 @@ impl Inner {
     /// for the transaction, and removes the key if it was created.
     pub(super) async fn create_key(&self, request: TxnRequest, key: Bytes) -> Result<TxnResponse, Reason> {
         let inner = self.clone();
-        let txn = Box::pin(async move { inner.txn(request).await });
+        let permit = Arc::clone(&self.thread.key_reads).acquire_owned().await;
+        let txn = Box::pin(async move {
+            let reply = inner.txn(request).await;
+            drop(permit);
+            reply
+        });
         let mut creation = KeyCreation { inner: self, key, txn: Some(txn) };
         let reply = poll_fn(|cx| match &mut creation.txn {
             Some(txn) => txn.as_mut().poll(cx),

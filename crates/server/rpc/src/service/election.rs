@@ -124,6 +124,8 @@ pub(super) async fn leader(call: &mut Call) -> Result<(), End> {
 pub(super) async fn observe(call: &mut Call) -> Result<(), End> {
     call.begin_stream()?;
     let request: LeaderRequest = call.stream_request().await?;
+    let waiting_bytes = inner::waiting_bytes(&request);
+    call.hold_bytes(waiting_bytes)?;
     let mut observer = Observer {
         prefix: Prefix::of(&request.name),
         inner: Inner::of(call),
@@ -132,7 +134,8 @@ pub(super) async fn observe(call: &mut Call) -> Result<(), End> {
     };
     loop {
         let Ok(leaders) = call.exchange.wait(pin!(observer.next())).await? else { return Ok(()) };
-        call.hold_bytes(leaders.iter().map(|leader| FRAME_COPIES * leader.encoded_len()).sum())?;
+        let leaders_bytes: usize = leaders.iter().map(Message::encoded_len).sum();
+        call.hold_bytes(waiting_bytes + FRAME_COPIES * leaders_bytes)?;
         for leader in &leaders {
             call.send(leader).await?;
         }

@@ -31,7 +31,7 @@ use crate::{
     thread::Thread,
     validate,
 };
-use serve::exchange::End;
+use serve::{budget::Hold, exchange::End};
 
 /// TTL of the lease that is granted when a request has none, in seconds. It is never renewed.
 const LEASE_TTL_SECS: i64 = 60;
@@ -56,8 +56,7 @@ pub(super) async fn unary<Q: Message + Name + Default, P: Message>(
         let unproposed = Unproposed::new();
         let request: Q = call.unary_request().await.map_err(|end| unproposed.refuse(end))?;
         call.admit(false).map_err(|reason| unproposed.refuse(reason))?;
-        let bytes = WAITING_BYTES + REQUEST_COPIES * request.encoded_len();
-        call.hold_bytes(bytes).map_err(|status| unproposed.refuse(status))?;
+        call.hold_bytes(waiting_bytes(&request)).map_err(|status| unproposed.refuse(status))?;
         let inner = Inner::of(call);
         let effects = Rc::clone(&inner.effects);
         let proposed = unproposed.propose();
@@ -68,6 +67,11 @@ pub(super) async fn unary<Q: Message + Name + Default, P: Message>(
     }
     .await;
     result.map_err(|failure| call.end_of(failure))
+}
+
+/// The memory of a call that waits with a watcher.
+pub(super) fn waiting_bytes(request: &impl Message) -> usize {
+    WAITING_BYTES + REQUEST_COPIES * request.encoded_len()
 }
 
 /// Like [`unary`], for a method that may wait indefinitely. A stopping server does not wait for it.
@@ -138,12 +142,22 @@ impl Inner {
 
     /// Reads a small range as a whole.
     pub(super) async fn range(&self, request: RangeRequest) -> Result<pb::RangeResponse, Reason> {
+        let _permit = self.thread.key_reads.acquire().await;
         let mut body = self.thread.member.port.range(self.caller.clone(), request).await?;
+        let _hold = self.hold_stored(body.encoded_len())?;
         let mut bytes = BytesMut::with_capacity(body.encoded_len());
         while let Some(piece) = body.next_piece(PIECE).await? {
             bytes.put(piece);
         }
         proto::decode(bytes.freeze()).map_err(|why| Reason::Other(format!("a reply cannot be read: {why}")))
+    }
+
+    /// Reserves memory for stored keys or values, which may be much longer than the request.
+    fn hold_stored(&self, bytes: usize) -> Result<Option<Hold>, Reason> {
+        if bytes <= WAITING_BYTES {
+            return Ok(None);
+        }
+        self.thread.net.share.hold(bytes).map(Some).ok_or(Reason::TooManyRequests)
     }
 
     /// Watches with the caller's permissions.
@@ -162,6 +176,8 @@ impl Inner {
             };
             let older = self.range(youngest).await?;
             let Some(row) = older.kvs.first() else { return Ok(()) };
+            // The key is kept in the reply and in the watcher.
+            let _hold = self.hold_stored(2 * row.key.len())?;
             let seen_at = older.header.as_ref().map_or(0, |header| header.revision);
             let mut watching = self.watch(pb::WatchCreateRequest {
                 key: row.key.clone(),

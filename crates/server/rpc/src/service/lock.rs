@@ -44,6 +44,8 @@ async fn acquire(
     if inner::row_of(&reply, 1).is_some_and(|owner| owner.create_revision == revision) {
         return Ok(reply.header);
     }
+    // It contains the holder's key, which may be long.
+    drop(reply);
     let claim = Claim::new(inner, key, revision);
     let turn = async {
         inner.wait_for_older(prefix, revision).await?;

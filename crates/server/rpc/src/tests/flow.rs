@@ -180,9 +180,12 @@ async fn a_message_must_be_finished_in_time() {
     config.limits.sender_patience = Duration::from_millis(100);
     let harness = Harness::start(config);
     let client = harness.client().await;
-    let create = pb::WatchCreateRequest { key: vec![b'k'; 10_000].into(), ..Default::default() };
-    let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let create = framed(&create.encode_to_vec());
+    let create = pb::WatchCreateRequest { key: "k".into(), ..Default::default() };
+    let mut create =
+        pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec();
+    // An unknown field, because a long key would be charged for the life of its watcher.
+    prost::encoding::bytes::encode(15, &vec![0; 6_000], &mut create);
+    let create = framed(&create);
     // A watch may be idle between its requests, and keeps no memory for the last one.
     let (mut watch, response) = client.open(WATCH, &[]).await;
     watch.send_data(create.clone(), false).unwrap();

@@ -6,6 +6,7 @@ use prost::Message;
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
 use super::{
+    Setup,
     client::{Client, Inbox, framed},
     config,
 };
@@ -17,9 +18,9 @@ pub(super) struct Running {
     _dir: tempfile::TempDir,
 }
 
-fn front(member: &node::RunningMember, setup: super::Setup) -> Server {
+fn front(member: &node::RunningMember, setup: Setup) -> Server {
     let handle = member.handle();
-    let super::Setup { listen, config } = setup;
+    let Setup { listen, config } = setup;
     serve(config, open(&listen).unwrap(), move || MemberClient::new(&handle)).unwrap()
 }
 
@@ -28,7 +29,7 @@ impl Running {
         Running::start_with(config())
     }
 
-    pub(super) fn start_with(setup: super::Setup) -> Running {
+    pub(super) fn start_with(setup: Setup) -> Running {
         let dir = tempfile::tempdir().unwrap();
         let mut settings = node::Config::new("m1", dir.path());
         settings.tick = Duration::from_millis(5);
@@ -50,7 +51,28 @@ impl Running {
     }
 
     pub(super) async fn client(&self) -> Client {
-        Client::tcp(self.port(), h2::client::Builder::new()).await
+        self.client_with(h2::client::Builder::new()).await
+    }
+
+    pub(super) async fn client_with(&self, builder: h2::client::Builder) -> Client {
+        Client::tcp(self.port(), builder).await
+    }
+
+    /// Adds the user root with the password `secret`, enables authentication, and returns a token.
+    pub(super) async fn log_in_as_root(&self) -> String {
+        let client = self.client().await;
+        let add =
+            pb::AuthUserAddRequest { name: "root".into(), password: "secret".into(), ..Default::default() };
+        client.unary("/etcdserverpb.Auth/UserAdd", &add).await;
+        let grant = pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
+        client.unary("/etcdserverpb.Auth/UserGrantRole", &grant).await;
+        client.unary("/etcdserverpb.Auth/AuthEnable", &pb::AuthEnableRequest {}).await;
+        let login = pb::AuthenticateRequest { name: "root".into(), password: "secret".into() };
+        client
+            .unary("/etcdserverpb.Auth/Authenticate", &login)
+            .await
+            .message::<pb::AuthenticateResponse>()
+            .token
     }
 
     pub(super) async fn stop(self) {

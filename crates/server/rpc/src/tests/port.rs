@@ -149,6 +149,16 @@ impl Port {
         }
     }
 
+    pub(crate) fn has_abandoned_calls(&self) -> bool {
+        matches!(self, Port::Member(port) if port.has_abandoned_calls())
+    }
+
+    pub(crate) fn keep_until_answered(&self, value: impl std::any::Any) {
+        if let Port::Member(port) = self {
+            port.keep_until_answered(value);
+        }
+    }
+
     pub(crate) fn open_watch(&self, caller: Caller) -> (WatchInput, WatchOutput) {
         match self {
             Port::Member(port) => {
@@ -212,6 +222,13 @@ impl RangeReply {
         match self {
             RangeReply::Member(reply) => reply.count(),
             RangeReply::Script(rows) => rows.count(),
+        }
+    }
+
+    pub(crate) fn memory(&mut self) -> usize {
+        match self {
+            RangeReply::Member(reply) => reply.memory(),
+            RangeReply::Script(_) => 0,
         }
     }
 
@@ -298,6 +315,13 @@ impl WatchInput {
         }
     }
 
+    pub(crate) fn send_over_budget(&self) {
+        match self {
+            WatchInput::Member(input) => input.send_over_budget(),
+            WatchInput::Script(_) => panic!("the scripted member refuses no watchers"),
+        }
+    }
+
     pub(crate) fn send(&self, request: pb::WatchRequest) {
         match self {
             WatchInput::Member(input) => input.send(request),
@@ -316,6 +340,18 @@ impl WatchOutput {
         match self {
             WatchOutput::Member(output) => Some(output.next().await?.map(WatchFrame::Member)),
             WatchOutput::Script(output) => output.next().await,
+        }
+    }
+
+    pub(crate) fn peek_newest(
+        &self,
+        count: usize,
+        waker: &std::task::Waker,
+        each: impl FnMut(&Bytes),
+    ) -> usize {
+        match self {
+            WatchOutput::Member(output) => output.peek_newest(count, waker, each),
+            WatchOutput::Script(_) => 0,
         }
     }
 

@@ -285,6 +285,7 @@ mod tests {
         let origin = Origin {
             remote: "[::1]:7".into(),
             local: "[::1]:2379",
+            common_name: None,
             gateway: false,
             traceparent: None,
             open_requests: 1,
