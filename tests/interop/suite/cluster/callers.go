@@ -69,7 +69,7 @@ func (g *group) serve() *service {
 		endpoints = append(endpoints, m.Addr)
 	}
 	for id := range callers {
-		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: callWait, Logger: zap.NewNop()})
+		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Username: g.user.User, Password: g.user.Password, DialTimeout: callWait, Logger: zap.NewNop()})
 		g.must(err)
 		s.wait.Go(func() {
 			defer c.Close()

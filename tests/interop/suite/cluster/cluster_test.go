@@ -32,6 +32,9 @@ type group struct {
 	writer *files.Writer
 	// hashes is set while hashes are compared in the background.
 	hashes *hashes
+	// admin and user are set once authentication is enabled. The clients of [group.serve] log in as
+	// user, and all others as admin.
+	admin, user harness.Login
 }
 
 // mixes are the tested combinations of binaries: e is etcd 3.7, and t is the target.

@@ -41,6 +41,7 @@ type hashes struct {
 	// grown is closed and replaced after every comparison, and closed for good after a difference.
 	grown chan struct{}
 
+	login   harness.Login
 	clients map[string]*harness.Client
 	rng     *rand.Rand
 }
@@ -56,7 +57,7 @@ type hashAnswer struct {
 func (g *group) compareHashes() *hashes {
 	g.Helper()
 	ctx, stop := context.WithCancel(g.ctx)
-	h := &hashes{stop: stop, addrs: g.addrs(), grown: make(chan struct{}), clients: map[string]*harness.Client{}, rng: rand.New(rand.NewPCG(seed, 7))}
+	h := &hashes{stop: stop, addrs: g.addrs(), login: g.admin, grown: make(chan struct{}), clients: map[string]*harness.Client{}, rng: rand.New(rand.NewPCG(seed, 7))}
 	h.wait.Go(func() {
 		err := h.run(ctx)
 		for _, c := range h.clients {
@@ -181,7 +182,7 @@ func (h *hashes) members() (map[string]*harness.Client, error) {
 	found := map[string]*harness.Client{}
 	for _, addr := range addrs {
 		if h.clients[addr] == nil {
-			c, err := dialQuick(addr)
+			c, err := dialQuick(addr, h.login.Dial())
 			if err != nil {
 				return nil, err
 			}

@@ -70,7 +70,7 @@ func (g *group) pacedLoad(pause time.Duration) *load {
 		l.addrs = append(l.addrs, s.Addr)
 	}
 	for id := range loadWriters {
-		l.wait.Go(func() { l.write(ctx, g.T, id) })
+		l.wait.Go(func() { l.write(ctx, g.T, id, g.admin) })
 	}
 	g.Cleanup(l.end)
 	return l
@@ -90,7 +90,7 @@ func (l *load) end() {
 }
 
 // write runs one writer.
-func (l *load) write(ctx context.Context, t testing.TB, id int) {
+func (l *load) write(ctx context.Context, t testing.TB, id int, login harness.Login) {
 	clients := map[string]*harness.Client{}
 	defer func() {
 		for _, c := range clients {
@@ -106,7 +106,7 @@ func (l *load) write(ctx context.Context, t testing.TB, id int) {
 		c := clients[addr]
 		if c == nil {
 			var err error
-			if c, err = dialQuick(addr); err != nil {
+			if c, err = dialQuick(addr, login.Dial()); err != nil {
 				t.Error(err)
 				return
 			}
@@ -157,10 +157,10 @@ func spin(ctx context.Context, c *harness.Client, id, n int) {
 }
 
 // dialQuick connects to a member. It reconnects quickly after the member was down.
-func dialQuick(addr string) (*harness.Client, error) {
-	return harness.Dial(addr, grpc.WithConnectParams(grpc.ConnectParams{
+func dialQuick(addr string, extra ...grpc.DialOption) (*harness.Client, error) {
+	return harness.Dial(addr, append(extra, grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond},
-	}))
+	}))...)
 }
 
 // await waits until n more puts are acknowledged.

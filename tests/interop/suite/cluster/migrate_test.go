@@ -8,10 +8,11 @@ import (
 )
 
 // TestMigration replaces the binary of one member at a time, to the target and back, while clients
-// send requests. No client may see an error, except for requests that etcd itself loses.
+// log in and send requests. No client may see an error, except for requests that etcd itself loses.
 func TestMigration(t *testing.T) {
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)
-	g := start(t, []string{"--snapshot-count=100"}, etcd, etcd, etcd)
+	g := start(t, []string{"--snapshot-count=100", fastLogins}, etcd, etcd, etcd)
+	g.enableAuth()
 	l, h := g.pacedLoad(loadPause), g.compareHashes()
 	service := g.serve()
 	g.replaceBinaries(service, target)
@@ -26,7 +27,8 @@ func TestMigration(t *testing.T) {
 // switched to the target and back, which needs no downgrade while a 3.6 member remains.
 func TestMigrationFrom36(t *testing.T) {
 	old, target := harness.MustEtcd(t, "3.6"), harness.MustTarget(t)
-	g := start(t, []string{"--snapshot-count=100"}, old, old, old)
+	g := start(t, []string{"--snapshot-count=100", fastLogins}, old, old, old)
+	g.enableAuth()
 	l, h := g.pacedLoad(loadPause), g.compareHashes()
 	service := g.serve()
 	leader, err := g.Leader(g.ctx)
@@ -76,6 +78,9 @@ func (g *group) replaceBinary(service *service, i int, bin harness.Binary) {
 	}
 	g.Swap(i, bin)
 	g.caughtUp(g.Members[i].Client(g.T))
+	if g.user.User != "" {
+		g.tokensWorkEverywhere()
+	}
 	service.await(g, 100)
 	g.agreeNow()
 }

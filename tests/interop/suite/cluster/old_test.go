@@ -18,7 +18,8 @@ var roundsFlag = flag.Int("rounds", 0, "TestMigrationFrom35: how often members g
 func TestMigrationFrom35(t *testing.T) {
 	t.Parallel() // It mostly waits for members to catch up.
 	old, target := harness.MustEtcd(t, "3.5"), harness.MustTarget(t)
-	g := startWithin(t, limit*time.Duration(1+*roundsFlag), []string{"--snapshot-count=100"}, old, old, old)
+	g := startWithin(t, limit*time.Duration(1+*roundsFlag), []string{"--snapshot-count=100", fastLogins}, old, old, old)
+	g.enableAuth()
 	l, h := g.pacedLoad(loadPause), g.compareHashes()
 	service := g.serve()
 	leader, err := g.Leader(g.ctx)

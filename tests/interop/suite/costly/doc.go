@@ -11,4 +11,10 @@
 //	COSTLY_WAIT_MS    the longest wait that passes; by default waits are only printed
 //	COSTLY_RANGES     enables authentication: the caller's permission has this many ranges
 //	COSTLY_ONLY       sends only the requests whose names match this regular expression
+//
+// TestFloods sends more requests than a member has memory for, with and without a login. It uses COSTLY_CAP_MIB as the
+// memory limit of the member's cgroup, COSTLY_ONLY, and these variables:
+//
+//	COSTLY_SEED       the seed for the callers, the sizes and the order
+//	COSTLY_ROUNDS     how many pairs of floods follow, each pair at the same time; none by default
 package costly

@@ -18,7 +18,8 @@ type Raw struct {
 	Len   int
 }
 
-// AsRaw is a call option that makes the call receive its replies into a *Raw.
+// AsRaw is a call option that makes the call receive its replies into a *Raw. Its requests may be
+// messages, or bytes that are already encoded.
 var AsRaw = grpc.ForceCodecV2(rawCodec{})
 
 type rawCodec struct{}
@@ -26,6 +27,9 @@ type rawCodec struct{}
 func (rawCodec) Name() string { return "proto" }
 
 func (rawCodec) Marshal(message any) (mem.BufferSlice, error) {
+	if encoded, ok := message.([]byte); ok {
+		return mem.BufferSlice{mem.SliceBuffer(encoded)}, nil
+	}
 	bytes, err := proto.Marshal(message.(proto.Message))
 	return mem.BufferSlice{mem.SliceBuffer(bytes)}, err
 }

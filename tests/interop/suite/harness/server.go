@@ -59,6 +59,8 @@ type Options struct {
 	restore Restore
 	// command is put in front of the command line.
 	command []string
+	// login is the user of the clients from [Server.Dial].
+	login Login
 }
 
 // scheme returns the prefix of client URLs.
@@ -324,9 +326,9 @@ func (s *Server) Resume() error { return s.cmd.Process.Signal(syscall.SIGCONT) }
 // Dial connects to the server, with its certificates if it uses TLS.
 func (s *Server) Dial() (*Client, error) {
 	if s.opts.TLS != nil {
-		return Dial(s.Addr, s.opts.TLS.Dial())
+		return Dial(s.Addr, s.opts.TLS.Dial(), s.opts.login.Dial())
 	}
-	return Dial(s.Addr)
+	return Dial(s.Addr, s.opts.login.Dial())
 }
 
 // Kill sends SIGKILL and waits for the process to exit.
