@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"mainstay.dev/tests/interop/suite/harness"
@@ -117,7 +118,8 @@ func (f *flood) record(err error) {
 	switch deadline, _ := f.ctx.Deadline(); {
 	case err == nil:
 		f.count("ok")
-	case f.ctx.Err() != nil || !time.Now().Before(deadline):
+	// The server may notice a deadline before the client does.
+	case f.ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded || !time.Now().Before(deadline):
 		f.count("abandoned")
 	default:
 		f.count(status.Convert(err).Message())

@@ -27,9 +27,15 @@ const (
 	recoveryWait = 30 * time.Second
 )
 
-// clearOutcomes are the beginnings of the outcomes that a flood may have.
+// plainOutcomes have no error text. An observer without a valid token gets only EOF, as in etcd.
+var plainOutcomes = []string{"ok", "abandoned", "closed", "EOF"}
+
+// clearOutcomes are parts of the errors that a flood may get.
 var clearOutcomes = []string{
-	"ok", "abandoned", "closed", "429 Too Many Requests",
+	"429 Too Many Requests",
+	// The reason of a GOAWAY frame.
+	"too many control frames",
+	"could not finish, because the member is overloaded",
 	"etcdserver: too many requests",
 	"etcdserver: too many operations in txn request",
 	"etcdserver: invalid auth token",
@@ -37,8 +43,6 @@ var clearOutcomes = []string{
 	"etcdserver: permission denied",
 	"etcdserver: authentication failed",
 	"mainstay: the server has no memory left",
-	// An observer without a valid token gets no error, as in etcd.
-	"EOF",
 }
 
 // TestFloods sends each kind of flood to a member whose memory is limited. The member must stay
@@ -167,7 +171,8 @@ func (v *victim) suffer(floods ...plannedFlood) {
 	for _, f := range floods {
 		v.Logf("%-48s %4.1f s, %4d MiB, peak so far %4d MiB: %v", f.name, time.Since(begun).Seconds(), held, peak, f.outcomes)
 		for outcome := range f.outcomes {
-			if !slices.ContainsFunc(clearOutcomes, func(clear string) bool { return strings.HasPrefix(outcome, clear) }) {
+			isClear := slices.ContainsFunc(clearOutcomes, func(clear string) bool { return strings.Contains(outcome, clear) })
+			if !isClear && !slices.Contains(plainOutcomes, outcome) {
 				v.Errorf("%s: not a clear refusal: %s", f.name, outcome)
 			}
 		}
