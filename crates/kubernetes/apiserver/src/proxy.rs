@@ -71,7 +71,14 @@ impl Backend {
             http1::handshake(self.open().await?).await.map_err(|error| error.to_string())?;
         // The task ends when the response is complete or dropped. Its errors surface through the response.
         tokio::task::spawn_local(connection.with_upgrades());
-        sender.send_request(self.request(method, headers, body)?).await.map_err(|error| error.to_string())
+        let request = self.request(method, headers, body)?;
+        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        // hyper compares the lengths only if the status allows a body, and the client would get all of them.
+        let first = response.headers().get(header::CONTENT_LENGTH);
+        if response.headers().get_all(header::CONTENT_LENGTH).iter().any(|length| Some(length) != first) {
+            return Err("the response has several different Content-Length headers".to_owned());
+        }
+        Ok(response)
     }
 
     /// Reads a small document. Unlike [`Backend::send`], this works on any thread.

@@ -33,6 +33,10 @@ pub(crate) fn is_long_running(target: &Target) -> bool {
 /// request if the pod has no node.
 pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backend>> {
     let subresource = call.target.subresource.as_str();
+    // The backend would carry out the request.
+    if subresource != "log" && call.query.has("dryRun") {
+        return Err(Status::bad_request("dryRun is not supported"));
+    }
     let options = kubelet_options::read(call.target, call.query)?;
     // A WebSocket begins with a GET, but read permission must not be enough to run commands.
     if call.target.verb == Verb::Get && !matches!(subresource, "log" | "proxy") {
