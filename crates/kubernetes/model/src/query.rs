@@ -6,9 +6,12 @@ pub struct Query(Vec<(String, String)>);
 
 impl Query {
     pub fn parse(text: &str) -> Query {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
+        let pairs = text.split('&').filter(|pair| !pair.is_empty()).filter_map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(name, true), decode(value, true))
+            let name = decode(name, true);
+            // Go drops a malformed pair, and this one decides the verb. Others are kept: a deletion without its
+            // selector would remove everything.
+            (name != "watch" || !is_malformed(value)).then(|| (name, decode(value, true)))
         });
         Query(pairs.collect())
     }
@@ -69,6 +72,12 @@ pub fn decode(text: &str, plus: bool) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
+/// Whether a value has a semicolon, or a percent sign without two hexadecimal digits.
+fn is_malformed(value: &str) -> bool {
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    value.contains(';') || !value.split('%').skip(1).all(is_escape)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -81,6 +90,8 @@ mod tests {
         assert_eq!(query.all("x").collect::<Vec<_>>(), ["a b", "%zz"]);
         assert_eq!(query.get("empty"), None);
         assert!(query.has("empty"));
+        assert!(!Query::parse("watch=1;x&watch=%zz&watch=1%").has("watch"));
+        assert!(Query::parse("watch=%31").flag("watch"));
         assert_eq!(decode("100%", false), "100%");
     }
 }
