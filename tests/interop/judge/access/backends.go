@@ -16,6 +16,10 @@ func serveBackends(routes *http.ServeMux) {
 }
 
 func echo(w http.ResponseWriter, r *http.Request) {
+	if wrong, is := wrongAnswerIn(r.URL.Path); is {
+		wrong.send(w, r)
+		return
+	}
 	seen := object{"method": r.Method, "path": r.URL.Path, "query": r.URL.Query()}
 	for name, values := range r.Header {
 		if strings.HasPrefix(name, "X-Remote-") || strings.HasPrefix(name, "Impersonate-") || name == "Authorization" || name == "Upgrade" {
@@ -46,6 +50,16 @@ func loopbackNode(name string) step {
 	return post("/api/v1/nodes", named(name, object{"status": status}))
 }
 
+// loopbackAPI registers this process as the aggregated server of a group.
+func loopbackAPI(namespace, group string) []step {
+	service := object{"namespace": namespace, "name": "s", "port": "$PORT"}
+	api := object{"group": group, "version": "v1", "groupPriorityMinimum": 10, "versionPriority": 1, "insecureSkipTLSVerify": true, "service": service}
+	return []step{
+		post(core(namespace, "services"), named("s", object{"spec": object{"type": "ExternalName", "externalName": "localhost"}})),
+		post("/apis/apiregistration.k8s.io/v1/apiservices", named("v1."+group, object{"spec": api})),
+	}
+}
+
 func backendFamily(seed uint64, size int) family {
 	return family{name: "backends", scenarios: scenarios(seed, "backends", size, func(d dice, name string) [][]step {
 		group := name + ".example.com"
@@ -53,13 +67,10 @@ func backendFamily(seed uint64, size int) family {
 			return post(core(name, "pods"), named(pod, object{"spec": object{"nodeName": node, "containers": containers}}))
 		}
 		rule := object{"apiGroups": list{"", group}, "resources": list{"*"}, "verbs": d.some(3, "get", "get", "create")}
-		service := object{"namespace": name, "name": "s", "port": "$PORT"}
-		api := object{"group": group, "version": "v1", "groupPriorityMinimum": 10, "versionPriority": 1, "insecureSkipTLSVerify": true, "service": service}
 		setup := append(namespace(name, nil), loopbackNode(name),
 			post(grouped(rbacGroup+"/v1", name, "roles"), named("r", object{"rules": list{rule}})),
-			post(grouped(rbacGroup+"/v1", name, "rolebindings"), named("r", object{"roleRef": object{"kind": "Role", "name": "r"}, "subjects": list{object{"kind": "User", "name": name + "-a"}}})),
-			post(core(name, "services"), named("s", object{"spec": object{"type": "ExternalName", "externalName": "localhost"}})),
-			post("/apis/apiregistration.k8s.io/v1/apiservices", named("v1."+group, object{"spec": api})))
+			post(grouped(rbacGroup+"/v1", name, "rolebindings"), named("r", object{"roleRef": object{"kind": "Role", "name": "r"}, "subjects": list{object{"kind": "User", "name": name + "-a"}}})))
+		setup = append(setup, loopbackAPI(name, group)...)
 		pods := []step{pod("one", name, container("a")), pod("two", name, container("a"), container("b")), pod("waiting", "", container("a")), pod("lost", "absent", container("a")),
 			get("/apis/" + group + "/v1").until("things").keep("resources.name"), get("/apis/"+group).until("v1").keep("versions", "preferredVersion"),
 			get("/apis/apiregistration.k8s.io/v1/apiservices/v1."+group).keep("status.conditions.status", "status.conditions.reason")}

@@ -71,11 +71,7 @@ func encryptionFile(seed uint64) object {
 }
 
 func encryptionFamily() family {
-	definition := named("safes.example.com", object{"spec": object{
-		"group": "example.com", "scope": "Namespaced", "names": object{"plural": "safes", "kind": "Safe"},
-		"versions": list{object{"name": "v1", "served": true, "storage": true, "schema": object{"openAPIV3Schema": object{"type": "object"}}}},
-	}})
-	setup := append(namespace(vault, nil), post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition))
+	setup := append(namespace(vault, nil), definition("example.com", "safes", "Safe", object{"type": "object"}))
 	all := []scenario{{"encryption-setup", [][]step{setup}}}
 	for _, resource := range storedResources {
 		plural, _, _ := strings.Cut(resource.name, ".")

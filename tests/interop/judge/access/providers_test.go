@@ -3,19 +3,11 @@ package access
 // The providers aesgcm, secretbox and kms: each server reads what the other one has stored.
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
-	"io"
-	"net"
-	"net/http"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // What the real server has stored, by key.
@@ -25,42 +17,6 @@ const sealedFile = "testdata/sealed.json"
 var sealedBy = map[string][2]string{
 	"secrets": {"kms", "plugin"}, "configmaps": {"aesgcm", "short"}, "serviceaccounts": {"aesgcm", "middle"},
 	"limitranges": {"aesgcm", "long"}, "resourcequotas": {"secretbox", "long"},
-}
-
-// message encodes the texts as the fields of a protobuf message, numbered from 1.
-func message(texts ...string) string {
-	var encoded []byte
-	for index, own := range texts {
-		encoded = protowire.AppendString(protowire.AppendTag(encoded, protowire.Number(index+1), protowire.BytesType), own)
-	}
-	return string(encoded)
-}
-
-// servePlugin starts a KMS plugin that encrypts by XOR with a fixed mask. It decrypts only with the
-// annotation that it has added.
-func servePlugin(t *testing.T, socket string) *http.Server {
-	annotation, mask := message("kms.example.com", "note"), sha256.Sum256([]byte("plugin"))
-	plugin := &http.Server{Protocols: &http.Protocols{}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		request, _ := io.ReadAll(r.Body)
-		// Skip the gRPC prefix and the field tag. In both Encrypt and Decrypt, the first field is the payload.
-		text, _ := protowire.ConsumeBytes(request[min(6, len(request)):])
-		for index := range text {
-			text[index] ^= mask[index%len(mask)]
-		}
-		reply := map[string]string{
-			"Status": message("v2", "ok", "first"), "Encrypt": message(string(text), "first", annotation), "Decrypt": message(string(text)),
-		}[path.Base(r.URL.Path)]
-		w.Header().Set("Content-Type", "application/grpc")
-		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
-		if path.Base(r.URL.Path) == "Decrypt" && !strings.Contains(string(request), annotation) {
-			w.Header().Set(http.TrailerPrefix+"Grpc-Status", "3")
-		}
-		_, _ = w.Write(append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(reply))), reply...))
-	})}
-	plugin.Protocols.SetUnencryptedHTTP2(true)
-	go plugin.Serve(must(net.Listen("unix", socket)))
-	t.Cleanup(func() { plugin.Close() })
-	return plugin
 }
 
 func providersFile(socket string) map[string]object {
@@ -100,7 +56,7 @@ func (s *server) readSealed(name string) {
 
 func TestProviders(t *testing.T) {
 	b, socket := newBench(t), filepath.Join(t.TempDir(), "kms")
-	plugin := servePlugin(t, socket)
+	plugin := servePlugin(t, socket, answerAsPlugin)
 	start := func(isReal bool) *server {
 		// These ciphers bind a value to its etcd key, so all servers need the same prefix.
 		s, err := b.start(t, isReal, tokenFile(), providersFile(socket), "--etcd-prefix=/shared")
@@ -154,7 +110,7 @@ func TestProviders(t *testing.T) {
 			t.Errorf("without the plugin, %s gets %s", path, found)
 		}
 	}
-	servePlugin(t, socket)
+	servePlugin(t, socket, answerAsPlugin)
 	ours.send("up", get("/readyz/kms-providers").until(`"code":200`))
 	ours.send("up", get(core("default", "secrets/unknown")).until(`"code":500`))
 }

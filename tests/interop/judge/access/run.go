@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mainstay.dev/tests/interop/judge/servers"
 )
 
 const (
@@ -173,12 +175,21 @@ func (s *server) sendOnce(id string, next step) *exchange {
 		request.Header.Add(header[0], header[1])
 	}
 	done := &exchange{id: id}
-	response, err := s.clientFor(next).Do(request)
+	client := *s.clientFor(next)
+	client.Timeout = cmp.Or(next.timeout, client.Timeout)
+	response, err := client.Do(request)
 	if err != nil {
-		s.t.Errorf("%s: %v", id, err)
+		if !next.MayAbort {
+			s.t.Errorf("%s: %v", id, err)
+		}
+		done.verdict.Code = servers.Aborted
 		return done
 	}
 	defer response.Body.Close()
+	if next.observe != nil {
+		done.verdict = next.observe(response)
+		return done
+	}
 	if next.Classified {
 		done.verdict = s.classOf(response.Header)
 		return done
@@ -186,6 +197,9 @@ func (s *server) sendOnce(id string, next step) *exchange {
 	// Some paths answer with plain text, and a watch answers with several objects. Such bodies are not judged.
 	if all, err := io.ReadAll(response.Body); err == nil {
 		_ = json.Unmarshal(all, &done.response)
+	} else if next.MayAbort {
+		done.verdict.Code = servers.Aborted
+		return done
 	}
 	done.verdict = judge(next, response, done.response)
 	return done

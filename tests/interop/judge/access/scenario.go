@@ -9,8 +9,10 @@ import (
 	"hash/fnv"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 type (
@@ -39,6 +41,12 @@ type step struct {
 	Certificate string `json:",omitempty"`
 	// A token that is signed when the step is sent.
 	Signed *signedToken `json:",omitempty"`
+	// A broken connection is a verdict, with the code `servers.Aborted`.
+	MayAbort bool `json:",omitempty"`
+	// Replaces the client's timeout.
+	timeout time.Duration
+	// Derives the verdict from a response that need not be an object of the API.
+	observe func(*http.Response) verdict
 	// Replaces the verdict with one derived from the audit log or the store.
 	inspect func(*server, *exchange) verdict
 }

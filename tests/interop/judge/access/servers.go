@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"os"
@@ -39,6 +40,8 @@ type bench struct {
 	store  *servers.Server
 	hooks  hookServer
 	starts atomic.Int32
+	// The URL at which the servers reach the store, if that is a forwarder.
+	forwardedStore string
 }
 
 type server struct {
@@ -67,7 +70,7 @@ func (b *bench) start(t testing.TB, isReal bool, tokens string, configs map[stri
 	if isReal {
 		command = []string{os.Getenv("KUBE_APISERVER"), "--enable-priority-and-fairness=false"}
 	}
-	command = append(command, "--etcd-servers="+b.store.URL, "--etcd-prefix="+s.prefix)
+	command = append(command, "--etcd-servers="+cmp.Or(b.forwardedStore, b.store.URL), "--etcd-prefix="+s.prefix)
 	files := authorityFiles()
 	files["tokens.csv"] = tokens
 	for flag, content := range configs {

@@ -65,19 +65,24 @@ func webhookBarrier(phase int) []step {
 	return all
 }
 
-type hookServer struct{ *httptest.Server }
+type hookServer struct {
+	*httptest.Server
+	outage *outage
+}
 
 func startHooks() hookServer {
 	routes := http.NewServeMux()
 	routes.HandleFunc("/", answerReview)
+	routes.HandleFunc("/convert", answerConversion)
 	serveBackends(routes)
 	serveIssuers(routes)
 	serveReviewers(routes)
-	server := httptest.NewUnstartedServer(routes)
+	failing := &outage{}
+	server := httptest.NewUnstartedServer(failing.before(routes))
 	server.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
-	return hookServer{server}
+	return hookServer{server, failing}
 }
 
 // fillIn replaces the placeholders for what differs between runs.

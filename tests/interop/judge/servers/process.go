@@ -65,6 +65,22 @@ func (s *Server) Accompany(program string, flags ...string) error {
 // Terminate asks a server started by StartWith to stop, and does not wait for it.
 func (s *Server) Terminate() error { return s.processes[0].Process.Signal(syscall.SIGTERM) }
 
+// Restart kills a server started by StartWith, and runs its command again. It does not wait until the server listens.
+func (s *Server) Restart() error {
+	old := s.processes[0]
+	_ = old.Process.Kill()
+	_ = old.Wait()
+	s.processes = nil
+	s.client.CloseIdleConnections()
+	return s.spawn(old.Path, old.Args[0], old.Args[1:]...)
+}
+
+// HasExited reports whether a server started by StartWith has ended.
+func (s *Server) HasExited() bool {
+	pid, err := syscall.Wait4(s.processes[0].Process.Pid, nil, syscall.WNOHANG, nil)
+	return pid > 0 || err != nil
+}
+
 // Client returns an HTTP client that trusts the server.
 func (s *Server) Client() *http.Client { return s.client }
 
