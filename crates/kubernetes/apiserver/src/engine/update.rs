@@ -190,13 +190,7 @@ impl Change {
         if !call.dry_run {
             meta_mut(&mut object).resource_version().clear();
         }
-        // Permission to update does not include permission to create.
-        let authorizers = &call.engine.access.authorizers;
-        authorizers.authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
         let whole = Target { subresource: String::new(), ..call.target.clone() };
-        if !call.target.subresource.is_empty() {
-            authorizers.authorize(call.user, &Target { verb: Verb::Create, ..whole.clone() })?;
-        }
         let creation = Call {
             target: &whole,
             manager: call.manager.clone(),
@@ -204,6 +198,19 @@ impl Change {
             open_namespace: call.open_namespace.clone(),
             ..*call
         };
+        let is_status = !call.target.subresource.is_empty();
+        if is_status {
+            // Kubernetes fills in no addresses or ports on this path, so a service must be valid without them.
+            pipeline::complete(&creation, &creation.strategy()?, &mut object.clone(), None)?;
+            // The insertion warns again.
+            creation.take_warnings();
+        }
+        // Permission to update does not include permission to create.
+        let authorizers = &call.engine.access.authorizers;
+        authorizers.authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
+        if is_status {
+            authorizers.authorize(call.user, &Target { verb: Verb::Create, ..whole.clone() })?;
+        }
         let inserted = insert(&creation, object).await;
         creation.take_warnings().iter().for_each(|warning| call.warn(warning));
         match inserted {

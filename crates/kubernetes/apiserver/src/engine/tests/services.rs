@@ -15,6 +15,15 @@ fn networking(kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 #[tokio::test]
+async fn a_service_that_a_status_update_creates_must_be_valid_as_it_is_sent() {
+    let api = Api(crate::testing::engine(&[]).await);
+    let status = format!("{SERVICES}/a/status");
+    api.refused("PUT", &status, &service("a", &json!({"clusterIP": "None"})), 422, "spec.clusterIPs").await;
+    assert!(api.get(&format!("{SERVICES}/a")).await.is_null());
+    api.ok("PUT", &status, &service("a", &json!({"clusterIP": "None", "clusterIPs": ["None"]}))).await;
+}
+
+#[tokio::test]
 async fn an_address_has_one_holder() {
     // Besides the service `kubernetes`, this network has room for 10.0.0.2.
     let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/30"]).await);
