@@ -5,7 +5,10 @@ use std::{net::IpAddr, sync::Arc};
 use golang::quote;
 use kube_access::Cluster;
 use kube_model::{
-    api::core_v1::{Endpoints, Node, Pod, Service},
+    api::{
+        core_v1::{Node, Pod, Service},
+        discovery_v1::EndpointSlice,
+    },
     query,
     request::{Target, Verb},
     status::{Named, Result, Status},
@@ -17,6 +20,8 @@ use super::{Call, admission, kubelet_options};
 use crate::proxy::{Backend, escaped};
 
 const PASSED_ON: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
+/// The label that assigns an endpoint slice to its service.
+const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 /// Whether another server answers the request.
 pub(crate) fn is_passed_on(target: &Target) -> bool {
@@ -132,11 +137,10 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
         _ => return Err(invalid()),
     };
     let path = if rest.starts_with('/') { rest.to_owned() } else { format!("/{rest}") };
-    let object = read(call, plural, call.namespace(), name).await?;
     let number = || port.parse::<u16>().map_err(|_| invalid());
     let (host, port) = match plural {
         "nodes" => {
-            let kubelet = kubelet(call, &object, path.clone())?;
+            let kubelet = kubelet(call, &read(call, plural, "", name).await?, path.clone())?;
             let host = allowed(&kubelet.host).await?;
             if port.is_empty() || number()? == kubelet.port {
                 return Ok(Backend { host, ..kubelet });
@@ -144,7 +148,8 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
             (host, number()?)
         }
         "pods" => {
-            let pod = Pod::of(&object);
+            let pod = read(call, plural, call.namespace(), name).await?;
+            let pod = Pod::of(&pod);
             let first = pod.spec().containers().iter().flat_map(|own| own.ports()).next();
             let first = first.and_then(|own| u16::try_from(own.container_port().get()).ok());
             let port = if port.is_empty() {
@@ -154,44 +159,52 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
             };
             (allowed_address(pod.status().pod_ip().get().parse().ok())?, port)
         }
-        _ => endpoint(call, Service::of(&object), port).await?,
+        _ => endpoint(call, name, port).await?,
     };
     // This server sends no client certificate to pods, and does not verify their certificates.
     let tls = (scheme == "https").then(|| (Arc::clone(&call.engine.backends.pods), host.clone()));
     Ok(Backend { host, port, tls, path })
 }
 
-/// An endpoint must be the address of a pod. Otherwise, write access to endpoints would give access to any host on this
-/// server's networks.
-async fn endpoint(call: &Call<'_>, service: Service<'_>, port: &str) -> Result<(String, u16)> {
-    let (namespace, name) = (call.namespace(), service.metadata().name().get());
-    let port_name = match port.parse::<i64>() {
-        Ok(number) => {
-            let found = service.spec().ports().iter().find(|own| own.port().get() == number);
-            found
-                .ok_or_else(|| {
-                    Status::unavailable(format!("no service port {number} found for service {}", quote(name)))
-                })?
-                .name()
-                .get()
-        }
-        Err(_) => port,
-    };
-    let endpoints = read(call, "endpoints", namespace, name).await?;
-    for subset in Endpoints::of(&endpoints).subsets() {
-        let Some(port) = subset.ports().iter().find(|own| own.name() == port_name) else { continue };
-        for address in subset.addresses() {
-            let pod =
-                read(call, "pods", address.target_ref().namespace().get(), address.target_ref().name().get())
-                    .await;
-            let is_its =
-                |pod: Value| Pod::of(&pod).status().pod_ips().iter().any(|own| own.ip() == address.ip());
-            if let (true, Ok(port)) = (pod.is_ok_and(is_its), u16::try_from(port.port().get())) {
-                return Ok((allowed_address(address.ip().get().parse().ok())?, port));
+/// An endpoint must be the address of a pod in the service's namespace. Otherwise, write access to endpoints would give
+/// access to any host on this server's networks, and to the pods of other namespaces.
+async fn endpoint(call: &Call<'_>, service: &str, port: &str) -> Result<(String, u16)> {
+    let namespace = call.namespace();
+    let port_name = port_name(call, service, port).await?;
+    let catalog = call.engine.registry.catalog();
+    let resource =
+        catalog.resource("discovery.k8s.io", "v1", "endpointslices").ok_or_else(Status::unknown_path)?;
+    let stored = call.engine.cluster.cached_list(resource, namespace, usize::MAX);
+    let mut slices: Vec<_> = stored.iter().flatten().map(EndpointSlice::of).collect();
+    slices.retain(|slice| slice.metadata().labels().get(SERVICE_NAME) == service);
+    let families = call.engine.settings.addresses.families();
+    slices.sort_by_key(|slice| families.first() != Some(&slice.address_type().get()));
+    for slice in slices {
+        let port = slice.ports().iter().find(|own| own.name() == port_name.as_str());
+        let Some(port) = port.and_then(|own| u16::try_from(own.port().opt()?).ok()) else { continue };
+        for endpoint in slice.endpoints() {
+            let target = endpoint.target_ref();
+            if endpoint.conditions().ready().opt() == Some(false) || target.namespace() != namespace {
+                continue;
+            }
+            let address = endpoint.addresses().first().get();
+            let is_its = |pod: Value| Pod::of(&pod).status().pod_ips().iter().any(|own| own.ip() == address);
+            if read(call, "pods", namespace, target.name().get()).await.is_ok_and(is_its) {
+                return Ok((allowed_address(address.parse().ok())?, port));
             }
         }
     }
-    Err(Status::unavailable(format!("no endpoints available for service {}", quote(&call.target.name))))
+    Err(Status::unavailable(format!("no endpoints available for service {}", quote(service))))
+}
+
+/// The name of a service's port, which a request gives by its name or its number.
+async fn port_name(call: &Call<'_>, service: &str, port: &str) -> Result<String> {
+    let Ok(number) = port.parse::<i64>() else { return Ok(port.to_owned()) };
+    let object = read(call, "services", call.namespace(), service).await?;
+    let found = Service::of(&object).spec().ports().iter().find(|own| own.port().get() == number);
+    found.map(|own| own.name().get().to_owned()).ok_or_else(|| {
+        Status::unavailable(format!("no service port {number} found for service {}", quote(service)))
+    })
 }
 
 /// Resolves a host. The connection uses this address, so that a second DNS lookup cannot redirect it.

@@ -1,5 +1,6 @@
 //! The write path over an in-memory store. The expected results match kube-apiserver.
 
+mod backends;
 mod controllers;
 mod definitions;
 mod deletions;
