@@ -2,23 +2,38 @@
 
 /// Names and values in their order. A name can occur several times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Query(Vec<(String, String)>);
+pub struct Query {
+    pairs: Vec<(String, String)>,
+    has_malformed_selector: bool,
+}
 
 impl Query {
     pub fn parse(text: &str) -> Query {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty()).filter_map(|pair| {
+        let mut query = Query::default();
+        for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let name = decode(name, true);
-            // Go drops a malformed pair, and this one decides the verb. Others are kept: a deletion without its
-            // selector would remove everything.
-            (name != "watch" || !is_malformed(value)).then(|| (name, decode(value, true)))
-        });
-        Query(pairs.collect())
+            // Go drops a malformed pair. Selectors are kept: a deletion without its selector would remove everything.
+            match name.as_str() {
+                "watch" if is_malformed(value) => continue,
+                "fieldSelector" | "labelSelector" if is_malformed(value) => {
+                    query.has_malformed_selector = true;
+                }
+                _ => {}
+            }
+            query.pairs.push((name, decode(value, true)));
+        }
+        query
+    }
+
+    /// Whether kube-apiserver would drop a selector.
+    pub(crate) fn has_malformed_selector(&self) -> bool {
+        self.has_malformed_selector
     }
 
     /// The first value of a name. An empty value counts as absent.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0
+        self.pairs
             .iter()
             .find(|(key, _)| key == name)
             .map(|(_, value)| value.as_str())
@@ -27,24 +42,24 @@ impl Query {
 
     /// All names, including repeated ones.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(name, _)| name.as_str())
+        self.pairs.iter().map(|(name, _)| name.as_str())
     }
 
     pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+        self.pairs.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub fn has(&self, name: &str) -> bool {
-        self.0.iter().any(|(key, _)| key == name)
+        self.pairs.iter().any(|(key, _)| key == name)
     }
 
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.pairs.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Whether a flag is set. A name without a value counts as true, as in `?watch`.
     pub fn flag(&self, name: &str) -> bool {
-        self.0
+        self.pairs
             .iter()
             .find(|(key, _)| key == name)
             .is_some_and(|(_, value)| !matches!(value.to_ascii_lowercase().as_str(), "false" | "0"))

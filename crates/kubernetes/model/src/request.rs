@@ -202,8 +202,8 @@ impl Target {
     /// The target that is authorized and audited. A list or a watch that selects a single name targets that object.
     pub fn narrowed(&self, query: &Query) -> Target {
         let mut narrowed = self.clone();
-        // As in Kubernetes, selectors count only if the verb comes from the method.
-        if self.form.has_verb {
+        // As in Kubernetes, selectors count only if the verb comes from the method, and if they are well-formed.
+        if self.form.has_verb || query.has_malformed_selector() {
             return narrowed;
         }
         if matches!(self.verb, Verb::List | Verb::Watch | Verb::DeleteCollection) {
@@ -235,6 +235,17 @@ fn verb_of(method: &Method) -> Verb {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_malformed_selector_narrows_nothing() {
+        for (selector, name) in
+            [("metadata.name=a,x!=%3B", "a"), ("metadata.name=a,x!=;", ""), ("metadata.name=a,x!=%z", "")]
+        {
+            let query = Query::parse(&format!("fieldSelector={selector}"));
+            let narrowed = Target::read(&Method::GET, "/apis/g/v1/things", &query).narrowed(&query);
+            assert_eq!(narrowed.name, name, "{selector}");
+        }
+    }
 
     fn read(method: Method, uri: &str) -> [String; 6] {
         let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
