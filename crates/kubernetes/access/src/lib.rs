@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 pub use cluster::{Cluster, Lookup, Pending, Step, StepKind, Unreadable};
 pub use reviewer::ReviewerSettings;
-pub use subjects::{MASTERS, node_of};
+pub use subjects::{ANONYMOUS, MASTERS, node_of};
 
 /// Everything that a server needs to decide about requests.
 pub struct Access {

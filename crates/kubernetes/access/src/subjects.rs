@@ -6,7 +6,8 @@ use kube_model::{names::Format, user::User};
 pub const MASTERS: &str = "system:masters";
 pub(crate) const AUTHENTICATED: &str = "system:authenticated";
 pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";
-pub(crate) const ANONYMOUS: &str = "system:anonymous";
+/// The user of requests without credentials.
+pub const ANONYMOUS: &str = "system:anonymous";
 
 /// The user name of a service account.
 pub(crate) fn account_name(namespace: &str, name: &str) -> String {

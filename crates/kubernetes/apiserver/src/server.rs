@@ -248,11 +248,15 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
     })
 }
 
+/// How long a connection without a login may stay while others wait to be accepted.
+const ANONYMOUS_TIMEOUT: Duration = Duration::from_secs(5);
+
 fn network_limits(engine: &Engine) -> serve::Limits {
     let memory = &engine.memory.limits;
     serve::Limits {
         streams_max: engine.settings.serving.streams_max,
         connections_max: memory.connections,
+        anonymous_timeout: Some(ANONYMOUS_TIMEOUT),
         header_bytes_max: HEADER_BYTES_MAX,
         http1_headers_max: Some(HEADERS_MAX),
         buffer_bytes_max: Some(memory.buffers / threads()),

@@ -146,6 +146,8 @@ pub struct Limits {
     pub streams_max: u32,
     /// Concurrent connections; further ones wait to be accepted.
     pub connections_max: usize,
+    /// While that many are open, those that have had no login ([`crate::Peer::note_login`]) for this long are closed.
+    pub anonymous_timeout: Option<Duration>,
     /// Total size of the headers of one request, in bytes.
     pub header_bytes_max: u32,
     /// Number of headers of an HTTP/1.1 request. `None` for 100, which need no allocation.
@@ -172,6 +174,7 @@ impl Default for Limits {
         Limits {
             streams_max: u32::MAX,
             connections_max: usize::MAX >> 4,
+            anonymous_timeout: None,
             header_bytes_max: 64 << 10,
             http1_headers_max: None,
             buffer_bytes_max: None,

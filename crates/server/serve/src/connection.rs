@@ -1,6 +1,6 @@
 //! Serves one connection: detects its protocol, then answers its requests.
 
-use std::{future::poll_fn, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::Cell, future::poll_fn, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::BytesMut;
 use http2::PREFACE;
@@ -47,11 +47,13 @@ pub(crate) struct Incoming {
     pub(crate) tls: Option<Arc<Acceptor>>,
     /// Whether the listener also serves clients without TLS. The first byte tells them apart.
     pub(crate) mixed: bool,
+    /// Set once a request has been authenticated.
+    pub(crate) has_login: Rc<Cell<bool>>,
 }
 
 /// Serves a connection until it ends.
 pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Incoming) {
-    let Incoming { socket, remote, traffic, tls, mixed } = incoming;
+    let Incoming { socket, remote, traffic, tls, mixed, has_login } = incoming;
     let tls = match tls {
         Some(tls) if mixed => {
             match until_stop(&thread, timeout(FIRST_BYTES_TIMEOUT, socket.begins_tls())).await {
@@ -84,6 +86,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         remote: remote.into(),
         local,
         must_reconnect: false.into(),
+        has_login,
     });
     let Some(Some((stream, is_http2))) = until_stop(&thread, sniff(socket, FIRST_BYTES_TIMEOUT)).await else {
         return;

@@ -33,6 +33,7 @@
 #![allow(async_fn_in_trait, reason = "futures stay on their network thread; callers need no bounds on them")]
 
 mod acceptor;
+mod anonymous;
 mod app;
 pub mod budget;
 mod buffers;

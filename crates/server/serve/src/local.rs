@@ -61,8 +61,14 @@ impl<A: App> Local<A> {
 
     /// Serves a connection until it ends.
     pub fn serve(&self, stream: UnixStream, traffic: Traffic) -> impl Future<Output = ()> + use<A> {
-        let incoming =
-            Incoming { socket: Socket::Unix(stream), remote: "@".into(), traffic, tls: None, mixed: false };
+        let incoming = Incoming {
+            socket: Socket::Unix(stream),
+            remote: "@".into(),
+            traffic,
+            tls: None,
+            mixed: false,
+            has_login: Rc::default(),
+        };
         connection::serve(Rc::clone(&self.thread), Rc::clone(&self.app), incoming)
     }
 }

@@ -26,9 +26,15 @@ pub struct Peer {
     /// The local address of the connection: `host:port`, or empty for a Unix socket.
     pub local: String,
     pub(crate) must_reconnect: Cell<bool>,
+    pub(crate) has_login: Rc<Cell<bool>>,
 }
 
 impl Peer {
+    /// Records that a request of this connection was authenticated: see [`crate::Limits::anonymous_timeout`].
+    pub fn note_login(&self) {
+        self.has_login.set(true);
+    }
+
     /// Asks an HTTP/2 client to use a new connection for further requests. Its open requests run to completion.
     pub fn ask_to_reconnect(&self) {
         self.must_reconnect.set(true);

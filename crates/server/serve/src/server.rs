@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use crate::{
+    anonymous,
     app::App,
     budget::{Budget, Share},
     config::Config,
@@ -297,9 +298,15 @@ async fn serve_one<A: App>(
     };
     // A socket that cannot be registered is closed.
     if let Ok(socket) = socket {
-        let incoming =
-            Incoming { socket, remote, traffic: purpose.traffic, tls: purpose.tls, mixed: purpose.mixed };
-        connection::serve(thread, app, incoming).await;
+        let Purpose { traffic, tls, mixed } = purpose;
+        let has_login = Rc::default();
+        let incoming = Incoming { socket, remote, traffic, tls, mixed, has_login: Rc::clone(&has_login) };
+        let timeout = thread.limits().anonymous_timeout;
+        tokio::select! {
+            biased;
+            () = connection::serve(thread, app, incoming) => {}
+            () = anonymous::evicted(timeout, &has_login, permit.semaphore()) => {}
+        }
     }
     drop(permit);
 }

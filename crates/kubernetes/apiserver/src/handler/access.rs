@@ -33,6 +33,9 @@ pub(super) async fn decided_user(
         Some(user) => user,
         None => authenticators.authenticate(&engine.cluster, certificate, headers, &target.path).await?,
     };
+    if user.name != kube_access::ANONYMOUS {
+        peer.note_login();
+    }
     record.map(|record| record.authenticated(&user)).transpose()?;
     let effort = Effort::small();
     let mut decided = decide(engine, &user, headers, target, &effort);
