@@ -16,7 +16,7 @@ use super::{
 use crate::input::Input;
 
 /// Identifies a large range. The core keeps its revision until all rows are sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RangeId(pub(crate) u64);
 
 /// The core's answer to a range.

@@ -1,7 +1,7 @@
 //! Large replies whose rows are sent in slices, all from the state that their request saw.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -20,7 +20,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct Ranges {
     last_id: u64,
-    open: HashMap<RangeId, OpenRange>,
+    open: BTreeMap<RangeId, OpenRange>,
 }
 
 struct OpenRange {
