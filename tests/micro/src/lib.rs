@@ -1,7 +1,7 @@
 //! Benchmarks of single steps that a member performs for a request. Each is deterministic.
 //!
 //! `cargo xtask instructions` counts the instructions of each benchmark ([`WORKS`]) and compares them with
-//! the commit that last wrote `instructions.tsv`. `cargo bench -p micro` measures their time. The benchmarks
+//! the commit that last wrote `instructions.tsv`. `cargo bench -p micro -F criterion` measures their time. The benchmarks
 //! use no clock, threads or files; the disk is in memory.
 
 mod changes;

@@ -389,7 +389,6 @@ fn purpose_of(id: Vec<usize>) -> ExtendedKeyPurpose {
 }
 
 /// Decodes everything that the checks above read from a certificate.
-#[cfg(feature = "fuzzing")]
 pub(crate) fn decode(bytes: &[u8]) {
     let _ = syntax::parse(bytes);
     let Some(certificate) = Certificate::parse(bytes) else { return };

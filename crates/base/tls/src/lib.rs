@@ -12,7 +12,7 @@ mod chain;
 mod client;
 mod curve;
 pub mod der;
-#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod identity;
 mod names;

@@ -219,15 +219,18 @@ fn translated(pattern: &str) -> String {
                         .fold(0, |code, digit| code * 8 + digit.to_digit(8).unwrap_or_default());
                     out.push_str(&format!(r"\x{{{code:x}}}"));
                 }
-                Some(class @ ('p' | 'P')) if letters.clone().take(2).eq(['{', '^']) => {
-                    letters.nth(1);
-                    out.push_str(if class == 'p' { r"\P{" } else { r"\p{" });
+                Some(class @ ('p' | 'P')) if letters.next_if_eq(&'{').is_some() => {
+                    let is_negated = (class == 'P') != letters.next_if_eq(&'^').is_some();
+                    let name: String = std::iter::from_fn(|| letters.next_if(|next| *next != '}')).collect();
+                    out.push_str(if is_negated { r"\P{" } else { r"\p{" });
+                    out.push_str(&category_or_script(&name));
+                    out.extend(letters.next());
                 }
                 other => {
                     out.push('\\');
                     out.extend(other);
-                    // As in `\p{L}` and `\x{263A}`.
-                    if matches!(other, Some('p' | 'P' | 'x')) {
+                    // As in `\x{263A}`.
+                    if other == Some('x') {
                         out.extend(letters.next_if_eq(&'{'));
                     }
                 }
@@ -294,6 +297,12 @@ fn is_repetition(behind: impl Iterator<Item = char>) -> bool {
     })
 }
 
+/// The name of a Unicode class, so qualified that only the classes which Go knows compile.
+fn category_or_script(name: &str) -> String {
+    let is_category = regex_syntax::parse(&format!(r"\p{{gc={name}}}")).is_ok();
+    format!("{}={name}", if is_category { "gc" } else { "sc" })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -343,6 +352,10 @@ mod tests {
         for bad in ["a**", "a*??", "a{2}{3}", "a{1001}", r"\u0041", "(?x)a", "[[:foo:]]", "("] {
             assert!(problem_of_pattern(bad).is_some(), "{bad}");
         }
+        for class in [r"\p{Alphabetic}", r"\p{age=3.0}", r"\p{sc=Greek}", r"\p{L"] {
+            assert!(compiled(class).is_err(), "{class}");
+        }
+        assert!(compiled(r"^\p{Any}\P{^Greek}\P{Lu}$").unwrap().is_match("1αa"));
         assert!(compiled(r"^\Qa.\E\<\101$").unwrap().is_match("a.<A"));
     }
 }

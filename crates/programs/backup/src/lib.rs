@@ -15,7 +15,7 @@ mod database;
 mod decide;
 mod error;
 mod full;
-#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod inspect;
 mod restore;

@@ -5,7 +5,7 @@
 //! `--initial-cluster` (contract/semantics.md 8.11, 8.12). [`client_endpoints`] looks up the addresses for clients.
 
 mod clients;
-#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod registry;
 mod service;

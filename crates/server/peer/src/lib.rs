@@ -35,7 +35,7 @@ mod confirm;
 mod dial;
 mod download;
 mod families;
-#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod incoming;
 mod join;

@@ -151,7 +151,6 @@ fn text(body: &[u8]) -> String {
 }
 
 /// Parses an arbitrary response of another member.
-#[cfg(feature = "fuzzing")]
 pub(crate) fn fuzz_answer(status: StatusCode, body: &[u8]) {
     let _ = hash::judge(status, body);
     let _ = promote::judge(status, body);

@@ -25,7 +25,6 @@ use serve::{Peer, ReplyBuffer, Running, Streamed};
 
 mod answer;
 mod errors;
-#[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
 mod metadata;
 mod routes;

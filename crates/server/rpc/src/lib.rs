@@ -30,7 +30,7 @@ mod config;
 mod documents;
 pub mod errors;
 mod forward;
-#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod gateway;
 mod head;

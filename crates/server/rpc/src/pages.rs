@@ -267,14 +267,12 @@ fn header(headers: &HeaderMap, name: HeaderName) -> Cow<'_, str> {
 }
 
 /// Parses the parameters of a page.
-#[cfg(feature = "fuzzing")]
 pub(crate) fn fuzz_query(request: &Parts) {
     let _ = query_values(request, "exclude");
     let _ = health::checks_of(request.uri.path());
 }
 
 /// Parses the JSON body of a member's request.
-#[cfg(feature = "fuzzing")]
 pub(crate) fn fuzz_revision(json: &[u8]) {
     let _ = peer::checks::asked_revision(json);
 }

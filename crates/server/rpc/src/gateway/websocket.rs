@@ -98,7 +98,6 @@ fn forwarded(headers: &HeaderMap) -> HeaderMap {
 }
 
 /// Reads all messages of a client.
-#[cfg(feature = "fuzzing")]
 pub(super) async fn read_frames(bytes: &[u8], len_max: usize, share: Rc<serve::budget::Share>) {
     let mut frames = Frames::new(bytes, len_max, share, Duration::MAX);
     while let Ok(message) = frames.next().await {

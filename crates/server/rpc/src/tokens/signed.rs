@@ -67,7 +67,6 @@ impl Signer {
     }
 
     /// Signs arbitrary header and claims.
-    #[cfg(feature = "fuzzing")]
     pub(crate) fn fuzz_signed(&self, header: &[u8], claims: &[u8]) -> Option<String> {
         let mut token = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims));
         let signature = self.key.sign(token.as_bytes())?;
