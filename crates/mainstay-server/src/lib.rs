@@ -20,6 +20,25 @@
 //! A member runs on dedicated threads. It sets no allocator, catches no signal, changes no limit of the process and
 //! reads no `ETCD_*` variable. Each member has separate metrics, and it logs only to [`Config::log`].
 
+// Paths through this crate:
+//
+// - **a member whose log is lost for good** (`--replace-lost-member`): `node::replace` decides the next step and
+//   records it on disk; `mainstay_server::replace` asks the other members to carry it out. Then the member starts
+//   again as a learner, like any new member.
+// - **an empty or old directory beside a cluster with data**: `mainstay_server::founding` queries the members named
+//   in the flags, and `node::boot::founding` evaluates their answers. A restored or recovered cluster records the
+//   old member ids as removed, and tells an old member so when it connects; `mainstay_server::lookout` then stops
+//   the old member.
+// - **a member that adds itself** (`--join`): `mainstay_server::join` chooses a name and addresses, and asks a
+//   running cluster to add the member as a learner; `mainstay_server::replace` then requests its promotion. Both
+//   send their requests through `mainstay_server::others`.
+// - **keys for encryption**: `mainstay_server::storage` opens the `Disk` that the whole member shares, with the key
+//   from a `keysource::Source`; the commands use `etcdutl::data_dir` and `snapshots::keys` instead. While the
+//   member serves, `mainstay_server::encryption` checks the source, starts rotations, and provides
+//   `/mainstay/encryption`, which `status` and `doctor` read.
+// - **a full database** (`--auto-maintenance`): `mainstay_server::maintenance` calls `Defragment` and `Alarm`
+//   through a `node::Port`, as an operator would.
+
 mod backups;
 mod builder;
 mod causes;

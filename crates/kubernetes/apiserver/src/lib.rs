@@ -3,6 +3,13 @@
 //!
 //! The built-in kinds are tables in `kube_model`, which one generic engine reads. Objects are stored in the format
 //! of kube-apiserver. [`start`] serves the API with the [`Settings`] of a command line.
+//!
+//! # Paths
+//!
+//! - **an object of Kubernetes**: `apiserver::handler` → `engine::pipeline` → compare-and-put through
+//!   `kube-storage` (`docs/apiserver-inside.md`). Lists and watches come from its watch cache. `background` has the
+//!   controllers, such as garbage collection. With `--data-dir`, `mainstay::apiserver` starts a member in its own
+//!   process, and uses it as the store.
 
 mod aggregated;
 mod backend_tls;

@@ -8,6 +8,19 @@
 //! [`run`] backs up continuously, [`now`] takes one full backup, [`restore`] creates a data directory, and [`Archive`]
 //! lists the contents of a backup. [`Inspector`] answers whether it can be restored. All decisions are made in
 //! `decide`, which uses no files, sockets or clocks.
+//!
+//! # Paths
+//!
+//! - **backup**: `mainstay_server::backups`, or `mainstay backup run` → `backup::run`: a lock in the cluster, a
+//!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
+//!   `backup::restore` builds a database from a full backup and deltas, and `snapshots::NewMember` makes the
+//!   directory.
+//! - **undo**: `backup::undo` compares a database restored from the backup with the cluster, lists the differences
+//!   in a journal, and writes them by compare-and-put.
+//! - **"can I restore?"**: `backup::Inspector` lists and reads a backup target → `decide::coverage` computes the
+//!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
+//!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
+//!   which `status`, `doctor` and `fleet` read.
 
 mod age;
 mod archive;

@@ -12,6 +12,12 @@
 //! Some commands of upstream's etcdutl write to files that they should only read, or write before all checks are done.
 //! Here, read commands never write, and the other commands write only after all checks have passed
 //! (contract/deviations.tsv).
+//!
+//! # Paths
+//!
+//! - **a lost majority** (`mainstay recover`): `cli` chooses among the directories that `etcdutl::Survivor` reads;
+//!   `etcdutl::Renewal` applies the rest of the log to a copy of the database and creates a new cluster from that
+//!   copy.
 
 mod bbolt;
 mod cli;

@@ -11,6 +11,60 @@
 //! in steps that it chooses ([`stepping`]). Nothing here makes decisions about data; that is the task of
 //! `state`, `consensus` and `watch`. Nothing here speaks a network protocol; that is the task of `serve` and
 //! `rpc`.
+//!
+//! # The core
+//!
+//! `node::core::Core` passes each input to the structs that own the state, and has little state of its own. Each
+//! owner has its own file, takes what it needs as arguments, and returns effects or puts answers into the `outbox`;
+//! none of them knows `Core`.
+//!
+//! | input | files with methods of `Core` | owners |
+//! |---|---|---|
+//! | a client's write | `core` | `identity`, `proposals` |
+//! | any other call | `calls`, `read` | `identity`, `proposals`, `barrier`, `large_reads`, `leases`, `watches` |
+//! | a raft message, a completed log write | `raft` | `log_thread::Journal`, `leadership`, `apply_queue` |
+//! | a committed entry | `apply` | `state::State`, `compaction`, `membership` |
+//! | a report of the backend or reader thread | `workers` | `persist`, `compaction`, `watches` |
+//! | a leader's snapshot | `install` | all |
+//!
+//! # Paths
+//!
+//! - A put is refused before it is proposed if the disk is full, the quota is used up, or too many requests are
+//!   waiting. Permissions are checked when the put is applied. Its changes are committed to the backend later, in a
+//!   batch with others (`core/persist.rs`): 100 to 150 ms after the last write, or every 500 ms while writes keep
+//!   arriving.
+//! - Entries are applied in groups. Before each group, the leaf nodes that it needs from the key index are
+//!   prefetched into the CPU cache (`State::expect`).
+//! - The rows of a range come from a pinned `bolt` snapshot, or from memory when they are not committed yet. A
+//!   large range is listed a slice at a time (`core/large_reads.rs`), and sorted on the reader thread
+//!   (`docs/large-requests.md`).
+//! - An entry that deletes or compares many keys, or needs a row from the disk, is applied a part at a time
+//!   (`state/src/partial.rs`). The parts are written at the next revision, which stays invisible to readers until
+//!   the last part is applied. Until then, later entries wait, and nothing is committed to the backend.
+//! - A transaction or a deletion is applied first, and the rows for its reply are listed afterwards, from the state
+//!   that each operation saw (`state/src/unread.rs`). They are streamed like those of a range. Watch responses for
+//!   a large revision are built in parts (`watch/src/hub/large.rs`).
+//! - For watchers that are behind, the reader thread reads history in bounded steps.
+//! - A stream can ask to receive its events in batches, as backups do. Its watchers then fall behind on purpose,
+//!   and catch up at intervals (`watch::hub::gather`).
+//! - A linearizable read needs a quorum that confirms the leader. With three voters, the requesting follower and
+//!   the leader already form a quorum, so a follower's read needs no heartbeats.
+//! - The leader answers a keepalive immediately if a quorum has recently confirmed its leadership, and otherwise
+//!   after the read barrier.
+//! - A keepalive needs a log entry only if the lease has a checkpoint; that entry clears the checkpoint.
+//! - A follower forwards a keepalive to the leader over the peer port: `rpc::MemberClient` → `peer::Questions` →
+//!   the leader's HTTP endpoints for peers. An expired lease is revoked by a proposal of the leader.
+//! - **a lost leader**: `peer` reports refused connections, `core/silence.rs` measures how long the leader has been
+//!   silent → `core/succession.rs` lets the followers campaign one after another → `core/proposals/fate.rs`
+//!   proposes lost writes again. `core/outage.rs` refuses calls if no leader is elected (`docs/failover.md`).
+//! - **a start on damaged files**: `node::boot::repair` determines which data is lost and requests it through
+//!   `node::Donors`. `peer::RepairSource` implements that trait, and `peer::Donor` serves the data on the other
+//!   members, once they know that the caller is a member (`peer::confirm`). Repairs run only at a start: when a
+//!   running member reads damaged data, it stops, and `mainstay_server::life` starts it again.
+//! - **start**: `node::boot`: lock, WAL, db, checks of every directory invariant, then raft.
+//! - **encryption at rest**: `node::open_disk` attaches the unwrapped key ring to the disk, where `wal`, `bolt` and
+//!   `peer` find it. A rotation begins with `cipher::Keys::rotate`; `core/rotation.rs` then has the backend thread
+//!   rewrite old pages, and the log thread remove old segments. `node::boot::convert` converts a stopped member.
 
 pub mod api;
 mod backend_thread;

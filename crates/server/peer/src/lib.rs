@@ -28,6 +28,13 @@
 //!
 //! Outside of this crate: the meaning of messages (`consensus`), the membership (the core reports it),
 //! listeners and their TLS (`serve`), and the other pages of the peer port.
+//!
+//! # Paths
+//!
+//! - **between members**: core → `peer::Transport`: bounded queue → the response to the other member's GET, at a
+//!   peer listener (`mainstay-server` mounts `peer` there through `serve::Routes`). The other member's messages
+//!   arrive in the responses to `peer`'s own GETs, which `download` reads straight from the socket → core's inbox,
+//!   one batch per connection at a time.
 
 mod compat;
 mod config;

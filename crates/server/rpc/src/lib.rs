@@ -20,6 +20,27 @@
 //!
 //! Not here: listeners, TLS and HTTP (`serve`), the execution of requests (`node`, `state`), names of metrics
 //! (`telemetry`), the JSON form of messages (`proto`), raft's streams (`peer`).
+//!
+//! # Paths
+//!
+//! - **JSON**: `rpc` converts a request to a message (`proto::json`) and handles it like any other call; replies
+//!   are converted to JSON piece by piece.
+//! - **lock, election**: `rpc` makes transactions, ranges and a watch on the preceding key, with the caller's
+//!   permissions (`docs/locks.md`).
+//! - **traces, slow calls**: `rpc::trail` makes the spans of a call → the bounded queue of `telemetry::span` →
+//!   `traces` sends them in batches. `rpc::slow` logs slow calls when their reply is ready (`docs/observing.md`).
+//! - **audit**: every call is an `rpc::call::Call`, including gateway calls and streams. While the audit log is on,
+//!   each has a `Trail`, from which the thread of `rpc::audit` writes a line (`docs/audit.md`). `node::Summary`
+//!   maps simple tokens to users.
+//! - **login**: `rpc` reads the stored hash from the core (after the read barrier), compares the password on
+//!   dedicated threads (`rpc::passwords`, which remembers verified passwords), and proposes the login. Each member
+//!   that applies it stores the simple token (`core/tokens.rs`).
+//! - **a request with a token**: signed tokens are verified in `rpc` (`tokens/`), simple ones are looked up by the
+//!   core, which determines the `auth::Subject` (`core/identity.rs`). The proposal carries that subject.
+//!   Permissions are checked when the entry is applied, and for most calls also before it is proposed.
+//! - **a member's certificate** (`--certs-dir`): `config::certs_dir` expands it into the equivalent TLS flags.
+//!   `serve`'s acceptor recognises member certificates by their organization, and `core/identity.rs` treats such a
+//!   caller as root.
 #![allow(async_fn_in_trait, reason = "futures stay on their network thread; callers need no bounds on them")]
 
 mod app;

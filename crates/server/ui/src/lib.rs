@@ -13,6 +13,11 @@
 //! - `/mainstay/space`: the number and size of the keys in a range ([`Site::space`]).
 //!
 //! `assets/state.js` derives the state of the cluster from the figures. The member adds the doctor's findings.
+//!
+//! # Paths
+//!
+//! - **the web interface**: `ui::Site` provides files and metrics, and `mainstay_server::site` mounts it. Its API
+//!   calls go through `rpc`'s JSON gateway, with the permissions of the person who uses it.
 
 mod assets;
 mod busy;
