@@ -91,31 +91,17 @@ const DETERMINISTIC: [&str; 14] = [
 
 /// Modules of other crates that must be deterministic.
 const DETERMINISTIC_PARTS: [(&str, &str); 7] = [
-    ("backup", "decide"),
-    ("mainstay-client", "decide"),
-    ("mainstay-cache", "history"),
+    ("node", "core.rs"),
+    ("backup", "decide.rs"),
+    ("mainstay-client", "decide.rs"),
     ("mainstay-cache", "history.rs"),
     ("mainstay-controller", "own.rs"),
     ("mainstay-controller", "queue.rs"),
     ("mainstay-controller", "store.rs"),
 ];
 
-/// What deterministic code must not use, and why.
-const BANNED: [(&str, &str); 13] = [
-    ("std::time::Instant", "clock"),
-    ("Instant::now", "clock"),
-    ("SystemTime", "clock"),
-    ("std::thread", "thread"),
-    ("thread::spawn", "thread"),
-    ("std::net", "socket"),
-    ("std::env", "environment"),
-    ("std::fs", "files only through vfs"),
-    ("rand::", "randomness"),
-    ("getrandom", "randomness"),
-    ("HashMap", "iteration order"),
-    ("HashSet", "iteration order"),
-    ("RandomState", "randomness"),
-];
+/// With this, clippy refuses the clocks, threads, files, sockets and randomness that `clippy.toml` lists.
+const DENIAL: &str = "#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().expect("the workspace exists")
@@ -192,12 +178,22 @@ fn rust_files(dir: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// The code without comments and without everything after the first `#[cfg(test)]`, because tests are exempt.
+/// The code without comments, and without the module of tests at its end.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    text.lines()
-        .enumerate()
-        .take_while(|(_, line)| line.trim() != "#[cfg(test)]")
-        .map(|(n, line)| (n + 1, line.split("//").next().unwrap_or_default()))
+    let is_inline_module = |at: &usize| {
+        let item =
+            text[*at..].lines().find(|line| !line.is_empty() && !line.starts_with('#')).unwrap_or_default();
+        item.contains("mod ") && item.ends_with('{')
+    };
+    let end = text.match_indices("\n#[cfg(test)]").map(|(at, _)| at).find(is_inline_module);
+    let lines = text[..end.unwrap_or(text.len())].lines().enumerate();
+    lines.map(|(n, line)| (n + 1, line.split("//").next().unwrap_or_default()))
+}
+
+#[test]
+fn code_after_a_declaration_for_tests_is_read() {
+    let text = "a\n#[cfg(test)]\nmod tests;\nb // c\n#[cfg(test)]\nmod more {\nd\n}";
+    assert_eq!(code(text).last(), Some((4, "b ")));
 }
 
 /// Whether a file contains only tests.
@@ -315,28 +311,10 @@ fn transactions_are_decoded_in_one_place() {
 }
 
 #[test]
-fn core_crates_are_deterministic() {
-    let mut read = 0;
-    let whole = DETERMINISTIC.iter().map(|name| folder(name).join("src"));
+fn deterministic_code_denies_what_is_not() {
+    let whole = DETERMINISTIC.iter().map(|name| folder(name).join("src/lib.rs"));
     let parts = DETERMINISTIC_PARTS.iter().map(|(name, part)| folder(name).join("src").join(part));
-    for part in whole.chain(parts) {
-        let mut files = Vec::new();
-        match part.is_file() {
-            true => files.push(part),
-            false => rust_files(&part, &mut files),
-        }
-        for file in files {
-            if is_test(&file) {
-                continue;
-            }
-            let text = fs::read_to_string(&file).unwrap();
-            for (number, line) in code(&text) {
-                read += 1;
-                for (word, why) in BANNED {
-                    assert!(!line.contains(word), "{}:{number}: {word} ({why})", file.display());
-                }
-            }
-        }
+    for file in whole.chain(parts) {
+        assert!(fs::read_to_string(&file).unwrap().contains(DENIAL), "{} lacks {DENIAL}", file.display());
     }
-    assert!(read > 1000, "only {read} lines read: the scan has failed");
 }

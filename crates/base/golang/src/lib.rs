@@ -1,5 +1,6 @@
 //! Parses and prints values like Go's standard library. Users of etcd and Kubernetes rely on these rules in error
 //! texts and in accepted values (`1h30m`, `0x10`, `T` for true).
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod duration;
 mod files;

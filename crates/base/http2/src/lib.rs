@@ -15,6 +15,7 @@
 //!
 //! Not implemented here: the client side of HTTP/2 (but [`frame`], [`hpack`] and [`Input`] work for both sides), server
 //! push, priorities, and CONNECT.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod blocks;
 mod connection;

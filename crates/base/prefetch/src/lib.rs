@@ -4,6 +4,7 @@
 //! that handles a batch knows what it needs next, so it can overlap many loads instead of waiting for each.
 //!
 //! These functions only affect speed. On CPUs other than x86-64 they do nothing.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 /// Size of a cache line, in bytes.
 const LINE: usize = 64;

@@ -8,6 +8,7 @@
 //! the JSON form of messages as in Go's protobuf library. An entry of the raft log contains an [`Operation`], which
 //! [`EntryContent`] reads. An [`EncodedPut`] is written to the log without being decoded. `raft` converts between the
 //! log records of [`types::raft`] and their wire format.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 #![allow(missing_docs, reason = "generated code; the fields are described in contract/*.tsv")]
 
 mod decode;

@@ -2,6 +2,7 @@
 //!
 //! This crate has no I/O and no wire formats, with two exceptions: [`Revision`] has a storage encoding, which defines
 //! the sort order of revisions, and [`go_json`] writes JSON for both storage and clients.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod bucket;
 pub mod defaults;

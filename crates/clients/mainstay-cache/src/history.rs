@@ -1,5 +1,6 @@
 //! The current and earlier states of the cache, limited by age and size. This module uses no sockets and no
 //! clock: callers pass `now` as the time since any fixed moment.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
 //! Writes of a controller that its informers may not have received yet.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 use mainstay_client::{Key, Revision};
 

@@ -1,5 +1,6 @@
 //! Decides which key is processed next. This module uses no sockets and no clock: callers pass `now` as the
 //! time since any fixed moment.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 use std::{
     collections::{BTreeMap, BTreeSet},

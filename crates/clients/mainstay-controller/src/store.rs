@@ -1,4 +1,5 @@
 //! The typed copy of keys and its changes. This module uses no sockets and no clock.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 use std::{
     fmt,

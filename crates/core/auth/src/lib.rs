@@ -15,6 +15,7 @@
 //!
 //! See contract/semantics.md sections 7 and 14.6, and the auth columns of contract/grpc.tsv (upstream:
 //! server/auth/store.go, server/etcdserver/apply/auth.go).
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod access;
 mod applied;

@@ -15,6 +15,7 @@
 //!
 //! See contract/semantics.md 8, 9.10, 14.4, 14.7, 14.17, 14.18, 14.25 and 15.10 (upstream:
 //! server/etcdserver/api/membership).
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod bootstrap;
 mod conf_change;

@@ -80,6 +80,7 @@
 //! removed while votes are counted does not become leader. The driver may bind proposals to a term
 //! ([`RawNode::propose_in_term`]), and apply entries before its own write has completed ([`RawNode::apply_unstable`]).
 //! Two settings reduce the number of messages: [`Config::acknowledge_commits`] and [`Config::reader_confirms`].
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod conf_change;
 mod config;

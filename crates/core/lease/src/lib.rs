@@ -14,6 +14,7 @@
 //! lease. The lease exists until that entry is applied. Followers never expire leases.
 //!
 //! See contract/semantics.md sections 6 and 14.5 (upstream: server/lease/lessor.go).
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod config;
 mod error;

@@ -22,6 +22,7 @@
 //! and `compactions`. `row` has the format of rows.
 //!
 //! Not here: requests with their compares and limits (`state`), leases, watches, permissions, the log.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod change;
 mod compact;

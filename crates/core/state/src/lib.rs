@@ -13,6 +13,7 @@
 //!
 //! Proposals, waiting for other members and tokens are outside of this crate. So are quotas: they are checked before an
 //! entry is proposed, because the disk of one member must not affect the result of an entry.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod alarms;
 mod applied;

@@ -24,6 +24,7 @@
 //!
 //! Permissions (the caller passes the decision), reading the history, and gRPC framing are outside of this
 //! crate.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod effect;
 mod event;

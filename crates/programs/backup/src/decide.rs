@@ -1,5 +1,6 @@
 //! All decision logic of backups, without files, sockets or clocks: the names and the list of stored objects, which
 //! objects a restore needs, what can be restored, what can be removed, and when a full backup is due.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub(crate) mod catalogue;
 pub(crate) mod coverage;

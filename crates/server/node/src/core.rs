@@ -8,6 +8,8 @@
 //! contain methods of `Core`, which pass an input to the parts that it concerns: `calls` and `read` handle
 //! calls of clients, `raft` handles messages and finished writes, `apply` handles committed entries, and
 //! `install` handles a leader's snapshot. Writes of clients are proposed here.
+#![deny(clippy::iter_over_hash_type)]
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod after_flush;
 mod apply;

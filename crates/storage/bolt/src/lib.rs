@@ -25,6 +25,7 @@
 //! Intentionally missing: bbolt's freelist page (free pages are found by walking over the trees, as in etcd),
 //! changes of nested buckets (they are preserved), and several writers. This crate does not know the meaning
 //! of keys.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod branches;
 mod cache;

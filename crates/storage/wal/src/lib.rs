@@ -31,6 +31,7 @@
 //!
 //! This crate does not handle threads (the [`SegmentPreparer`] runs on a thread of the caller), clocks, retries of
 //! failed syncs, or fetching entries from other members.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod ahead;
 mod collect;

@@ -1,4 +1,9 @@
 //! The core thread. While it sleeps, a thread with only a few inputs runs the core's turn itself.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "this is the shell that reads the clock"
+)]
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},

@@ -1,6 +1,7 @@
 //! Simple tokens. They are issued to a user by an applied entry, and each member accepts them until they expire
 //! from disuse (contract/semantics.md 7.4). They are not stored on disk, so after a restart users must log in
 //! again.
+#![allow(clippy::disallowed_types, reason = "the map is only searched by key; iterating it stays denied")]
 
 use std::{
     collections::{HashMap, VecDeque},
