@@ -47,8 +47,7 @@ type server struct {
 	exited  chan struct{}
 }
 
-// start starts a server in a control group. Where none can be made, the server is told the limit,
-// and only its peak shows whether it kept to it.
+// start starts a server under the cap.
 func start(t *testing.T) *server {
 	target := harness.MustTarget(t)
 	if !target.IsMainstay() {
@@ -57,14 +56,8 @@ func start(t *testing.T) *server {
 	dir := t.TempDir()
 	tokens := "admin,admin,1,system:masters\nroot,root,4,system:masters\nguest,guest,2\neditor,editor,3\n"
 	must(t, os.WriteFile(filepath.Join(dir, "tokens"), []byte(tokens), 0o600))
-	words := []string{target.Path, "apiserver", "--data-dir=data", "--token-auth-file=tokens", "--secure-port=0"}
+	words := append(harness.WithMemoryLimit(t, memoryCap>>20), target.Path, "apiserver", "--data-dir=data", "--token-auth-file=tokens", "--secure-port=0")
 	s := &server{process: exec.Command(words[0], words[1:]...), exited: make(chan struct{})}
-	if group, err := controlGroup(t); err == nil {
-		s.process = exec.Command("sh", append([]string{"-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}, words...)...)
-	} else {
-		t.Logf("no control group: %v", err)
-		s.process.Env = append(os.Environ(), fmt.Sprint("MAINSTAY_MEMORY_LIMIT_MIB=", memoryCap>>20))
-	}
 	var log bytes.Buffer
 	s.process.Dir, s.process.Stderr = dir, &log
 	stdout, err := s.process.StdoutPipe()
@@ -93,36 +86,6 @@ func start(t *testing.T) *server {
 	}
 	s.await(t, request{user: admin, method: "GET", path: "/readyz"})
 	return s
-}
-
-// controlGroup makes a group with the cap below the group of this process, and removes it after the test.
-func controlGroup(t *testing.T) (string, error) {
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return "", err
-	}
-	root, file := "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
-	own := regexp.MustCompile(`(?m)^\d+:memory:(.*)$`).FindSubmatch(groups)
-	if own == nil {
-		root, file = "/sys/fs/cgroup", "memory.max"
-		own = regexp.MustCompile(`(?m)^0::(.*)$`).FindSubmatch(groups)
-	}
-	if own == nil {
-		return "", fmt.Errorf("this process is in no group for memory")
-	}
-	group, err := os.MkdirTemp(filepath.Join(root, string(own[1])), "mainstay-test-")
-	if err != nil {
-		return "", err
-	}
-	t.Cleanup(func() { _ = os.Remove(group) })
-	// In a real group, the kernel has made this file.
-	limit, err := os.OpenFile(filepath.Join(group, file), os.O_WRONLY, 0)
-	if err != nil {
-		return "", err
-	}
-	defer limit.Close()
-	_, err = fmt.Fprint(limit, memoryCap)
-	return group, err
 }
 
 // peak is the most resident memory that the server has had since the last call, in bytes.

@@ -89,11 +89,7 @@ func startVictim(t *testing.T, capMiB int) *victim {
 		t.Skip("skipped: etcd has no memory limit")
 	}
 	args := []string{"--auth-token-ttl=36000", "--mainstay-audit-log=" + filepath.Join(t.TempDir(), "audit.log")}
-	place, err := inCgroup(t, capMiB)
-	if err != nil {
-		t.Logf("without a cgroup, only the peak memory is checked: %v", err)
-		place = harness.Place{Command: []string{"env", fmt.Sprintf("MAINSTAY_MEMORY_LIMIT_MIB=%d", capMiB)}}
-	}
+	place := harness.Place{Command: harness.WithMemoryLimit(t, capMiB)}
 	server := harness.StartPlacedCluster(t, args, []harness.Place{place}, target).Members[0]
 	v := &victim{T: t, server: server, client: server.Client(t), capMiB: capMiB}
 	ctx, kv, auth := harness.Context(t, time.Minute), v.client.KV, v.client.Auth
