@@ -15,7 +15,7 @@ use serve::{
     exchange::End,
 };
 
-use crate::{call::Call, errors::Status, port::RangeReply, slow};
+use crate::{errors::Status, port::RangeReply, slow};
 
 /// Rows that take less memory than this are covered by the charge for the pieces of a reply.
 const ROWS_BYTES_FREE: usize = 64 << 10;
@@ -69,8 +69,7 @@ pub(crate) struct Charged<B> {
 impl<B: Body> Charged<B> {
     /// # Errors
     /// As [`RowsCharge::raise_to`].
-    pub(crate) fn new(mut body: B, call: &Call) -> Result<Charged<B>, End> {
-        let mut charge = RowsCharge::new(call);
+    pub(crate) fn new(mut body: B, mut charge: RowsCharge) -> Result<Charged<B>, End> {
         charge.raise_to(body.memory())?;
         Ok(Charged { body, charge })
     }
@@ -103,13 +102,12 @@ pub(crate) struct RowsCharge {
 }
 
 impl RowsCharge {
-    pub(crate) fn new(call: &Call) -> RowsCharge {
-        let share = Rc::clone(&call.thread.net.share);
-        RowsCharge { share, bytes: 0, hold: None, may_overdraw: call.writes, overdraft: None }
+    pub(crate) fn new(share: Rc<Share>, may_overdraw: bool) -> RowsCharge {
+        RowsCharge { share, bytes: 0, hold: None, may_overdraw, overdraft: None }
     }
 
     /// # Errors
-    /// Fails if the budget is exhausted. [`Call::end_of`] replaces that error if the call has written.
+    /// Fails if the budget is exhausted. `Call::end_of` replaces that error if the call has written.
     pub(crate) fn raise_to(&mut self, memory: usize) -> Result<(), End> {
         let bytes = memory.saturating_sub(ROWS_BYTES_FREE);
         let is_reserved = bytes <= self.bytes

@@ -30,8 +30,8 @@
 //! - **traces, slow calls**: `rpc::trail` makes the spans of a call → the bounded queue of `telemetry::span` →
 //!   `traces` sends them in batches. `rpc::slow` logs slow calls when their reply is ready (`docs/observing.md`).
 //! - **audit**: every call is an `rpc::call::Call`, including gateway calls and streams. While the audit log is on,
-//!   each has a `Trail`, from which the thread of `rpc::audit` writes a line (`docs/audit.md`). `node::Summary`
-//!   maps simple tokens to users.
+//!   each has a `Trail`, from which the thread of `rpc::audit` writes a line (`docs/audit.md`). The core
+//!   reports the user as whom it has judged the call.
 //! - **login**: `rpc` reads the stored hash from the core (after the read barrier), compares the password on
 //!   dedicated threads (`rpc::passwords`, which remembers verified passwords), and proposes the login. Each member
 //!   that applies it stores the simple token (`core/tokens.rs`).
@@ -60,6 +60,7 @@ mod member;
 mod messages;
 mod method;
 pub mod metrics;
+mod origin;
 mod page_calls;
 mod pages;
 mod passwords;
@@ -74,6 +75,7 @@ mod thread;
 mod tokens;
 mod trail;
 pub mod validate;
+mod watch_memory;
 
 #[cfg(test)]
 mod tests;

@@ -32,7 +32,6 @@ mod watch;
 
 #[cfg(test)]
 pub(crate) use watch::ANSWERS_WAITING_MAX;
-pub(crate) use watch::{ConnectionWatchers, UnreadBodies};
 
 /// Serves a call until it ends.
 pub(crate) async fn run(call: &mut Call) {
@@ -151,7 +150,9 @@ async fn streamed<Q: Message + Name + Default, P: Message>(
     let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
     let framed = match answer.map_err(|error| proposed.verdict(error))? {
         Answered::Whole(reply) => call.answer(message::append, &reply)?,
-        Answered::Streamed(body) => return Ok(Box::pin(call.send_body(Charged::new(body, call)?)).await?),
+        Answered::Streamed(body) => {
+            return Ok(Box::pin(call.send_body(Charged::new(body, call.rows_charge())?)).await?);
+        }
     };
     let Some(framed) = framed else { return Ok(()) };
     Ok(Box::pin(call.send_framed(framed)).await?)

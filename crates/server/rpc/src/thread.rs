@@ -14,7 +14,7 @@ use crate::{
     errors::Reason,
     member::MemberClient,
     metrics::{Metrics, Shard},
-    service::{ConnectionWatchers, UnreadBodies},
+    watch_memory::{ConnectionWatchers, UnreadBodies},
 };
 
 /// Maximum number of requests of locks and elections that read stored keys at the same time. The core builds their

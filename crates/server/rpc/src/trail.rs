@@ -2,7 +2,7 @@
 
 mod spans;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{cell::RefCell, sync::Arc};
 
 use node::Caller;
 use telemetry::span::Tracer;
@@ -11,6 +11,7 @@ use crate::{
     audit::{AuditLog, Record},
     errors::Code,
     method::Method,
+    origin::Origin,
     port::Summary,
 };
 
@@ -26,22 +27,6 @@ pub(crate) struct Observers<'a> {
     pub(crate) audit: Option<&'a Arc<AuditLog>>,
     pub(crate) tracer: Option<&'a Arc<Tracer>>,
     pub(crate) summary: &'a Summary,
-}
-
-/// Where a call comes from.
-pub(crate) struct Origin<'a> {
-    /// `host:port` of the client.
-    pub(crate) remote: Rc<str>,
-    /// The local address of the connection, if known.
-    pub(crate) local: &'a str,
-    /// The name in the client's certificate, even if it does not identify the user of this call.
-    pub(crate) common_name: Option<&'a str>,
-    /// Whether the call came through the JSON gateway.
-    pub(crate) gateway: bool,
-    /// The header `traceparent`.
-    pub(crate) traceparent: Option<&'a str>,
-    /// The number of open requests of the connection, including this one.
-    pub(crate) open_requests: usize,
 }
 
 impl Trail {

@@ -7,7 +7,7 @@ use proto::etcdserverpb::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{method::Method, port::Summary, trail::Origin};
+use crate::{method::Method, origin::Origin, port::Summary};
 
 fn lines(path: &Path) -> Vec<String> {
     fs::read_to_string(path).unwrap_or_default().lines().map(str::to_owned).collect()

@@ -24,8 +24,8 @@ use super::{AuditLog, request::clip};
 use crate::{
     errors::Code,
     method::{Kind, Method},
+    origin::Origin,
     port::Summary,
-    trail::Origin,
 };
 
 /// Maximum number of leases that the line of a keepalive stream lists.

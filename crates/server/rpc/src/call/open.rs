@@ -19,8 +19,9 @@ use crate::{
     messages::Messages,
     method::{Kind, Method},
     metrics::ApiVersion,
+    origin::Origin,
     thread::Thread,
-    trail::{Observers, Origin, Trail},
+    trail::{Observers, Trail},
 };
 
 /// The parsed head of a request, shared by all requests with the same head.

@@ -2,6 +2,7 @@
 
 use std::{
     pin::pin,
+    rc::Rc,
     task::{Context, Poll, Waker},
 };
 
@@ -15,7 +16,7 @@ use serve::{
 
 use super::Call;
 use crate::{
-    body::Body,
+    body::{Body, RowsCharge},
     errors::Reason,
     method::{Kind, Method},
     port::RangeReply,
@@ -32,6 +33,11 @@ const SMALL: usize = 16 << 10;
 const KEY_RANGE_RESPONSE: u8 = 0x0a;
 
 impl Call {
+    /// An empty charge for the rows of this call's reply.
+    pub(crate) fn rows_charge(&self) -> RowsCharge {
+        RowsCharge::new(Rc::clone(&self.thread.net.share), self.writes)
+    }
+
     /// Sends a reply. The client must read unary replies and snapshots within a timeout: an unread reply stays in
     /// memory, and a snapshot pins an old state of the store.
     ///

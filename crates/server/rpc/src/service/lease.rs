@@ -73,7 +73,7 @@ pub(super) async fn time_to_live(call: &mut Call) -> Result<(), End> {
     let (member, caller) = (call.thread.member.clone(), call.take_caller());
     let reply = call.exchange.wait(pin!(member.lease_time_to_live(caller, request))).await??;
     if reply.keys.len() > KEYS_AT_ONCE {
-        return Box::pin(call.send_body(Charged::new(LeaseKeys::new(reply), call)?)).await;
+        return Box::pin(call.send_body(Charged::new(LeaseKeys::new(reply), call.rows_charge())?)).await;
     }
     Box::pin(call.send(&reply)).await
 }

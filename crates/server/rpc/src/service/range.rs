@@ -5,7 +5,7 @@ use std::pin::pin;
 use proto::etcdserverpb::RangeRequest;
 
 use crate::{
-    body::{Charged, RowsCharge},
+    body::Charged,
     call::{Call, Form},
     errors::Reason,
     validate,
@@ -25,7 +25,7 @@ pub(super) async fn range(call: &mut Call) -> Result<(), End> {
     let body = call.exchange.wait(pin!(call.thread.member.port.range(caller, request))).await?;
     let Some(body) = call.answer_body(body.map_err(Reason::from)?)? else { return Ok(()) };
     // Boxed, because its state would otherwise enlarge the state of every call.
-    Box::pin(call.send_body(Charged::new(body, call)?)).await
+    Box::pin(call.send_body(Charged::new(body, call.rows_charge())?)).await
 }
 
 pub(super) async fn range_stream(call: &mut Call) -> Result<(), End> {
@@ -35,7 +35,7 @@ pub(super) async fn range_stream(call: &mut Call) -> Result<(), End> {
     let chunk_bytes = call.thread.common.limits.request_bytes_max;
     let caller = call.take_caller();
     let mut chunks = call.thread.member.port.range_stream(caller, request, chunk_bytes);
-    let mut charge = RowsCharge::new(call);
+    let mut charge = call.rows_charge();
     while let Some(mut chunk) = call.exchange.wait(pin!(chunks.next())).await?.map_err(Reason::from)? {
         charge.raise_to(chunk.memory())?;
         call.send_wrapped(chunk).await?;

@@ -22,7 +22,6 @@ use proto::etcdserverpb::{
 use tokio::sync::Notify;
 
 use self::watchers::Watchers;
-pub(crate) use self::{unread::UnreadBodies, watchers::ConnectionWatchers};
 use crate::{
     call::{Call, decode_next},
     errors::Reason,

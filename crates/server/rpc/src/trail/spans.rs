@@ -12,8 +12,7 @@ use proto::etcdserverpb::{
 };
 use telemetry::span::{Attribute, Parent, Scope, Span, SpanIds, Tracer, within};
 
-use super::Origin;
-use crate::{errors::Code, method::Method, slow::reads_only};
+use crate::{errors::Code, method::Method, origin::Origin, slow::reads_only};
 
 /// Maximum number of open spans of a stream; further ones are omitted.
 const OPEN_MAX: usize = 1024;

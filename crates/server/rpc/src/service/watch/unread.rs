@@ -4,11 +4,9 @@
 //! fast readers never wait for slow ones. Thousands of streams that are not read could fill the memory in this way.
 
 use std::{
-    cell::RefCell,
-    collections::BTreeMap,
     future::poll_fn,
     pin::pin,
-    rc::{Rc, Weak},
+    rc::Rc,
     task::{Poll, Waker},
 };
 
@@ -22,6 +20,7 @@ use crate::{
     errors::{Code, Status},
     port::WatchOutput,
     thread::Thread,
+    watch_memory::ChargedBody,
 };
 
 /// The newest queued responses are charged. The hub's limit covers those before them.
@@ -30,49 +29,12 @@ const NEWEST: usize = 16;
 const RESPONSE_BYTES: usize = 128;
 /// The hub allows every stream about this many responses, however short they are.
 const RESPONSES_MAX: usize = 128;
-/// Shorter bodies are not worth an entry in [`UnreadBodies`].
+/// Shorter bodies are not worth an entry in `UnreadBodies`.
 const SHARED_BYTES_MIN: usize = 1 << 10;
 /// The most that one stream is charged for bodies. Only large revisions have more, and they have their own limit.
 const BODIES_BYTES_MAX: usize = 16 << 20;
 /// Unread responses leave the budget divided by this to other calls.
 const RESERVE_DIVISOR: usize = 8;
-
-/// The address and the length of a body.
-type BodyId = (usize, usize);
-
-/// The bodies that blocked streams of this thread keep in memory. Each is charged once, however many streams share it.
-#[derive(Default)]
-pub(crate) struct UnreadBodies(Rc<RefCell<BTreeMap<BodyId, Weak<ChargedBody>>>>);
-
-struct ChargedBody {
-    /// Keeps the address from being reused.
-    body: Bytes,
-    hold: Hold,
-    all: Rc<RefCell<BTreeMap<BodyId, Weak<ChargedBody>>>>,
-}
-
-impl Drop for ChargedBody {
-    fn drop(&mut self) {
-        self.all.borrow_mut().remove(&id_of(&self.body));
-    }
-}
-
-fn id_of(body: &Bytes) -> BodyId {
-    (body.as_ptr().addr(), body.len())
-}
-
-impl UnreadBodies {
-    /// Charges up to `bytes_max` for a body, unless it is charged already. `None` if there is no memory.
-    fn charge(&self, thread: &Thread, body: &Bytes, bytes_max: usize) -> Option<Rc<ChargedBody>> {
-        if let Some(charged) = self.0.borrow().get(&id_of(body)).and_then(Weak::upgrade) {
-            return Some(charged);
-        }
-        let hold = reserve(thread, body.len().min(bytes_max))?;
-        let charged = Rc::new(ChargedBody { body: body.clone(), hold, all: Rc::clone(&self.0) });
-        self.0.borrow_mut().insert(id_of(body), Rc::downgrade(&charged));
-        Some(charged)
-    }
-}
 
 fn reserve(thread: &Thread, bytes: usize) -> Option<Hold> {
     let share = &thread.net.share;
@@ -132,7 +94,7 @@ impl Unread<'_> {
             if body.len() < SHARED_BYTES_MIN {
                 own_bytes += body.len();
             } else if left > 0 {
-                let body = thread.unread_bodies.charge(thread, body, left)?;
+                let body = thread.unread_bodies.charge(body, || reserve(thread, body.len().min(left)))?;
                 left = left.saturating_sub(body.hold.bytes());
                 charged.push(body);
             }

@@ -24,10 +24,6 @@ const RESERVE_DIVISOR: usize = 4;
 /// not exist.
 const UNANSWERED_BYTES_MAX: usize = 256 << 10;
 
-/// The bytes of the watchers of this thread, by the client's address.
-#[derive(Default)]
-pub(crate) struct ConnectionWatchers(RefCell<BTreeMap<Rc<str>, usize>>);
-
 /// The watchers of one stream.
 pub(super) struct Watchers<'a> {
     thread: &'a Thread,
