@@ -13,6 +13,7 @@ const MENTIONS: &[&str] = &[
     "mainstay recover apply` was interrupted",
     "mainstay recover apply` has left it",
     "mainstay member add` printed",
+    "mainstay cert user`\",",
     "mainstay apiserver\",",
     "mainstay repair\",",
     "mainstay encryption enable`",
