@@ -113,7 +113,7 @@ func both(f, g func()) {
 }
 
 func (d *driver) note(found difference, st step, a, b outcome) {
-	if rule := d.allowed.rule(st, a, b); rule != "" {
+	if rule := d.allowed.rule(d.done, st, a, b); rule != "" {
 		d.excused[rule]++
 		return
 	}

@@ -23,10 +23,10 @@ func replayable(steps []step) []step {
 
 // differs repeats steps on two new sides, and reports whether any outcome differs.
 func differs(ctx context.Context, a, b *side, steps []step, allowed allowances) bool {
-	for _, st := range steps {
+	for index, st := range steps {
 		var x, y outcome
 		both(func() { x = st.run(ctx, a) }, func() { y = st.run(ctx, b) })
-		if len(compareOutcomes(st, x, y)) > 0 && allowed.rule(st, x, y) == "" {
+		if len(compareOutcomes(st, x, y)) > 0 && allowed.rule(steps[:index], st, x, y) == "" {
 			return true
 		}
 	}
