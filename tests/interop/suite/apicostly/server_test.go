@@ -53,10 +53,11 @@ func start(t *testing.T) *server {
 	if !target.IsMainstay() {
 		t.Skip("skipped: the target is no mainstay")
 	}
+	limited := harness.WithMemoryLimit(t, memoryCap>>20)
 	dir := t.TempDir()
 	tokens := "admin,admin,1,system:masters\nroot,root,4,system:masters\nguest,guest,2\neditor,editor,3\n"
 	must(t, os.WriteFile(filepath.Join(dir, "tokens"), []byte(tokens), 0o600))
-	words := append(harness.WithMemoryLimit(t, memoryCap>>20), target.Path, "apiserver", "--data-dir=data", "--token-auth-file=tokens", "--secure-port=0")
+	words := append(limited, target.Path, "apiserver", "--data-dir=data", "--token-auth-file=tokens", "--secure-port=0")
 	s := &server{process: exec.Command(words[0], words[1:]...), exited: make(chan struct{})}
 	var log bytes.Buffer
 	s.process.Dir, s.process.Stderr = dir, &log

@@ -12,8 +12,12 @@ import (
 // WithMemoryLimit returns the words that, in front of a command line, run it in a new cgroup with
 // this limit. A server derives its budgets from the limit, and the kernel kills it beyond. Where no
 // cgroup can be made, the server is only told the limit, so the test must check its peak memory.
+//
+// Call it before the test's first TempDir, which it moves to a disk: files in a tmpfs would count
+// against the limit.
 func WithMemoryLimit(t testing.TB, mib int) []string {
 	t.Helper()
+	t.Setenv("TMPDIR", "/var/tmp")
 	group, err := newCgroup(t, mib)
 	if err != nil {
 		t.Logf("without a cgroup, only the peak memory is checked: %v", err)
