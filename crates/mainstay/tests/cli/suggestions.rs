@@ -35,6 +35,8 @@ const NO_COMMANDS: &[&str] = &[
     "mainstay keyring\"",
     "mainstay records\"",
     "mainstay wrap\"",
+    // What a member lets a KMS plugin encrypt, to check it.
+    "mainstay checks this KMS plugin",
 ];
 
 #[test]

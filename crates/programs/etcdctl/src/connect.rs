@@ -306,7 +306,7 @@ impl Context {
         if certificate == Certificate::Chosen && login.is_none() && !user.is_empty() {
             let name = golang::quote(user.split(':').next().unwrap_or_default());
             return Err(Failed::args(format!(
-                "the user {name} has no certificate in MAINSTAY_CERTS_DIR, and no password was given: use --user NAME:PASSWORD, or create one with `mainstay cert user`"
+                "the user {name} has no certificate in MAINSTAY_CERTS_DIR, and no password was given: use --user NAME:PASSWORD, or create one with `mainstay cert user NAME`"
             )));
         }
         Ok((login, None))
