@@ -89,8 +89,8 @@ fn read_login(path: &Path) -> Result<(String, String)> {
     let shown = path.display();
     let about = std::fs::metadata(path).with_context(|| format!("{shown} cannot be read"))?;
     anyhow::ensure!(about.len() <= LOGIN_BYTES_MAX, "{shown} is too large to be a user name and password");
-    let bytes = config::read_file(path).with_context(|| format!("{shown} cannot be read"))?;
-    let bytes = config::encoding::to_utf8(&bytes);
+    let bytes = usertext::read_file(path).with_context(|| format!("{shown} cannot be read"))?;
+    let bytes = usertext::encoding::to_utf8(&bytes);
     let text = std::str::from_utf8(&bytes).map_err(|_| anyhow!("{shown} is not UTF-8"))?;
     let (name, password) = text
         .trim_end_matches(['\r', '\n'])

@@ -148,7 +148,7 @@ impl Config {
         let sources = Sources {
             args: &args,
             variables: &[],
-            read: &config::read_file,
+            read: &usertext::read_file,
             default_host: &config::default_host,
         };
         match config::load(&sources) {

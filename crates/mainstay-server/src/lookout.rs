@@ -57,7 +57,7 @@ impl Lookout {
             Some(Lost(format!(
                 "this member belongs to cluster {own}, but the member at {url} answers for cluster {cluster}, {}. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {}. If this directory has the right data, stop the other cluster first",
                 reason(stranger, &view, phase)?,
-                escape::shell_word(url)
+                usertext::escape::shell_word(url)
             )))
         });
         if lost.is_none() && self.warned.get().is_none_or(|at| at.elapsed() >= REMINDER) {

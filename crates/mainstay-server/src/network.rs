@@ -158,7 +158,7 @@ fn without_backup_settings(command_line: &[String]) -> Vec<String> {
 
 /// The variables of `/debug/vars` by name.
 fn debug_vars(summary: &node::Summary, command_line: &[String]) -> Vec<(String, String)> {
-    let cmdline: Vec<String> = command_line.iter().map(|text| types::go_json::quote(text)).collect();
+    let cmdline: Vec<String> = command_line.iter().map(|text| golang::json::quote(text)).collect();
     let status = format!(
         "{{\"id\":\"{}\",\"term\":{},\"commit\":{},\"applied\":{},\"lead\":\"{}\"}}",
         summary.member_id,

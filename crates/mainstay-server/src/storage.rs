@@ -50,8 +50,15 @@ impl Storage {
         settings: &Settings,
         pause: impl Fn(Duration) -> bool,
     ) -> Result<Option<Storage>> {
-        let source = settings.encryption.as_ref().map(Source::new).transpose();
-        let source = source.map_err(anyhow::Error::msg)?.map(Arc::new);
+        let source = settings.encryption.as_ref().map(|given| {
+            Source::new(&keysource::Settings {
+                key_file: given.key_file.clone(),
+                key_command: given.key_command.clone(),
+                kms_socket: given.kms_socket.clone(),
+                timeout: given.timeout,
+            })
+        });
+        let source = source.transpose().map_err(anyhow::Error::msg)?.map(Arc::new);
         let (mut wait, mut logged) = (PAUSE_MIN, None::<Instant>);
         let disk = loop {
             let wrapper = source.clone().map(|source| KeySource::new(source));

@@ -163,7 +163,7 @@ fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
     let sources = Sources {
         args,
         variables: &variables,
-        read: &config::read_file,
+        read: &usertext::read_file,
         default_host: &config::default_host,
     };
     match config::load(&sources) {

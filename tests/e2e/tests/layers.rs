@@ -9,26 +9,12 @@ use std::{
 
 /// The folders from the lowest to the highest, with their crates. A crate may depend on earlier crates of its
 /// own folder, and on all crates of lower folders.
-const FLOORS: [(&str, &[&str]); 10] = [
+const FLOORS: [(&str, &[&str]); 12] = [
     (
         "crates/base",
-        &[
-            "types",
-            "escape",
-            "golang",
-            "yaml-writer",
-            "prefetch",
-            "os",
-            "vfs",
-            "telemetry",
-            "http2",
-            "tls",
-            "signing",
-            "proto",
-            "config",
-            "cmdline",
-        ],
+        &["types", "usertext", "golang", "os", "vfs", "telemetry", "tls", "signing", "proto", "cmdline"],
     ),
+    ("crates/net", &["http2", "serve"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
     (
@@ -42,11 +28,9 @@ const FLOORS: [(&str, &[&str]); 10] = [
             "load-client",
         ],
     ),
-    ("crates/server", &["serve", "routes", "node", "peer", "rpc", "ui", "traces"]),
-    (
-        "crates/programs",
-        &["discovery", "keysource", "snapshots", "etcdutl", "backup", "etcdctl", "doctor", "cli", "proxy"],
-    ),
+    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
+    ("crates/server", &["config", "routes", "node", "peer", "rpc", "ui", "traces"]),
+    ("crates/programs", &["etcdutl", "etcdctl", "cli", "proxy"]),
     (
         "crates/kubernetes",
         &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
@@ -57,25 +41,22 @@ const FLOORS: [(&str, &[&str]); 10] = [
 ];
 
 /// Dependencies that the folders would allow, but that are not wanted.
-const FORBIDDEN: [(&str, &str); 11] = [
+const FORBIDDEN: [(&str, &str); 9] = [
     ("lease", "mvcc"), // `lease` hands keys to `state`, `state` deletes them in `mvcc`
     ("mvcc", "lease"),
     ("consensus", "wal"), // the caller syncs
     ("watch", "bolt"),    // history comes through `mvcc`
     ("rpc", "mvcc"),
-    ("rpc", "peer"),       // the binary mounts one on the other
-    ("backup", "etcdutl"), // backups are those of any cluster, and need no member
-    ("backup", "node"),
-    ("snapshots", "node"),
+    ("rpc", "peer"), // the binary mounts one on the other
     ("snapshots", "cmdline"),
+    ("cli", "ui"),              // it would bring a whole member along
     ("mainstay-server", "cli"), // the web page has its findings from `doctor`
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
-const DETERMINISTIC: [&str; 14] = [
+const DETERMINISTIC: [&str; 13] = [
     "types",
     "golang",
-    "prefetch",
     "http2",
     "proto",
     "wal",
@@ -90,7 +71,8 @@ const DETERMINISTIC: [&str; 14] = [
 ];
 
 /// Modules of other crates that must be deterministic.
-const DETERMINISTIC_PARTS: [(&str, &str); 7] = [
+const DETERMINISTIC_PARTS: [(&str, &str); 8] = [
+    ("os", "prefetch.rs"),
     ("node", "core.rs"),
     ("backup", "decide.rs"),
     ("mainstay-client", "decide.rs"),

@@ -23,8 +23,8 @@ pub mod words;
 
 pub use command::{Action, Command, Group, Positional, Program};
 pub use completion::{Shell, Word, script, script_of_words, script_with};
-pub use config::value_of;
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};
 pub use parse::{Advice, Failure, Outcome, parse_flags};
+pub use usertext::value_of;
 pub use variables::{Notice, variable_name};

@@ -1,6 +1,6 @@
 //! Suggests names that are similar to a misspelled word.
 
-use config::spelling::is_near;
+use usertext::spelling::is_near;
 
 use crate::{Action, Command};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use config::value_of;
+use usertext::value_of;
 
 use crate::Flags;
 

@@ -4,9 +4,12 @@
 
 pub mod duration;
 mod files;
+pub mod json;
 mod number;
 mod text;
 pub mod url;
+pub mod value;
+pub mod yaml;
 
 pub use files::{io_text, join, path_error};
 pub use number::{NumberError, parse_bool, parse_signed, parse_unsigned};

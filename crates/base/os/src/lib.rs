@@ -6,5 +6,6 @@ pub mod file;
 pub mod memory;
 pub mod names;
 pub mod net;
+pub mod prefetch;
 pub mod process;
 pub mod usage;

@@ -291,7 +291,7 @@ fn json(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> 
         line.push_str(&format!(",{}:{value}", Value::from(*key)));
     }
     line.push_str("}\n");
-    escape::controls(line)
+    usertext::escape::controls(line)
 }
 
 fn console(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> String {
@@ -299,7 +299,7 @@ fn console(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) 
     let fields: Vec<String> = fields.map(|(key, value)| pair(key, value)).collect();
     let tail = if fields.is_empty() { String::new() } else { format!("\t{{{}}}", fields.join(", ")) };
     let time = local_timestamp(SystemTime::now());
-    escape::controls(format!("{time}\t{}\t{caller}\t{message}{tail}\n", level.name()))
+    usertext::escape::controls(format!("{time}\t{}\t{caller}\t{message}{tail}\n", level.name()))
 }
 
 /// Formats a field with spaces for the console format, like zap.

@@ -1,12 +1,11 @@
 //! Types that all crates share: revisions, ids, key ranges, moments and raft records.
 //!
-//! This crate has no I/O and no wire formats, with two exceptions: [`Revision`] has a storage encoding, which defines
-//! the sort order of revisions, and [`go_json`] writes JSON for both storage and clients.
+//! This crate has no I/O and no wire formats, with one exception: [`Revision`] has a storage encoding, which defines
+//! the sort order of revisions.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod bucket;
 pub mod defaults;
-pub mod go_json;
 mod id;
 mod moment;
 pub mod mutant;

@@ -1,10 +1,10 @@
 //! Entries that are written without a proposal: those of a new cluster, and those of `--force-new-cluster`.
 
 use bytes::Bytes;
+use golang::json::Object;
 use prost::Message;
 use types::{
     MemberId, Write, bucket,
-    go_json::Object,
     raft::{ConfState, Entry, EntryKind},
 };
 

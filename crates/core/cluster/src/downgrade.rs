@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use types::go_json::Object;
+use golang::json::Object;
 
 use crate::Version;
 

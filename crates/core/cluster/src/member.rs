@@ -1,8 +1,9 @@
 //! A member, its id and its JSON.
 
+use golang::json::Object;
 use serde::Deserialize;
 use sha1::{Digest, Sha1};
-use types::{ClusterId, MemberId, go_json::Object};
+use types::{ClusterId, MemberId};
 
 /// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

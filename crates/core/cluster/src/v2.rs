@@ -6,9 +6,9 @@ mod tree;
 
 use std::collections::BTreeMap;
 
+use golang::json::{Object, quote};
 pub use request::{V2Metadata, V2Request};
 pub use tree::V2Tree;
-use types::go_json::{Object, quote};
 
 use crate::Cluster;
 

@@ -83,7 +83,7 @@ impl State {
         if next.len() > 1 {
             self.store.expect(next.iter().filter_map(|entry| proto::likely_key(&entry.data)));
         }
-        later.iter().take(EXPECTED_KEYS_MAX).for_each(|entry| prefetch::value(&*entry.data));
+        later.iter().take(EXPECTED_KEYS_MAX).for_each(|entry| os::prefetch::value(&*entry.data));
         next.len()
     }
 

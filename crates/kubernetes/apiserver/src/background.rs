@@ -34,7 +34,8 @@ use self::{
     places::{BUSY, HEARTBEATS},
     rules::Rules,
 };
-use crate::{catalog::Resource, cluster::read, engine::Engine};
+use crate::{cluster::read, engine::Engine};
+use kube_model::catalog::Resource;
 
 /// The pause between attempts to create the system objects.
 const PAUSE: Duration = Duration::from_secs(1);

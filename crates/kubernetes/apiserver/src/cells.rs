@@ -13,7 +13,7 @@ mod workloads;
 
 use serde_json::{Value, json};
 
-use crate::{clock::Moment, object, selector};
+use kube_model::{clock::Moment, object, selector};
 
 const NONE: &str = "<none>";
 
@@ -152,7 +152,7 @@ fn has_condition(object: &Value, kind: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tables;
+    use kube_model::tables;
 
     #[test]
     fn every_template_has_its_functions() {

@@ -5,7 +5,7 @@ pub(crate) mod remotes;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use crate::catalog::{Catalog, Encoding, Group, Resource, Subresource, Version, api_version};
+use kube_model::catalog::{Catalog, Encoding, Group, Resource, Subresource, Version, api_version};
 
 /// `/api`. `address` is this server's address.
 pub(crate) fn core_versions(address: &str) -> Value {

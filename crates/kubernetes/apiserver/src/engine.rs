@@ -47,11 +47,10 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use self::options::WriteOptions;
-use crate::{
+use crate::{cluster::converters, memory::RequestMemory};
+use kube_model::{
     catalog::{Encoding, Resource},
-    cluster::converters,
     codec::{self, Validation},
-    memory::RequestMemory,
     query::Query,
     request::Target,
     status::{Named, Result, Status},

@@ -23,9 +23,9 @@ use self::{
 use crate::{
     metrics::{Metrics, flows::Executing},
     settings::Settings,
-    status::{Details, Result, Status},
     workers::Lane,
 };
+use kube_model::status::{Details, Result, Status};
 
 const HEADERS: [HeaderName; 2] = [
     HeaderName::from_static("x-kubernetes-pf-flowschema-uid"),

@@ -39,7 +39,6 @@ use self::{
     weight::Weighed,
 };
 use crate::{
-    catalog::{Catalog, Encoding, Resource, Schema},
     engine::{Engine, await_history, is_long_running, is_passed_on},
     flow_control::{Class, Seat},
     health,
@@ -47,11 +46,14 @@ use crate::{
     media::{self, Offer, View},
     memory::{RequestMemory, Stage},
     metrics::{Labels, Measured, Metrics},
+    workers::Lane,
+};
+use kube_model::{
+    catalog::{Catalog, Encoding, Resource, Schema},
     query::Query,
     random,
     request::{Target, Verb},
     status::{Result, Status},
-    workers::Lane,
 };
 
 /// The longest wait of a request for memory.

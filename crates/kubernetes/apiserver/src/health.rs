@@ -6,7 +6,8 @@ use golang::quote;
 use http::StatusCode;
 use serve::Answer;
 
-use crate::{engine::Engine, query::Query};
+use crate::engine::Engine;
+use kube_model::query::Query;
 
 /// How long log output may block.
 const LOG_PATIENCE: Duration = Duration::from_secs(120);

@@ -4,10 +4,8 @@ use kube_access::MASTERS;
 use kube_model::user::User;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{
-    settings::Settings,
-    status::{Result, Status},
-};
+use crate::settings::Settings;
+use kube_model::status::{Result, Status};
 
 /// `None` stands for no limit.
 #[derive(Debug)]

@@ -44,18 +44,12 @@ mod testing;
 mod view;
 mod workers;
 
-use kube_model::{
-    catalog, clock, codec, conversion, jsonpath, object, openapi, protobuf, query, random, request, selector,
-    status, tables, types, version, yaml,
-};
-use kube_validation::{definitions, kinds};
-
+pub use kube_model::version::KUBERNETES_VERSION;
 pub use server::{ApiServer, StartError, start};
 pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings};
-pub use version::KUBERNETES_VERSION;
 
 /// Reads the tables of the built-in kinds. [`start`] does this, too. To start faster, a program can call this on another
 /// thread while it does other work.
 pub fn read_tables() {
-    std::sync::LazyLock::force(&types::TYPES);
+    std::sync::LazyLock::force(&kube_model::types::TYPES);
 }

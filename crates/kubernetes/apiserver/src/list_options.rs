@@ -5,7 +5,7 @@ use golang::quote;
 use kube_storage::At;
 use serde_json::{Value, json};
 
-use crate::{
+use kube_model::{
     query::Query,
     status::{Cause, Named, Result, Status},
 };

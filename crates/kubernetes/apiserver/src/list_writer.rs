@@ -7,15 +7,18 @@ use kube_storage::Entry;
 use serde_json::{Value, json};
 
 use crate::{
-    catalog::{Resource, Schema},
-    codec::{self, envelope_head},
     flow_control::{GROUP, SCHEMAS},
     media::{Form, Media, View},
+    view,
+};
+use kube_model::{
+    catalog::{Resource, Schema},
+    codec::{self, envelope_head},
     object::number,
     protobuf::{encode, put_bytes, put_varint},
     status::{Result, Status},
     types::{TYPES, TypeId},
-    view, yaml,
+    yaml,
 };
 
 /// A new piece of the reply is started when the current one reaches this size, in bytes.
@@ -198,7 +201,7 @@ mod tests {
     use kube_storage::Revision;
 
     use super::*;
-    use crate::catalog::Catalog;
+    use kube_model::catalog::Catalog;
 
     #[test]
     fn lists_in_pieces_equal_whole_lists() {

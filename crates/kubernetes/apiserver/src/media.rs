@@ -3,7 +3,7 @@
 use golang::quote;
 use http::{HeaderMap, header};
 
-use crate::{
+use kube_model::{
     query::Query,
     status::{Result, Status},
 };

@@ -19,7 +19,7 @@ use self::family::{
     Family,
     Kind::{Counter, Gauge, Histogram},
 };
-use crate::catalog::{Catalog, Encoding, Resource};
+use kube_model::catalog::{Catalog, Encoding, Resource};
 
 /// Buckets, in seconds or bytes.
 const REQUEST_TIMES: &[f64] = &[

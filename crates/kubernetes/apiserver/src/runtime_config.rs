@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use golang::parse_bool;
 
-use crate::catalog::{Catalog, Resource};
+use kube_model::catalog::{Catalog, Resource};
 
 /// Whether APIs are on, by keys such as `api/all`, `batch/v1` and `batch/v1/jobs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -28,7 +28,6 @@ use tokio::{sync::oneshot, task::spawn_blocking};
 use crate::{
     backend_tls::BackendTls,
     background,
-    catalog::Catalog,
     encryption::Encryption,
     engine::{Engine, index_pods},
     handler, memory,
@@ -36,6 +35,7 @@ use crate::{
     registry::Registry,
     settings::{Issuers, Settings, why_ignored},
 };
+use kube_model::catalog::Catalog;
 
 /// The directory in which kube-apiserver keeps generated certificates.
 const CERT_DIR: &str = "/var/run/kubernetes";

@@ -28,8 +28,8 @@ use self::{
 use crate::{
     ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
-    tables::rows,
 };
+use kube_model::tables::rows;
 
 const FLAGS: &str = include_str!("../data/flags.tsv");
 

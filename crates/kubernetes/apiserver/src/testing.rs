@@ -6,13 +6,13 @@ use kube_storage::{Options, Store};
 
 use crate::{
     background,
-    catalog::Catalog,
     encryption::Encryption,
     engine::Engine,
     metrics::Metrics,
     registry::Registry,
     settings::{Command, Program, Settings},
 };
+use kube_model::catalog::Catalog;
 
 /// The engine of `kube-apiserver` with these flags, once its system objects exist.
 pub(crate) async fn engine(flags: &[&str]) -> Arc<Engine> {

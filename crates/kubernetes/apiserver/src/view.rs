@@ -3,11 +3,13 @@
 use serde_json::{Value, json};
 
 use crate::{
-    catalog::{Column, Resource, Schema},
     cells,
+    media::{Form, Include, View},
+};
+use kube_model::{
+    catalog::{Column, Resource, Schema},
     clock::Moment,
     jsonpath,
-    media::{Form, Include, View},
 };
 
 /// Converts an object to the form that the client requests.
@@ -101,7 +103,7 @@ fn cell(resource: &Resource, column: &Column, object: &Value, now: Moment) -> Va
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
+    use kube_model::{
         catalog::Catalog,
         object::{at, text},
     };

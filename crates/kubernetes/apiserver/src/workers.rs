@@ -16,10 +16,8 @@ use tokio::{
     sync::{RwLock, Semaphore, oneshot},
 };
 
-use crate::{
-    memory::{Memory, Trees},
-    status::{Result, Status},
-};
+use crate::memory::{Memory, Trees};
+use kube_model::status::{Result, Status};
 
 /// Number of jobs that compute concurrently, per CPU. With more than one, a short job rarely waits for long jobs.
 const TURNS_PER_PROCESSOR: usize = 2;

@@ -15,10 +15,7 @@ pub(crate) use self::{
     deep::LIBRARY_DEPTH_MAX,
     tokens::{Token, Tokens},
 };
-use crate::{
-    go,
-    object::{DEPTH_MAX, PATH_MAX, STORED_DEPTH_MAX, check_paths_at},
-};
+use crate::object::{DEPTH_MAX, PATH_MAX, STORED_DEPTH_MAX, check_paths_at};
 
 /// Maximum number of duplicate and unknown fields that are reported.
 const PROBLEMS_MAX: usize = 100;
@@ -155,7 +152,7 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
         other if other.starts_with("control character") => "in string literal",
         _ => return text,
     };
-    format!("invalid character {} {place}", go::quoted_char(found))
+    format!("invalid character {} {place}", golang::value::quoted_char(found))
 }
 
 #[derive(Clone, Default)]

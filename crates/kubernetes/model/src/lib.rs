@@ -14,7 +14,6 @@ pub mod custom;
 pub mod defaults;
 pub mod fields;
 pub mod footprint;
-pub mod go;
 pub mod json;
 pub mod jsonpath;
 mod lookup;

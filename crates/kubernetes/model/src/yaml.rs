@@ -37,7 +37,7 @@ fn parse(bytes: &[u8], reports_merged: bool) -> Result<Read, String> {
 
 /// Writes a value in block style.
 pub fn write(value: &Value) -> String {
-    yaml_writer::write(value, yaml_writer::Style::Kubernetes)
+    golang::yaml::write(value, golang::yaml::Style::Kubernetes)
 }
 
 #[cfg(test)]

@@ -56,9 +56,9 @@ async fn show(plan: &Plan) -> Result<()> {
     wait_for_leader(&client).await?;
     say(format_args!("{} members serve {}", plan.members, cluster.urls().join(" ")))?;
     say(format_args!("\nexport ETCDCTL_ENDPOINTS={}", cluster.urls().join(",")))?;
-    say(format_args!("export ETCDCTL_CACERT={}", escape::shell_path(&certificates.authority)))?;
-    say(format_args!("export ETCDCTL_CERT={}", escape::shell_path(&certificates.certificate)))?;
-    say(format_args!("export ETCDCTL_KEY={}\n", escape::shell_path(&certificates.key)))?;
+    say(format_args!("export ETCDCTL_CACERT={}", usertext::escape::shell_path(&certificates.authority)))?;
+    say(format_args!("export ETCDCTL_CERT={}", usertext::escape::shell_path(&certificates.certificate)))?;
+    say(format_args!("export ETCDCTL_KEY={}\n", usertext::escape::shell_path(&certificates.key)))?;
     say(format_args!("see them at {}", cluster.pages().join(" ")))?;
     say(format_args!("then try `mainstay status` or etcdctl; Ctrl-C stops everything"))?;
 

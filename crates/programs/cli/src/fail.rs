@@ -58,7 +58,7 @@ impl Failed {
     /// The text for standard error.
     pub(crate) fn text(&self) -> String {
         // The text may come from a server.
-        escape::controls(match (self.what.as_str(), self.next.as_str()) {
+        usertext::escape::controls(match (self.what.as_str(), self.next.as_str()) {
             ("", _) => String::new(),
             (what, "") => format!("Error: {what}\n"),
             (what, next) => format!("Error: {what}\nTry:   {next}\n"),

@@ -72,9 +72,9 @@ pub(crate) fn rows(format: Format, heads: &[&str], rows: Vec<Row>) -> Done {
             let all = rows.into_iter().map(|row| Value::Object(row.fields)).collect();
             document(&Value::Array(all))
         }
-        Format::Yaml => yaml_writer::write(
+        Format::Yaml => golang::yaml::write(
             &rows.into_iter().map(|row| Value::Object(row.fields)).collect(),
-            yaml_writer::Style::Commands,
+            golang::yaml::Style::Commands,
         ),
         Format::Jsonl | Format::Name => rows.iter().map(|row| line(format, row)).collect(),
     };
@@ -100,7 +100,7 @@ pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
         Format::Json => say(document(&Value::Object(row.fields))),
         Format::Yaml => say(format!(
             "---\n{}",
-            yaml_writer::write(&Value::Object(row.fields), yaml_writer::Style::Commands)
+            golang::yaml::write(&Value::Object(row.fields), golang::yaml::Style::Commands)
         )),
         Format::Jsonl | Format::Name => say(line(format, &row)),
     }
@@ -109,18 +109,18 @@ pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
 fn line(format: Format, row: &Row) -> String {
     match format {
         Format::Name => format!("{}\n", row.cells.first().map_or("", String::as_str)),
-        _ => escape::controls(format!("{}\n", Value::Object(row.fields.clone()))),
+        _ => usertext::escape::controls(format!("{}\n", Value::Object(row.fields.clone()))),
     }
 }
 
 /// An indented JSON document.
 pub(crate) fn document(value: &Value) -> String {
-    escape::controls(format!("{value:#}\n"))
+    usertext::escape::controls(format!("{value:#}\n"))
 }
 
 /// An argument as one word of a command that the user may paste into a shell.
 pub(crate) fn quoted(word: &str) -> String {
-    escape::shell_word(&words::to_bytes(word)).into_owned()
+    usertext::escape::shell_word(&words::to_bytes(word)).into_owned()
 }
 
 /// Writes to standard output.

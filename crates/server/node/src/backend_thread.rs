@@ -152,7 +152,7 @@ impl BackendThread {
         let (mut ops, mut deletes, mut deleting_since) = (list.drain(..), Deletes::default(), None);
         while let Some(op) = ops.next() {
             if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
-                prefetch::value(&*later.key);
+                os::prefetch::value(&*later.key);
             }
             if op.value.is_none() {
                 deletes.count += 1;

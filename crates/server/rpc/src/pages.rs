@@ -4,6 +4,7 @@ use std::{borrow::Cow, io::Write, rc::Rc, sync::atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
+use golang::json::quote;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode,
     header::{
@@ -14,7 +15,6 @@ use http::{
 };
 use routes::{Port, Program, Route};
 use serve::{Answer, Peer, RequestBody, Upgrade, whole};
-use types::go_json::quote;
 
 use self::guard::Extent;
 use crate::{

@@ -15,11 +15,6 @@ use http::{
     },
 };
 
-/// The style sheet, for other pages that should look the same.
-pub const STYLE: &str = include_str!("../assets/style.css");
-/// The icon, in SVG.
-pub const ICON: &str = include_str!("../assets/icon.svg");
-
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const TABLE: &str = "text/tab-separated-values; charset=utf-8";
 

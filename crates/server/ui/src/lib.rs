@@ -29,7 +29,6 @@ mod history;
 mod site;
 mod sketch;
 
-pub use assets::{ICON, STYLE};
 pub use busy::{MethodTotals, Sample};
 pub use cluster::{Asked, Others, Seen};
 pub use events::Event;

@@ -57,7 +57,7 @@ impl Snapshot {
             }
         }
         for (leaf, index) in (0..GROUP_KEYS_MAX).filter_map(|position| group.place(position)) {
-            prefetch::line(leaf.leaf_entry(index).key.as_ptr());
+            os::prefetch::line(leaf.leaf_entry(index).key.as_ptr());
         }
         Ok(group)
     }
@@ -72,7 +72,7 @@ impl Group {
         let value = leaf.value_near(key, Some(index))?;
         // The next value is prefetched while the caller copies this one.
         if let Some((leaf, index)) = self.place(position + 1) {
-            prefetch::value(leaf.leaf_entry(index).value);
+            os::prefetch::value(leaf.leaf_entry(index).value);
         }
         Some(value)
     }

@@ -329,7 +329,7 @@ impl Page {
     /// Prefetches an element into the CPU cache.
     #[inline]
     pub(crate) fn prefetch_element(&self, index: usize) {
-        prefetch::line(self.bytes.as_ptr().wrapping_add(element_at(index)));
+        os::prefetch::line(self.bytes.as_ptr().wrapping_add(element_at(index)));
     }
 
     /// The value of `key` in a leaf; `None` if it is missing or a bucket. Looks first at the position of a

@@ -244,7 +244,7 @@ impl Wal {
         }
         for (position, entry) in entries.iter().enumerate() {
             if let Some(later) = entries.get(position + 2) {
-                prefetch::value(&*later.data);
+                os::prefetch::value(&*later.data);
             }
             let start = self.encoder.content(self.end, RecordKind::Entry, [&entry_head(entry), &entry.data]);
             self.name_record(start, RecordKind::Entry, (entry.index, entry.term));

@@ -180,13 +180,13 @@ impl OlderSlots {
 
     /// Prefetches the data that [`OlderSlots::prefetch_end`] reads into the CPU cache.
     pub(super) fn prefetch(&self, slot: u32) {
-        prefetch::value(&self.slots[slot as usize]);
+        os::prefetch::value(&self.slots[slot as usize]);
     }
 
     /// Prefetches the memory where the next change in `slot` will be stored.
     pub(super) fn prefetch_end(&self, slot: u32) {
         if let Some(last) = self.older(slot).past.back() {
-            prefetch::line(std::ptr::from_ref(last).wrapping_add(1));
+            os::prefetch::line(std::ptr::from_ref(last).wrapping_add(1));
         }
     }
 

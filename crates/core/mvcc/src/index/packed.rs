@@ -168,8 +168,8 @@ impl Packed {
 
     /// Prefetches the data that [`Packed::prefetch_entries`] reads into the CPU cache.
     pub(super) fn prefetch_slots(&self) {
-        prefetch::value(&*self.prefix);
-        prefetch::value(&*self.slots);
+        os::prefetch::value(&*self.prefix);
+        os::prefetch::value(&*self.slots);
     }
 
     /// Prefetches the entries that a search for `key` would compare, or that inserting it would move. Returns the
@@ -178,7 +178,7 @@ impl Packed {
         let Some(suffix) = key.get(self.prefix.len()..) else { return 0..0 };
         let candidates = self.beginning_with(beginning(suffix));
         let end = if candidates.is_empty() { self.data.len() } else { self.end(candidates.end - 1) };
-        prefetch::value(&self.data[self.start(candidates.start)..end]);
+        os::prefetch::value(&self.data[self.start(candidates.start)..end]);
         candidates
     }
 

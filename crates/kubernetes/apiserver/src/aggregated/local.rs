@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{catalog::Catalog, tables::rows};
+use kube_model::{catalog::Catalog, tables::rows};
 
 pub(crate) const GROUP: &str = "apiregistration.k8s.io";
 pub(crate) const PLURAL: &str = "apiservices";

@@ -12,9 +12,9 @@ use super::{
     cleaning,
     system::{self, itself},
 };
-use crate::{
+use crate::engine::{Call, Engine};
+use kube_model::{
     catalog::Resource,
-    engine::{Call, Engine},
     query::Query,
     status::{Result, Status},
 };

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use telemetry::log;
 
 use super::{cleaning, system};
-use crate::{
-    engine::Engine,
+use crate::engine::Engine;
+use kube_model::{
     request::{Target, Verb},
     status::{Result, Status},
 };

@@ -8,14 +8,17 @@ use telemetry::log;
 use tokio::sync::watch;
 
 use crate::{
-    catalog::{Catalog, Resource},
     cluster::{read, unreadable},
-    codec, definitions,
     engine::Engine,
     followed::report,
-    object::text,
     registry::UnreadableApis,
 };
+use kube_model::{
+    catalog::{Catalog, Resource},
+    codec,
+    object::text,
+};
+use kube_validation::definitions;
 
 pub(super) const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
 pub(super) const SERVICES: (&str, &str) = ("apiregistration.k8s.io", "apiservices");

@@ -11,16 +11,19 @@ use super::{
     summaries,
     system::{self, itself},
 };
-use crate::{
+use crate::engine::{self, Call, Deletion, Engine, PatchKind};
+use kube_model::{
     catalog::{Catalog, Encoding, Resource},
     clock::Moment,
-    codec, definitions,
-    engine::{self, Call, Deletion, Engine, PatchKind},
-    kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
+    codec,
     object::{is_deleting, meta},
     query::Query,
     request::{Target, Verb},
     status::{Result, Status},
+};
+use kube_validation::{
+    definitions,
+    kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
 };
 
 /// Minimum time between the deletion of a namespace and its removal, in seconds. Until then, a server that

@@ -23,10 +23,10 @@ use super::{
     places::{BUSY, KeyResolver, ObjectRef},
     protection, quotas,
 };
-use crate::{
+use crate::engine::{Engine, FOREGROUND, ORPHAN};
+use kube_model::{
     catalog::{Resource, Schema},
     codec,
-    engine::{Engine, FOREGROUND, ORPHAN},
     object::{is_deleting, meta},
     status::{Result, Status},
 };

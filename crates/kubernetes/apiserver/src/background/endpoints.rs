@@ -10,10 +10,9 @@ use telemetry::log;
 use tokio::time::timeout;
 
 use super::{cleaning, system};
-use crate::{
+use crate::{engine::Engine, media::Media};
+use kube_model::{
     codec,
-    engine::Engine,
-    media::Media,
     object::{at, name},
     request::{Target, Verb},
     status::{Result, Status},

@@ -15,6 +15,8 @@ use super::{all, cleaning, system};
 use crate::{
     engine::{Call, Engine, PatchKind, patch},
     flow_control::{AUTO_UPDATE, GROUP, LEVELS, SCHEMAS, defaults},
+};
+use kube_model::{
     query::Query,
     request::{Target, Verb},
     status::{Result, Status},

@@ -11,10 +11,10 @@ use super::{
     places::ObjectRef,
     system::itself,
 };
-use crate::{
+use crate::engine::{Call, Deletion, Engine, FOREGROUND, ORPHAN};
+use kube_model::{
     catalog::split_api_version,
     codec,
-    engine::{Call, Deletion, Engine, FOREGROUND, ORPHAN},
     object::{is_deleting, meta},
     query::Query,
     request::{Target, Verb},

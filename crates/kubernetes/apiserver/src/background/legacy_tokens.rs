@@ -9,10 +9,8 @@ use serde_json::json;
 use telemetry::log;
 
 use super::cleaning;
-use crate::{
-    engine::Engine,
-    request::{Target, Verb},
-};
+use crate::engine::Engine;
+use kube_model::request::{Target, Verb};
 
 /// Limits the retry rate: if a secret cannot be written, every use of its token triggers a retry.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::object::meta;
+use kube_model::object::meta;
 
 /// Objects are identified by key, and owners by UID.
 #[derive(Debug, Default)]

@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use crate::{
-    catalog::{Catalog, Encoding, Resource},
-    engine::Engine,
-};
+use crate::engine::Engine;
+use kube_model::catalog::{Catalog, Encoding, Resource};
 
 /// The store paths that get most of the writes in a large cluster, and that few tasks need to follow. Nodes are stored
 /// under `minions`.

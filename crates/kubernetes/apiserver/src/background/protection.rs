@@ -8,7 +8,8 @@ use kube_model::{
 use serde_json::Value;
 
 use super::{controllers::Next, garbage, places::ObjectRef, summaries};
-use crate::{engine::Engine, object::is_deleting, status::Result};
+use crate::engine::Engine;
+use kube_model::{object::is_deleting, status::Result};
 
 /// The finalizer that protects an object of this resource while it is in use.
 pub(super) fn finalizer_of(place: &ObjectRef) -> Option<&'static str> {

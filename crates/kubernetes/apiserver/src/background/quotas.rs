@@ -4,8 +4,8 @@ use kube_access::quota::hard;
 use serde_json::{Map, Value, json};
 
 use super::{all, cleaning, system::itself};
-use crate::{
-    engine::{Call, Engine},
+use crate::engine::{Call, Engine};
+use kube_model::{
     object::{at, name},
     query::Query,
     request::{Target, Verb},

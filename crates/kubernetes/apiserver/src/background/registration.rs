@@ -11,8 +11,8 @@ use super::{cleaning, system};
 use crate::{
     aggregated::local::{self, GROUP, MANAGED, PLURAL},
     engine::{Deletion, Engine},
-    status::{Result, Status},
 };
+use kube_model::status::{Result, Status};
 
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_secs(5);

@@ -11,13 +11,13 @@ use tokio::sync::watch;
 
 use super::{apis, flows, places::BUSY};
 use crate::{
-    catalog::Resource,
     cluster::read,
     encryption::Recoveries,
     engine::Engine,
     flow_control::{self, LEVELS, SCHEMAS},
     followed::Followed,
 };
+use kube_model::catalog::Resource;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
@@ -187,7 +187,7 @@ impl<'e> Rules<'e> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Catalog;
+    use kube_model::catalog::Catalog;
 
     #[test]
     fn all_rules_are_built_in_resources() {

@@ -12,11 +12,13 @@ use tokio::task::{JoinSet, yield_now};
 use super::cleaning;
 use crate::{
     aggregated::local,
+    engine::{self, Call, Engine},
+    flow_control,
+};
+use kube_model::{
     catalog::Resource,
     clock::Moment,
     codec::Body,
-    engine::{self, Call, Engine},
-    flow_control,
     object::{kind_of, list, meta},
     query::Query,
     request::{Target, Verb},

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Function, NONE, age, condition, duration, has_condition, joined, shown};
-use crate::object::{at, is_deleting, list, number, text};
+use kube_model::object::{at, is_deleting, list, number, text};
 
 /// Annotations that mark the default storage class.
 const DEFAULT_CLASS: [&str; 2] =

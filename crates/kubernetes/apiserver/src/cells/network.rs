@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Function, NONE, joined, shown};
-use crate::object::{at, list, number, text};
+use kube_model::object::{at, list, number, text};
 
 /// Maximum number of endpoints that are shown. The rest are only counted.
 const SHOWN_MAX: usize = 3;

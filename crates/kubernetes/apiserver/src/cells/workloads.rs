@@ -7,7 +7,7 @@ use kube_model::{
 use serde_json::{Value, json};
 
 use super::{Function, NONE, age, condition, duration, has_condition};
-use crate::{
+use kube_model::{
     clock::Moment,
     object::{at, is_deleting, list, number, text},
 };

@@ -17,7 +17,7 @@ use kube_storage::{Object, raw};
 use serde_json::{Value, json};
 
 use super::ClusterView;
-use crate::{
+use kube_model::{
     catalog::{Catalog, Resource, Schema, api_version},
     codec,
     conversion::convert,
@@ -263,7 +263,7 @@ mod tests {
                     "conversion": {"strategy": strategy, "webhook": {"clientConfig": {"url": "https://127.0.0.1:1"}}}},
                 "status": {"conditions": [{"type": "Established", "status": "True"}]},
             });
-            crate::definitions::resources(&definition).unwrap()
+            kube_validation::definitions::resources(&definition).unwrap()
         };
         let catalog = Catalog::with(&Catalog::built_in(), resources("v1", "None"));
         assert!(is_current(&catalog, &resources("v1", "None")[0]));

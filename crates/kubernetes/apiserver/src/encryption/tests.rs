@@ -2,7 +2,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use kube_model::codec::is_sealed;
 
 use super::*;
-use crate::catalog::{self, Cipher as _};
+use kube_model::catalog::{self, Cipher as _};
 
 fn config(providers: &str) -> Result<Encryption, String> {
     let text = format!(

@@ -5,7 +5,7 @@ use kube_model::{
     catalog::{Schema, split_api_version},
     codec::{BodyKind, Validation},
     fields::FieldManager,
-    go, json,
+    json,
     object::meta,
     status::{Result, Status},
     typed::Source,
@@ -43,7 +43,7 @@ pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
         config @ Value::Object(_) => Ok(config),
         other => Err(Status::bad_request(format!(
             "error decoding patch: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
-            go::json_type(&other)
+            golang::value::json_type(&other)
         ))),
     }
 }

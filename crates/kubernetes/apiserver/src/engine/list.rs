@@ -7,10 +7,12 @@ use serde_json::{Value, json};
 
 use super::{Call, Engine};
 use crate::{
-    catalog::Resource,
     cluster::{ClusterView, converters},
     list_options::{ListOptions, Token, state_of},
     memory::RequestMemory,
+};
+use kube_model::{
+    catalog::Resource,
     selector::Selector,
     status::{Result, Status},
 };

@@ -4,7 +4,7 @@ use http::HeaderMap;
 use kube_model::{
     catalog::{Resource, Schema},
     codec::{self, BodyKind},
-    footprint, go, json,
+    footprint, json,
     object::{api_version_of, kind_of, set_type},
     patches::{OPERATIONS_MAX, json_patch, merge_patch, strategic_patch},
     status::{Cause, Named, Result, Status},
@@ -104,7 +104,10 @@ fn is_of_other_kind(call: &Call<'_>, config: &Value) -> bool {
 fn read(kind: PatchKind, bytes: &[u8]) -> Result<Patch> {
     let undecodable = |why: String| Status::bad_request(format!("error decoding patch: {why}"));
     let other_type = |value: &Value, name: &str| {
-        undecodable(format!("json: cannot unmarshal {} into Go value of type {name}", go::json_type(value)))
+        undecodable(format!(
+            "json: cannot unmarshal {} into Go value of type {name}",
+            golang::value::json_type(value)
+        ))
     };
     let read = json::read(bytes).map_err(|why| Status::bad_request(format!("invalid JSON patch: {why}")))?;
     let (mut change, mut problems) = (read.value, read.duplicates);
@@ -164,11 +167,18 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
         _ => merge_patch(&mut object, &patch.change),
     }
     let unusable = |why: String| {
-        let shown = if source == Source::Tree { go::plain(&patch.change) } else { patch.change.to_string() };
+        let shown = if source == Source::Tree {
+            golang::value::plain(&patch.change)
+        } else {
+            patch.change.to_string()
+        };
         Status::invalid(NO_KIND, "", vec![Cause::invalid("patch", &shown.into(), &why)])
     };
     if !object.is_object() {
-        return Err(unusable(format!("the result is a JSON {}, and not an object", go::json_type(&object))));
+        return Err(unusable(format!(
+            "the result is a JSON {}, and not an object",
+            golang::value::json_type(&object)
+        )));
     }
     if matches!(kind.schema, Schema::BuiltIn(_)) {
         if api_version_of(&object).is_empty() {

@@ -17,11 +17,13 @@ use super::{
     list::{narrow, next_batch, only_name, selector},
 };
 use crate::{
-    catalog::Resource,
     cluster::converters,
     list_options::{WatchOptions, selector_bytes},
     media::Form,
     memory::{Access, Account, Hold, RequestMemory, Stage},
+};
+use kube_model::{
+    catalog::Resource,
     query::Query,
     random,
     status::{Result, Status},

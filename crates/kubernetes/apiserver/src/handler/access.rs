@@ -12,7 +12,8 @@ use kube_access::{
 use kube_model::user::User;
 use serve::{Credential, Peer};
 
-use crate::{engine::Engine, request::Target, status::Result};
+use crate::engine::Engine;
+use kube_model::{request::Target, status::Result};
 
 /// The effective user of a request, and whether that user is authorized to make it.
 pub(super) async fn decided_user(

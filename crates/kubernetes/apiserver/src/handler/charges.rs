@@ -12,10 +12,8 @@ use http::{Version, header::CONTENT_LENGTH, request::Parts};
 use hyper::body::{Body, Frame, SizeHint};
 use serve::{Answer, RequestBody, Streamed, Upgrade};
 
-use crate::{
-    memory::{Account, Hold, Stage},
-    status::{Result, Status},
-};
+use crate::memory::{Account, Hold, Stage};
+use kube_model::status::{Result, Status};
 
 /// Largest request body in bytes, as in Kubernetes.
 const BODY_MAX: usize = 3 << 20;

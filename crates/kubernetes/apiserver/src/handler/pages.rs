@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 use super::reply::Reply;
 use crate::{
     aggregated::Aggregated,
-    catalog::{Catalog, Schema, Version},
-    codec,
     discovery::{self, remotes},
     engine::Engine,
     media::{self, Form, Media, Offer, View},
+};
+use kube_model::{
+    catalog::{Catalog, Schema, Version},
+    codec,
     openapi::{v2, v3},
     query::Query,
     status::{Result, Status},

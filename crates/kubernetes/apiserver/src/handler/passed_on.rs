@@ -21,6 +21,8 @@ use crate::{
         self, Backend, Failure, escaped,
         links::{Links, PAGE_BYTES_MAX},
     },
+};
+use kube_model::{
     query::Query,
     request::Target,
     status::{Named, Result, Status},

@@ -19,8 +19,8 @@ use crate::{
     media::{self, Media},
     memory::compact,
     metrics::MeasuredWatch,
-    status::Status,
 };
+use kube_model::status::Status;
 
 /// Limits for `Warning` headers, in characters: their total length, and the length of each if the total is exceeded.
 const WARNINGS_LENGTH_MAX: usize = 4 << 10;

@@ -10,16 +10,18 @@ use serde_json::Value;
 
 use super::reply::Reply;
 use crate::{
-    catalog::Resource,
-    codec::{self, Body, BodyKind},
     engine::{self, Call, Deletion, Engine, Listed, PatchKind, Take, Watching, Written},
     list_writer::{ListWriter, Shown},
     media::{self, Form, Media, View},
     memory::{Access, RequestMemory},
+    view,
+};
+use kube_model::{
+    catalog::Resource,
+    codec::{self, Body, BodyKind},
     query::Query,
     request::{Target, Verb},
     status::Result,
-    view,
 };
 
 /// A request that owns all its data, so that it can be moved to a worker.

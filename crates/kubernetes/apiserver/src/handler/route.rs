@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::Method;
 
 use super::pages;
-use crate::{
+use kube_model::{
     catalog::{Catalog, Resource},
     request::{Target, Verb},
     status::{Result, Status},
@@ -77,7 +77,7 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
     let verbs: &[&str] = match target.subresource.as_str() {
         // While a definition is being deleted, discovery shows fewer verbs. Updates still work: the deletion
         // waits until controllers have removed their finalizers.
-        "" if resource.definition.is_some() => &crate::definitions::VERBS,
+        "" if resource.definition.is_some() => &kube_validation::definitions::VERBS,
         "" => &resource.verbs,
         name => &resource.subresource(name).ok_or_else(Status::unknown_path)?.verbs,
     };
@@ -106,7 +106,7 @@ pub(super) fn check_method(resource: &Resource, target: &Target, method: &Method
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::Query;
+    use kube_model::query::Query;
 
     #[test]
     fn a_namespace_holds_its_own_objects_only() {
@@ -138,7 +138,7 @@ mod tests {
                 "versions": [{"name": "v1", "served": true, "storage": true}]},
             "status": {"conditions": [{"type": "Established", "status": "True"}]},
         });
-        let tabs = &crate::definitions::resources(&definition).unwrap()[0];
+        let tabs = &kube_validation::definitions::resources(&definition).unwrap()[0];
         assert!(!tabs.verbs.contains(&"patch"));
         for method in [Method::PATCH, Method::PUT, Method::DELETE] {
             let target = Target::read(&method, "/apis/example.com/v1/tabs/a", &Query::default());

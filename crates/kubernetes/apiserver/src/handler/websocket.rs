@@ -22,10 +22,8 @@ use tokio::{
     sync::mpsc,
 };
 
-use crate::{
-    media::Media,
-    status::{Result, Status},
-};
+use crate::media::Media;
+use kube_model::status::{Result, Status};
 
 /// Browsers cannot set headers, so they offer their token as a subprotocol with this prefix.
 const BEARER: &str = "base64url.bearer.authorization.k8s.io.";

@@ -5,9 +5,11 @@
 use kube_storage::{NODE, Snapshot, Store};
 
 use crate::{
-    catalog::{Catalog, Resource},
     list_options::{WatchOptions, limit_of, selector_bytes},
     memory::Access,
+};
+use kube_model::{
+    catalog::{Catalog, Resource},
     query::Query,
     request::{Target, Verb},
 };

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::MIB;
-use crate::status::{Result, Status};
+use kube_model::status::{Result, Status};
 
 /// The pauses between attempts to get memory. Thousands of watches can wait, so they are not woken by each release.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{Account, Hold, MIB, Memory, Stage, Trees};
-use crate::status::{Result, Status};
+use kube_model::status::{Result, Status};
 
 /// Up to this much of a request's trees is charged to its user, which also makes room for the reply to a write. Only
 /// requests that need more wait in line, so small requests never wait behind large ones.

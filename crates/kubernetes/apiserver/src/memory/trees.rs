@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::status::{Result, Status};
+use kube_model::status::{Result, Status};
 
 /// The size of a permit, in bytes.
 const UNIT: usize = 64 << 10;

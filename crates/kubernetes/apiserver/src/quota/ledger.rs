@@ -193,7 +193,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::catalog::Catalog;
+    use kube_model::catalog::Catalog;
 
     thread_local! {
         pub(super) static DECODED: Cell<usize> = const { Cell::new(0) };

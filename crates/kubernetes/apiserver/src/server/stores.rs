@@ -6,7 +6,8 @@ use kube_storage::{Error, Options, Store};
 use mainstay_client::Client;
 use telemetry::log;
 
-use crate::{catalog::Catalog, settings::Settings};
+use crate::settings::Settings;
+use kube_model::catalog::Catalog;
 
 /// How long startup waits for an unreachable store, as in Kubernetes, and the pause between attempts.
 const STORE_WAIT: Duration = Duration::from_secs(20);

@@ -61,7 +61,7 @@ pub(super) fn read(given: &mut Given, ignored: &mut Vec<String>) -> Result<Vec<O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Catalog;
+    use kube_model::catalog::Catalog;
 
     #[test]
     fn the_paths_are_those_of_the_resources() {

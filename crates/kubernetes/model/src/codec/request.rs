@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     catalog::{Resource, Schema, api_version, split_api_version},
-    footprint, go,
+    footprint,
     json::{self, Shape},
     object::{self, api_version_of, kind_of, meta, meta_mut, set_type},
     status::{Result, Status},
@@ -240,12 +240,15 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
         |given: &str, usual: &str| if given.is_empty() && is_built_in { usual } else { given }.to_owned();
     let (version, kind) = (or(api_version_of(&object), version), or(kind_of(&object), kind));
     if version.matches('/').count() > 1 {
-        return Err(unrecognized(format!("unexpected GroupVersion string: {}", go::shortened(&version))));
+        return Err(unrecognized(format!(
+            "unexpected GroupVersion string: {}",
+            golang::value::shortened(&version)
+        )));
     }
     if kind.is_empty() {
         return Err(unrecognized(format!(
             "Object 'Kind' is missing in '{}'",
-            go::shortened(&String::from_utf8_lossy(bytes))
+            golang::value::shortened(&String::from_utf8_lossy(bytes))
         )));
     }
     set_type(&mut object, successor(&version, &kind), &kind);
@@ -282,13 +285,16 @@ fn check_envelope(bytes: &[u8]) -> std::result::Result<(), String> {
 fn check_head(object: &Value) -> std::result::Result<(), String> {
     const HEAD: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
     if !object.is_object() {
-        return Err(format!("json: cannot unmarshal {} into Go value of type {HEAD}", go::json_type(object)));
+        return Err(format!(
+            "json: cannot unmarshal {} into Go value of type {HEAD}",
+            golang::value::json_type(object)
+        ));
     }
     match ["apiVersion", "kind"].into_iter().find(|name| !object[name].is_null() && !object[name].is_string())
     {
         Some(name) => Err(format!(
             "json: cannot unmarshal {} into Go struct field .{name} of type string",
-            go::json_type(&object[name])
+            golang::value::json_type(&object[name])
         )),
         None => Ok(()),
     }

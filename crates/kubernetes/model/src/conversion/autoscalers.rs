@@ -13,7 +13,7 @@ use crate::{
         },
         meta_v1::LabelSelector,
     },
-    go, typed,
+    typed,
     types::TYPES,
     view::{List, Node, Shown, View, ViewMut},
 };
@@ -43,7 +43,7 @@ fn list(elements: impl Iterator<Item = String>) -> Option<String> {
 }
 
 fn always<'a>(field: impl View<'a>) -> Option<String> {
-    Some(go::json(&field.shown()))
+    Some(golang::value::json(&field.shown()))
 }
 
 fn if_set<'a>(field: impl View<'a>) -> Option<String> {

@@ -9,7 +9,6 @@ use super::{
     node::{Form, Node},
     set::shown,
 };
-use crate::go;
 
 /// Maximum number of problems that are reported.
 const PROBLEMS_MAX: usize = 100;
@@ -35,7 +34,7 @@ struct Check {
 impl Check {
     fn report(&mut self, problem: impl FnOnce() -> String) {
         if self.problems.len() < PROBLEMS_MAX {
-            self.problems.push(format!("{}: {}", go::shortened(&self.path), problem()));
+            self.problems.push(format!("{}: {}", golang::value::shortened(&self.path), problem()));
         }
     }
 
@@ -99,7 +98,7 @@ impl Check {
             }
             let part = shown(&name);
             if !seen.insert(name) {
-                self.report(|| format!("duplicate entries for key {}", go::shortened(&part)));
+                self.report(|| format!("duplicate entries for key {}", golang::value::shortened(&part)));
             }
             self.within(&part, |check| check.value(node.element(), element));
         }
@@ -108,15 +107,17 @@ impl Check {
 
 fn mismatch(form: Form, value: &Value) -> String {
     match form {
-        Form::Text => format!("expected string, got &value.valueUnstructured{{Value:{}}}", go::syntax(value)),
-        Form::Number => format!("expected numeric (int or float), got {}", go::type_name(value)),
-        Form::Bool => format!("expected boolean, got &{{{}}}", go::plain(value)),
-        Form::Scalar => format!("expected any scalar, got &{{{}}}", go::plain(value)),
+        Form::Text => {
+            format!("expected string, got &value.valueUnstructured{{Value:{}}}", golang::value::syntax(value))
+        }
+        Form::Number => format!("expected numeric (int or float), got {}", golang::value::type_name(value)),
+        Form::Bool => format!("expected boolean, got &{{{}}}", golang::value::plain(value)),
+        Form::Scalar => format!("expected any scalar, got &{{{}}}", golang::value::plain(value)),
         Form::AtomicList | Form::KeyedList | Form::SetList => {
-            format!("expected list, got &{{{}}}", go::plain(value))
+            format!("expected list, got &{{{}}}", golang::value::plain(value))
         }
         Form::Object | Form::AtomicObject | Form::Open | Form::Opaque => {
-            format!("expected map, got &{{{}}}", go::plain(value))
+            format!("expected map, got &{{{}}}", golang::value::plain(value))
         }
     }
 }

@@ -10,10 +10,7 @@ use super::{
     node::Node,
     set::Set,
 };
-use crate::{
-    go,
-    object::{api_version_of, meta, meta_mut},
-};
+use crate::object::{api_version_of, meta, meta_mut};
 
 /// The manager that this upgrade applies to.
 pub(super) const KUBECTL: &str = "kubectl";
@@ -43,7 +40,7 @@ pub(super) fn record(object: &mut Value, config: &Value) {
     if meta(&config).annotations().contains(ANNOTATION) {
         meta_mut(&mut config).annotations().remove(ANNOTATION);
     }
-    meta_mut(object).annotations().insert(ANNOTATION, &(go::json(&config) + "\n"));
+    meta_mut(object).annotations().insert(ANNOTATION, &(golang::value::json(&config) + "\n"));
     let size: usize =
         meta(object).annotations().iter().map(|(key, value)| key.len() + value.get().len()).sum();
     if size > ANNOTATIONS_MAX {

@@ -5,7 +5,6 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     catalog::Schema,
-    go,
     types::{Kind, Merging, TYPES, TypeId},
 };
 
@@ -224,12 +223,12 @@ impl Keys<'_> {
     /// The name of an element in a set of fields.
     pub(super) fn name_of(&self, element: &Value) -> String {
         if self.0.is_empty() {
-            return format!("v:{}", go::json(element));
+            return format!("v:{}", golang::value::json(element));
         }
         let keys = self.0.iter().filter_map(|(key, default)| {
             Some(((*key).to_owned(), element.get(key).or(default.as_ref())?.clone()))
         });
-        format!("k:{}", go::json(&Value::Object(keys.collect())))
+        format!("k:{}", golang::value::json(&Value::Object(keys.collect())))
     }
 }
 

@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::go;
-
 /// A part of an object, with the fields below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Set {
@@ -117,7 +115,7 @@ impl Set {
 
     /// Members at one level come before members at deeper levels.
     fn collect(&self, path: &str, most: usize, paths: &mut Vec<String>) {
-        let below = |name: &str| go::shortened(&format!("{path}{}", shown(name))).into_owned();
+        let below = |name: &str| golang::value::shortened(&format!("{path}{}", shown(name))).into_owned();
         let members = self.below.iter().filter(|(_, set)| set.member).take(most - paths.len());
         paths.extend(members.map(|(name, _)| below(name)));
         for (name, set) in self.below.iter().filter(|(_, set)| !set.below.is_empty()) {
@@ -152,7 +150,8 @@ impl Set {
                 // Equal keys can be written in several ways.
                 (form @ ("k" | "v" | "i"), text) => {
                     let value: Value = serde_json::from_str(text).ok()?;
-                    (form != "k" || value.is_object()).then(|| format!("{form}:{}", go::json(&value)))?
+                    (form != "k" || value.is_object())
+                        .then(|| format!("{form}:{}", golang::value::json(&value)))?
                 }
                 // A later release of Kubernetes may know more forms of names.
                 (form, _) if form.len() == 1 => continue,

@@ -17,7 +17,6 @@ use serde_json::{Map, Value};
 
 use self::lists::{List, elements};
 use crate::{
-    go,
     status::{Result, Status},
     types::{Kind, TYPES, TypeId},
 };
@@ -46,7 +45,7 @@ pub fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<()> {
         }
         _ => Err(Status::bad_request(format!(
             "json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
-            go::json_type(patch)
+            golang::value::json_type(patch)
         ))),
     }
 }
@@ -232,9 +231,9 @@ fn unknown_directive(changes: &Fields) -> Status {
     let changes = Value::Object(changes.clone());
     let word = match &changes[PATCH] {
         Value::String(word) => word.clone(),
-        other => format!("%!s({}={})", go::type_name(other), go::plain(other)),
+        other => format!("%!s({}={})", golang::value::type_name(other), golang::value::plain(other)),
     };
-    Status::unclassified(format!("unknown patch type: {word} in map: {}", go::plain(&changes)))
+    Status::unclassified(format!("unknown patch type: {word} in map: {}", golang::value::plain(&changes)))
 }
 
 #[cfg(test)]

@@ -4,10 +4,7 @@ use golang::quote;
 use serde_json::Value;
 
 use super::Source;
-use crate::{
-    go,
-    types::{Kind, TYPES, TypeId},
-};
+use crate::types::{Kind, TYPES, TypeId};
 
 /// A step on the way to a value.
 pub(super) enum Step {
@@ -39,7 +36,7 @@ pub(super) fn mismatch(source: Source, path: &[Step], value: &Value, kind: &Kind
     }
     let found = match (value, kind) {
         (Value::Number(number), Kind::Int32 | Kind::Int64 | Kind::IntOrString) => format!("number {number}"),
-        _ => go::json_type(value).to_owned(),
+        _ => golang::value::json_type(value).to_owned(),
     };
     let fields = path
         .iter()
@@ -70,7 +67,7 @@ fn tree_mismatch(value: &Value, kind: &Kind) -> String {
     let found = match value {
         Value::Object(_) => "map",
         Value::Array(_) => "slice",
-        scalar => go::type_name(scalar),
+        scalar => golang::value::type_name(scalar),
     };
     match (kind, found) {
         (Kind::List(_) | Kind::Bytes, _) => format!("cannot restore slice from {found}"),
@@ -144,7 +141,7 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
             rest.len() >= form.len() && rest.bytes().zip(form.bytes()).all(alike)
         };
         let Some(form) = forms.iter().find(fits) else {
-            let (text, rest) = (go::shortened(text), go::shortened(rest));
+            let (text, rest) = (golang::value::shortened(text), golang::value::shortened(rest));
             return Err(format!(
                 "parsing time {} as \"2006-01-02T15:04:05{fraction}Z07:00\": cannot parse {} as {}",
                 quote(&text),
@@ -158,8 +155,8 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
         "" => Ok(()),
         _ => Err(format!(
             "parsing time {}: extra text: {}",
-            quote(&go::shortened(text)),
-            quote(&go::shortened(rest))
+            quote(&golang::value::shortened(text)),
+            quote(&golang::value::shortened(rest))
         )),
     }
 }
@@ -173,5 +170,5 @@ pub(super) fn out_of_range(text: &str) -> String {
         .into_iter()
         .find(|(_, at, range)| !range.contains(&number(*at)))
         .map_or("day", |(part, ..)| part);
-    format!("parsing time {}: {part} out of range", quote(&go::shortened(text)))
+    format!("parsing time {}: {part} out of range", quote(&golang::value::shortened(text)))
 }

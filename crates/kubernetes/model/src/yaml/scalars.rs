@@ -25,7 +25,7 @@ pub(super) fn resolve(text: &str, is_plain: bool, tag: Option<&str>) -> Result<V
         | ("bool", value @ Value::Bool(_))
         | ("float", value @ Value::Number(_)) => Ok(value),
         ("int", value) if value.is_i64() || value.is_u64() => Ok(value),
-        _ => Err(format!("yaml: cannot decode !!str `{}` as a !!{tag}", crate::go::shortened(text))),
+        _ => Err(format!("yaml: cannot decode !!str `{}` as a !!{tag}", golang::value::shortened(text))),
     }
 }
 

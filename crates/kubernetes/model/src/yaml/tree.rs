@@ -7,7 +7,6 @@ use serde_saphyr::granit_parser::{Event, Options, Parser, ScalarStyle, StrInput}
 
 use super::scalars;
 use crate::{
-    go,
     json::Read,
     object::{DEPTH_MAX, check_depth_at},
 };
@@ -173,7 +172,8 @@ impl<'a> Builder<'a> {
                 let is_duplicate =
                     earlier.is_some_and(|(_, was_merged)| self.reports_merged || !(was_merged || is_merged));
                 if is_duplicate && self.duplicates.len() < DUPLICATES_MAX {
-                    self.duplicates.push(format!("line {line}: key {} already set in map", go::syntax(&key)));
+                    self.duplicates
+                        .push(format!("line {line}: key {} already set in map", golang::value::syntax(&key)));
                 }
             }
         }
@@ -198,6 +198,10 @@ fn name_of(key: &Value) -> Result<String, String> {
     match key {
         Value::String(name) => Ok(name.clone()),
         Value::Bool(_) | Value::Number(_) => Ok(key.to_string()),
-        _ => Err(format!("unsupported map key of type: {}, key: {}", go::type_name(key), go::plain(key))),
+        _ => Err(format!(
+            "unsupported map key of type: {}, key: {}",
+            golang::value::type_name(key),
+            golang::value::plain(key)
+        )),
     }
 }

@@ -1,7 +1,6 @@
 //! Errors that show a value in kube-apiserver's internal form: a Go struct with capitalized names and all its fields.
 
 use kube_model::{
-    go,
     status::Cause,
     types::{Kind, TYPES},
     view::{Located, Node, Shown, View},
@@ -41,7 +40,7 @@ fn written(node: Node<'_>, is_internal: bool) -> String {
                 elements.map(|element| written(element, is_internal)).collect::<Vec<_>>().join(",")
             )
         }
-        _ => go::json(&node.shown()),
+        _ => golang::value::json(&node.shown()),
     }
 }
 

@@ -13,8 +13,8 @@ use std::{
 
 use cmdline::words;
 use config::certs_dir::{AUTHORITY, LOCAL_HOSTS};
-use escape::shell_path;
 use serde_json::json;
+use usertext::escape::shell_path;
 
 use self::{
     authority::{Authority, Subject, own},

@@ -57,7 +57,7 @@ pub(crate) async fn get(context: Context) -> Done {
     if !found && bare {
         let what = format!("there is no key {:?}", shown(&span.key));
         let end_of_flags = if span.key.starts_with(b"-") { "-- " } else { "" };
-        let next = format!("mainstay get --prefix {end_of_flags}{}", escape::shell_word(&span.key));
+        let next = format!("mainstay get --prefix {end_of_flags}{}", usertext::escape::shell_word(&span.key));
         return Err(Failed::new(what).next(next));
     }
     let written = matches!(context.format, Format::Jsonl | Format::Name)

@@ -9,9 +9,9 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::Client;
 use cmdline::words;
-use config::encoding;
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
 use serde_json::{Map, Value, json};
+use usertext::encoding;
 
 use crate::{
     context::Context,
@@ -39,7 +39,7 @@ pub(crate) async fn export(context: Context) -> Done {
         let mut text = String::new();
         for pair in &pairs {
             let row = kv::row(pair, false);
-            text.push_str(&escape::controls(format!("{}\n", Value::Object(row.fields))));
+            text.push_str(&usertext::escape::controls(format!("{}\n", Value::Object(row.fields))));
         }
         count += pairs.len() as i64;
         // On the first page, `left` is the total number of keys.

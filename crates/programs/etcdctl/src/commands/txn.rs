@@ -3,9 +3,9 @@
 use std::{collections::VecDeque, io::BufRead};
 
 use cmdline::{Advice, Command, Outcome, Program, words::from_bytes};
-use config::encoding;
 use golang::{quote, quote_bytes};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request};
+use usertext::encoding;
 
 use super::{delete, get, put};
 use crate::{

@@ -1,8 +1,8 @@
 //! Prints members, endpoints and alarms.
 
+use golang::json::Object;
 use proto::etcdserverpb::{self as pb, AlarmType};
 use telemetry::log::size;
-use types::go_json::Object;
 
 use super::{Fields, Format, NO_FIELDS, Printer, as_json, hex::hex_members, line, table};
 use crate::{

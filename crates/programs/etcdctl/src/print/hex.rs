@@ -1,7 +1,7 @@
 //! Prints members as JSON with hexadecimal ids.
 
+use golang::json::Object;
 use proto::etcdserverpb as pb;
-use types::go_json::Object;
 
 /// Prints header and members, preceded by the new member if there is one.
 pub(super) fn hex_members(

@@ -1,10 +1,10 @@
 //! Prints keys, values and events.
 
+use golang::json::Object;
 use proto::{
     etcdserverpb::{self as pb, response_op::Response},
     mvccpb::{Event, KeyValue, event::EventType},
 };
-use types::go_json::Object;
 
 use super::{Fields, Format, Printer, as_json, line};
 use crate::{

@@ -2,9 +2,9 @@
 //! embedding, the encoded-message formats print only the header.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use golang::json::Object;
 use prost::Message;
 use proto::etcdserverpb as pb;
-use types::go_json::Object;
 
 use super::{Fields, Format, Printer, line};
 use crate::{fail::Done, output::say};

@@ -28,7 +28,7 @@ impl Report {
             .map(|remark| serde_json::json!({"weight": remark.weight.name(), "text": remark.text}));
         object.insert("remarks".to_owned(), remarks.collect());
         object.insert("starts".to_owned(), (!self.blocked()).into());
-        escape::controls(format!("{}\n", Value::Object(object)))
+        usertext::escape::controls(format!("{}\n", Value::Object(object)))
     }
 
     /// Formats the groups as lines, followed by the remarks.

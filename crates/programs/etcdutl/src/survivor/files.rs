@@ -89,7 +89,7 @@ impl Files {
                 return Err(Failure::new(format!(
                     "there is no log in {}: specify its directory with --wal-dir. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` creates a new member from the database alone",
                     member.wal_dir().display(),
-                    escape::shell_path(&own)
+                    usertext::escape::shell_path(&own)
                 )));
             }
             BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. }) => {

@@ -103,9 +103,9 @@ impl Slots {
             Delivery::Reply(id, _) => self.slots.get(id.index as usize),
             Delivery::Watch(..) | Delivery::FanOut(_) => None,
         };
-        slot(2 * LETTERS_AHEAD).into_iter().for_each(prefetch::value);
+        slot(2 * LETTERS_AHEAD).into_iter().for_each(os::prefetch::value);
         if let Some(Slot { state: SlotState::Waiting(Some(waker)), .. }) = slot(LETTERS_AHEAD) {
-            prefetch::line(waker.data());
+            os::prefetch::line(waker.data());
         }
     }
 

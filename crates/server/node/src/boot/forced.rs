@@ -46,10 +46,11 @@ pub(super) fn forget_others(
     };
     apply(&mut cluster, changes.iter())?;
     if !cluster.voters().map(|member| member.id).eq([own]) {
-        let wal_dir = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", escape::shell_path(dir)));
+        let wal_dir =
+            config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", usertext::escape::shell_path(dir)));
         return Err(BootError::Mismatch(format!(
             "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `mainstay recover plan {}{}` shows how to create a new cluster from them",
-            escape::shell_path(&config.data_dir),
+            usertext::escape::shell_path(&config.data_dir),
             wal_dir.unwrap_or_default()
         )));
     }

@@ -174,7 +174,7 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
     let listed = by_id.or(running.member_at(&config.advertise_peer_urls));
     let address =
         running.members.iter().flat_map(|member| &member.urls).next().map_or("ADDRESS", String::as_str);
-    let address = escape::shell_word(address);
+    let address = usertext::escape::shell_word(address);
     if running.id != own.cluster_id {
         let remedy = match listed {
             Some(id) if running.started.contains(&id) => bootstrapped(id),

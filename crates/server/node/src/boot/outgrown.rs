@@ -41,7 +41,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
         return Err(BootError::LogLost(format!(
             "the member at {url} belongs to a new cluster that was restored or recovered from the cluster in {} and has replaced it. Start with --replace-lost-member if the new cluster lists this member; otherwise move the data directory away, and start with --join {}. If this directory has the right data, stop the other cluster first",
             config.data_dir.display(),
-            escape::shell_word(&url)
+            usertext::escape::shell_word(&url)
         )));
     }
     match donors.voters(&request).into_iter().find(|id| *id != own && !cluster.is_removed(*id)) {

@@ -216,7 +216,7 @@ impl Record {
         }
         let millis = self.began.elapsed().as_secs_f64() * 1000.0;
         out.extend_from_slice(format!("{more},\"ms\":{millis:.3}}}\n").as_bytes());
-        self.log.write(escape::controls(String::from_utf8(out).unwrap_or_default()));
+        self.log.write(usertext::escape::controls(String::from_utf8(out).unwrap_or_default()));
     }
 }
 

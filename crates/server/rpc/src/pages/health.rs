@@ -1,10 +1,10 @@
 //! `/health`, `/livez` and `/readyz` (upstream: server/etcdserver/api/etcdhttp/health.go).
 
+use golang::json::quote;
 use http::{Method, StatusCode, request::Parts};
 use node::Caller;
 use proto::etcdserverpb::{AlarmType, RangeRequest};
 use telemetry::log::duration;
-use types::go_json::quote;
 
 use super::{Page, TEXT, count_health, error_page, method_not_allowed, query_values, report_unhealthy};
 use crate::{errors::Reason, metrics::CHECKS, thread::Thread};

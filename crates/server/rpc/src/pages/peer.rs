@@ -7,13 +7,13 @@ mod leader;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use golang::json::quote;
 use http::{HeaderName, HeaderValue, StatusCode, header::ALLOW, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use node::Caller;
 use proto::etcdserverpb::{Member as Listed, MemberListRequest};
 use routes::Route;
 use serve::RequestBody;
-use types::go_json::quote;
 
 use super::{JSON, Page, TEXT, error_page, get_only, method_not_allowed, not_found, page, version};
 use crate::{errors::Reason, thread::Thread};

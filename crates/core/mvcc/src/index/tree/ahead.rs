@@ -20,8 +20,8 @@ impl Tree {
                 let Node::Inner(inner) = node else { continue };
                 let child = inner.child_of(key);
                 *node = &inner.children[child];
-                prefetch::value(*node);
-                prefetch::value(&inner.stats[child]);
+                os::prefetch::value(*node);
+                os::prefetch::value(&inner.stats[child]);
             }
         }
         let leaves = || {

@@ -18,10 +18,8 @@ use serde_json::{Value, json};
 use telemetry::log;
 
 use super::is_of_services;
-use crate::{
-    codec::Body,
-    engine::{Call, create::prepared},
-};
+use crate::engine::{Call, create::prepared};
+use kube_model::codec::Body;
 
 pub(super) fn resource(catalog: &Catalog) -> Result<&Resource> {
     let found = catalog.resource("networking.k8s.io", "v1", "ipaddresses");

@@ -10,16 +10,18 @@ use kube_storage::{Encoding, Event, Object, Revision, Selection};
 use serde_json::{Value, json};
 
 use crate::{
-    catalog::{Resource, Schema},
     cluster::converters,
-    codec,
     engine::{Engine, list::selected},
     media::{Form, Media, View},
     memory::{Account, Stage},
+    view,
+};
+use kube_model::{
+    catalog::{Resource, Schema},
+    codec,
     object::set,
     status::{Result, Status},
     types::TYPES,
-    view,
 };
 
 /// A larger event is charged once, to the watch that has encoded it. A smaller one is charged to each watch that sends

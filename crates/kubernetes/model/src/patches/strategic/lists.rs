@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::{Field, Merge, NAME_BYTES, PATCH, unknown_directive};
 use crate::{
-    go,
     status::{Result, Status},
     types::Kind,
 };
@@ -25,7 +24,7 @@ pub(super) struct List<'a> {
 /// # Errors
 /// If the value is not a list.
 pub(super) fn elements(value: &Value) -> Result<&[Value]> {
-    let wrong = || format!("expected a []interface {{}}, but received a {}", go::type_name(value));
+    let wrong = || format!("expected a []interface {{}}, but received a {}", golang::value::type_name(value));
     value.as_array().map(Vec::as_slice).ok_or_else(|| Status::unclassified(wrong()))
 }
 
@@ -43,12 +42,12 @@ impl<'a> List<'a> {
         order: Option<&[Value]>,
     ) -> Result<()> {
         self.merge.spend(list.len() + changes.len())?;
-        let mut types = list.iter().chain(changes).map(go::type_name);
+        let mut types = list.iter().chain(changes).map(golang::value::type_name);
         if types.next().is_some_and(|first| types.any(|other| other != first)) {
             let lists = Value::from(vec![Value::from(std::mem::take(list)), Value::from(changes)]);
             return Err(Status::unclassified(format!(
                 "list element types are not identical: {}",
-                go::plain(&lists)
+                golang::value::plain(&lists)
             )));
         }
         let (directives, changes): (Vec<&Value>, Vec<&Value>) =
@@ -145,7 +144,7 @@ impl<'a> List<'a> {
         for change in changes.iter().filter(|change| change.get(PATCH).is_none()) {
             let name = self.name_of(change)?;
             if !rest.any(|next| *next == name) {
-                let [changes, order] = [changes, order].map(|list| go::plain(&list.into()));
+                let [changes, order] = [changes, order].map(|list| golang::value::plain(&list.into()));
                 return Err(Status::unclassified(format!(
                     "The order in patch list:\n{changes}\n doesn't match $setElementOrder list:\n{order}\n"
                 )));
@@ -167,7 +166,11 @@ impl<'a> List<'a> {
             _ if self.key.is_empty() => return Ok(element.to_string()),
             Some(name) => return Ok(name.to_string()),
             None if element.is_object() => {
-                format!("map: {} does not contain declared merge key: {}", go::plain(element), self.key)
+                format!(
+                    "map: {} does not contain declared merge key: {}",
+                    golang::value::plain(element),
+                    self.key
+                )
             }
             None => "value for key 0 is not a map".to_owned(),
         };

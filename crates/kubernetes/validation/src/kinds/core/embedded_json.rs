@@ -39,5 +39,5 @@ fn syntax_error(text: &str, error: &serde_json::Error) -> String {
         "expected `,` or `]`" => "after array element",
         _ => "in literal",
     };
-    format!("invalid character {} {place}", kube_model::go::quoted_char(found))
+    format!("invalid character {} {place}", golang::value::quoted_char(found))
 }

@@ -128,8 +128,8 @@ fn cluster(
         (None, None) => None,
         (Some(user), Some(file)) => {
             let shown = file.display();
-            let bytes = config::read_file(&file).map_err(|error| format!("{shown}: {error}"))?;
-            let bytes = config::encoding::to_utf8(&bytes);
+            let bytes = usertext::read_file(&file).map_err(|error| format!("{shown}: {error}"))?;
+            let bytes = usertext::encoding::to_utf8(&bytes);
             let password = std::str::from_utf8(&bytes).map_err(|_| format!("{shown} is not UTF-8"))?;
             Some((user.to_owned(), password.trim_end_matches(['\r', '\n']).to_owned()))
         }

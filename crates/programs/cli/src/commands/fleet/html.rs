@@ -109,7 +109,7 @@ fn escaped(text: &str) -> String {
             '"' => out.push_str("&quot;"),
             '\'' => out.push_str("&#39;"),
             // These are invisible, or change the direction of the text around them.
-            c if escape::is_control(c) || matches!(c, '\u{200b}'..='\u{200d}') => {
+            c if usertext::escape::is_control(c) || matches!(c, '\u{200b}'..='\u{200d}') => {
                 out.extend(c.escape_unicode());
             }
             c => out.push(c),

@@ -29,6 +29,9 @@ const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 );
 const MISLED: &str = "Open this page as localhost or 127.0.0.1. A proxy in front of it must send one of these as the Host header.";
+// The page looks like that of a member. Only these files are shared: the crate `ui` would bring a whole member along.
+const MEMBER_STYLE: &str = include_str!("../../../../../server/ui/assets/style.css");
+const ICON: &str = include_str!("../../../../../server/ui/assets/icon.svg");
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
@@ -107,9 +110,9 @@ type Write = fn(&Latest) -> String;
 fn routes(latest: &Arc<Mutex<Latest>>) -> Routes {
     let mut routes = Routes::default()
         .mount(Route::FleetStyle, |_, _| async {
-            answer("text/css; charset=utf-8", [ui::STYLE, STYLE].concat())
+            answer("text/css; charset=utf-8", [MEMBER_STYLE, STYLE].concat())
         })
-        .mount(Route::FleetIcon, |_, _| async { answer("image/svg+xml", ui::ICON.to_owned()) })
+        .mount(Route::FleetIcon, |_, _| async { answer("image/svg+xml", ICON.to_owned()) })
         .mount(Route::FleetScript, |_, _| async {
             answer("text/javascript; charset=utf-8", SCRIPT.to_owned())
         });

@@ -86,7 +86,7 @@ fn tolerations_as_json(annotations: Annotations<'_>, e: &mut Errors) {
                 Some(first) if !r#"[{"-0123456789tfn"#.contains(first) => {
                     format!(
                         "invalid character {} looking for beginning of value",
-                        kube_model::go::quoted_char(first)
+                        golang::value::quoted_char(first)
                     )
                 }
                 _ => error.to_string(),

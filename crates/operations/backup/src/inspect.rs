@@ -1,0 +1,374 @@
+//! Inspects a target to find out what can be restored: lists it, reads objects, and passes the findings to
+//! [`Coverage::of`]. It never writes. It caches what it has read, so the next inspection reads only what is new or
+//! changed.
+
+mod read;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread::JoinHandle,
+};
+
+use self::read::{Finding, Reading};
+use crate::{
+    Archive, Coverage, Expected, Time, Verdict,
+    archive::Listing,
+    decide::{
+        catalogue::{Damage, DamagedObject, FORMAT},
+        coverage::CoverageInputs,
+        names::Name,
+    },
+    error::{Error, Result},
+    full::write_document,
+    location::{Listed, Target},
+};
+
+/// Maximum number of listings in one inspection. A listing is not atomic, and writers merge and remove objects at any
+/// time, so a loss only counts if two listings in a row show it.
+const LISTINGS_MAX: usize = 4;
+/// If more objects than this cannot be read, the failure is attributed to the target, not to the objects.
+const FAILURES_MAX: usize = 3;
+/// Milliseconds by which a backup may lag and still count as current, on top of three write intervals. The writer
+/// records its progress every ten seconds, and a failover to another writer takes another ten.
+const LAG: u64 = 30_000;
+
+/// How much an inspection reads. Every inspection lists all objects, reads the documents, and compares the sizes of
+/// full backups with their seals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// The newest objects, up to the limits of an inspection. For the rest, the findings of other processes are
+    /// trusted.
+    Newest,
+    /// Like `Newest`, but also reads, in the background, every object that is needed to restore the newest state, and
+    /// every changed object.
+    Needed,
+    /// Everything, including the pages and rows of full backups, and the plaintext of encrypted objects if a key is
+    /// given.
+    All,
+}
+
+/// The limits of one inspection.
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    /// Milliseconds between inspections while a continuous backup runs.
+    every: u64,
+    /// Total size of the newest objects that are read.
+    bytes: u64,
+    /// Number of objects that are read, not counting documents.
+    reads: usize,
+}
+
+const DIRECTORY: Limits = Limits { every: 10_000, bytes: 64 << 20, reads: 4096 };
+/// Requests and transferred bytes cost money.
+const BUCKET: Limits = Limits { every: 60_000, bytes: 4 << 20, reads: 32 };
+
+/// The result of an inspection.
+#[derive(Clone, Debug)]
+pub struct Inspection {
+    /// What can be restored.
+    pub coverage: Coverage,
+    /// The archive that `coverage` was computed from, without damaged objects; `None` if the target could not be read.
+    pub archive: Option<Archive>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Inspector {
+    target: Target,
+    limits: Limits,
+    /// See [`Inspector::allowing`].
+    full_age_max: Option<u64>,
+    /// The contents of documents, by name.
+    documents: BTreeMap<String, (Listed, Vec<u8>)>,
+    /// The findings for each object, with its entry in the last listing.
+    findings: BTreeMap<Name, (Listed, Finding)>,
+    /// The damage that was noted in the target at the last inspection.
+    noted: Damage,
+    /// Reads objects that are too large for one inspection.
+    background: Option<JoinHandle<Vec<(Name, Listed, Finding)>>>,
+}
+
+impl Inspector {
+    /// Does not read anything yet.
+    #[must_use]
+    pub fn new(target: &Target) -> Inspector {
+        Inspector {
+            target: target.apart(),
+            limits: if target.directory().is_some() { DIRECTORY } else { BUCKET },
+            full_age_max: None,
+            documents: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            noted: Damage::default(),
+            background: None,
+        }
+    }
+
+    /// Sets how many milliseconds a backup counts as current if it has only full backups.
+    #[must_use]
+    pub fn allowing(self, full_age_max: Option<u64>) -> Inspector {
+        Inspector { full_age_max, ..self }
+    }
+
+    pub(crate) fn without_limits(self) -> Inspector {
+        Inspector { limits: Limits { bytes: u64::MAX, reads: usize::MAX, ..self.limits }, ..self }
+    }
+
+    /// Milliseconds between inspections while a continuous backup runs.
+    pub(crate) fn every(&self) -> u64 {
+        self.limits.every
+    }
+
+    /// Inspects the target. `expected` is what its writer had stored before `now`. `progress` is called before each
+    /// object is read, with its name, its position and the total count.
+    ///
+    /// # Errors
+    /// If the target cannot be read, or a private key does not match.
+    pub fn look(
+        &mut self,
+        depth: Depth,
+        expected: Option<Expected>,
+        now: Time,
+        progress: &dyn Fn(&str, usize, usize),
+    ) -> Result<Inspection> {
+        self.collect_background();
+        let mut reads = if depth == Depth::All { usize::MAX } else { self.limits.reads };
+        let mut before: Option<Coverage> = None;
+        let mut listings = 0;
+        loop {
+            let archive = self.list(listings > 0)?;
+            listings += 1;
+            let is_settled = self.read(&archive, depth, &mut reads, progress)?;
+            let found = self.judge(&archive, depth, expected, now);
+            let coverage = &found.coverage;
+            let is_confirmed = |before: Coverage| {
+                let lost = |one: &Coverage| {
+                    Vec::from_iter(one.gaps.iter().map(|gap| gap.revisions.map(|lost| lost.0)))
+                };
+                (lost(&before), before.damaged, before.verdict)
+                    == (lost(coverage), coverage.damaged.clone(), coverage.verdict)
+            };
+            let is_well = coverage.is_intact() && coverage.repair.is_none();
+            if is_settled && (is_well || before.is_some_and(is_confirmed)) || listings == LISTINGS_MAX {
+                // The target may hold an intact backup that this process is not allowed to read.
+                if let Some(error @ Error::Target { .. }) =
+                    found.archive.as_ref().filter(|_| coverage.ranges.is_empty()).map(Archive::nothing)
+                    && coverage.repair.is_none()
+                {
+                    return Err(error);
+                }
+                if depth == Depth::Needed {
+                    self.start_background(&found);
+                }
+                return Ok(found);
+            }
+            before = Some(found.coverage);
+        }
+    }
+
+    /// Like [`Inspector::look`], but reports an error as the verdict.
+    pub fn answer(&mut self, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
+        let failed =
+            |error: Error| Inspection { coverage: Coverage::unknown(error.to_string(), now), archive: None };
+        self.look(depth, expected, now, &|_, _, _| {}).unwrap_or_else(failed)
+    }
+
+    /// Lists the target, and drops the cached results for objects that were removed or changed.
+    fn list(&mut self, is_repeated: bool) -> Result<Archive> {
+        let mut known = std::mem::take(&mut self.documents);
+        let listing = Listing::new(self.target.list()?, &mut |object| {
+            // A state document that is read after the listing can refer to revisions that the listing lacks. A repeated
+            // listing therefore reuses the copy that was read before.
+            let is_kept = is_repeated && matches!(Name::parse(&object.name), Some(Name::State(_)));
+            let (listed, bytes) = match known.remove(&object.name) {
+                Some((listed, bytes)) if listed == *object || is_kept => (listed, bytes),
+                _ => (object.clone(), self.target.read(&object.name)?),
+            };
+            self.documents.insert(object.name.clone(), (listed, bytes.clone()));
+            Ok(bytes)
+        });
+        // An object that this process found damaged may since have been found intact by another process.
+        let is_revised = std::mem::replace(&mut self.noted, listing.documents.damage.clone()) != self.noted;
+        let mut findings = std::mem::take(&mut self.findings);
+        for (name, object) in
+            listing.objects.iter().filter(|(name, _)| matches!(name, Name::Full(..) | Name::Delta(_)))
+        {
+            let finding = match findings.remove(name) {
+                None => Finding::Unread,
+                Some((listed, _)) if listed != *object => Finding::Changed,
+                Some((_, Finding::Damaged(_))) if is_revised && !self.is_noted(object) => Finding::Changed,
+                Some((_, finding)) => finding,
+            };
+            self.findings.insert(name.clone(), (object.clone(), finding));
+        }
+        Ok(Archive::new(&self.target, listing))
+    }
+
+    fn is_noted(&self, object: &Listed) -> bool {
+        self.noted.objects.iter().any(|noted| noted.name == object.name)
+    }
+
+    /// The objects of the catalogue, the most important first.
+    fn by_importance(archive: &Archive) -> Vec<Name> {
+        let mut names = Vec::new();
+        for history in archive.catalogue.lineages.iter().rev() {
+            let deltas = history.deltas.iter().chain(&history.thinned);
+            let mut own: Vec<(i64, Name)> = deltas.map(|delta| (delta.last, Name::Delta(*delta))).collect();
+            own.extend(history.fulls.iter().map(|full| (full.revision(), full.object())));
+            own.sort_unstable();
+            names.extend(own.into_iter().rev().map(|(_, name)| name));
+        }
+        names
+    }
+
+    /// Reads the objects that are due. Returns `false` if one of them was gone, which means that the listing is
+    /// outdated.
+    fn read(
+        &mut self,
+        archive: &Archive,
+        depth: Depth,
+        reads: &mut usize,
+        progress: &dyn Fn(&str, usize, usize),
+    ) -> Result<bool> {
+        let mut bytes = if depth == Depth::All { u64::MAX } else { self.limits.bytes };
+        let (names, mut failures, mut is_settled) = (Inspector::by_importance(archive), 0, true);
+        for (at, name) in names.iter().enumerate() {
+            let Some((object, finding)) = self.findings.get_mut(name) else { continue };
+            let Some(left) = bytes.checked_sub(object.bytes) else { continue };
+            bytes = left;
+            if finding.is_final() || *reads == 0 {
+                continue;
+            }
+            *reads -= 1;
+            progress(&object.name, at, names.len());
+            match read::object(archive, name, depth)? {
+                // The object was also missing after the previous listing.
+                Reading::Gone if *finding == Finding::Gone => {
+                    *finding = Finding::Failed("it is listed, but cannot be read".to_owned());
+                }
+                Reading::Gone => (*finding, is_settled) = (Finding::Gone, false),
+                Reading::Failed(error) if failures == FAILURES_MAX => return Err(error),
+                Reading::Failed(error) => {
+                    (*finding, failures) = (Finding::Failed(error.reason()), failures + 1);
+                }
+                Reading::Done(found) => *finding = found,
+            }
+        }
+        Ok(is_settled)
+    }
+
+    fn judge(&self, archive: &Archive, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
+        // A complete read that was just made overrides what other processes have noted.
+        let mut damaged = if depth == Depth::All { Vec::new() } else { archive.noted_damage() };
+        let mut contents = BTreeMap::new();
+        for (name, (_, finding)) in &self.findings {
+            match (finding, name) {
+                (Finding::Damaged(reason) | Finding::Failed(reason), _) => {
+                    damaged.push((name.clone(), reason.clone()));
+                }
+                (Finding::Intact(found), Name::Delta(delta)) => match archive.check_origin(*delta, found) {
+                    Ok(()) => drop(contents.insert(*delta, *found)),
+                    Err(reason) => damaged.push((name.clone(), reason)),
+                },
+                _ => {}
+            }
+        }
+        let failure = self.findings.values().find_map(|(_, finding)| match finding {
+            Finding::Failed(reason) => Some(reason),
+            _ => None,
+        });
+        let archive = archive.without(damaged).with_unread(failure);
+        let is_unread =
+            |name: &&Name| self.findings.get(name).is_some_and(|(_, finding)| !finding.is_final());
+        let lag_max = LAG + 3 * self.target.pace();
+        let given = CoverageInputs {
+            contents: &contents,
+            unread: Inspector::by_importance(&archive).iter().filter(is_unread).count(),
+            expected,
+            now,
+            lag_max,
+            full_age_max: self.full_age_max.unwrap_or(lag_max),
+        };
+        Inspection { coverage: Coverage::of(&archive.catalogue, &given), archive: Some(archive) }
+    }
+
+    /// Starts reading the most important objects that exceeded the limits of the inspection.
+    fn start_background(&mut self, found: &Inspection) {
+        let Some(archive) = found.archive.clone().filter(|_| self.background.is_none()) else { return };
+        let newest = archive.catalogue.newest();
+        let needed = newest.iter().flat_map(|choice| {
+            choice.deltas.iter().map(|delta| Name::Delta(*delta)).chain([choice.full.object()])
+        });
+        let needed: BTreeSet<Name> = needed.collect();
+        let due = Inspector::by_importance(&archive).into_iter().filter_map(|name| {
+            let (object, finding) = self.findings.get(&name)?;
+            let is_due =
+                *finding == Finding::Changed || *finding == Finding::Unread && needed.contains(&name);
+            is_due.then(|| (name, object.clone()))
+        });
+        let due: Vec<(Name, Listed)> = due.take(self.limits.reads).collect();
+        if due.is_empty() {
+            return;
+        }
+        let work = move || {
+            os::process::lower_thread_priority();
+            let read = |(name, object)| match read::object(&archive, &name, Depth::Needed) {
+                Ok(Reading::Done(finding)) => Some((name, object, finding)),
+                // The read is retried after the next inspection.
+                _ => None,
+            };
+            due.into_iter().filter_map(read).collect()
+        };
+        self.background = std::thread::Builder::new().name("backup-check".into()).spawn(work).ok();
+    }
+
+    fn collect_background(&mut self) {
+        let found =
+            self.background.take_if(|thread| thread.is_finished()).and_then(|thread| thread.join().ok());
+        for (name, object, finding) in found.into_iter().flatten() {
+            if let Some(known) = self.findings.get_mut(&name).filter(|known| known.0 == object) {
+                known.1 = finding;
+            }
+        }
+    }
+
+    /// Records in the target which objects the last inspection found damaged, for processes that do not read them.
+    ///
+    /// # Errors
+    /// `Target`, for example if the backup is read-only.
+    pub fn note_damage(&mut self, inspection: &Inspection) -> Result<()> {
+        let Some(archive) = &inspection.archive else { return Ok(()) };
+        let noted = |(name, reason): (&Name, &String)| {
+            // Read errors are not recorded, as they may be temporary. Nor are wrong sizes, which every listing reveals.
+            let (Listed { name, bytes, version }, finding) = self.findings.get(name)?.clone();
+            let is_lasting = match finding {
+                Finding::Failed(_) => false,
+                Finding::Damaged(_) | Finding::Intact(_) => true,
+                Finding::Unread | Finding::Changed | Finding::Gone => {
+                    self.noted.objects.iter().any(|noted| noted.name == name)
+                }
+            };
+            is_lasting.then(|| DamagedObject { name, bytes, version, reason: reason.clone() })
+        };
+        let objects: Vec<DamagedObject> = archive.catalogue.damaged.iter().filter_map(noted).collect();
+        if objects != self.noted.objects {
+            let damage = Damage { format: FORMAT, objects };
+            write_document(&self.target, &Name::Damage, &damage)?;
+            self.noted = damage;
+        }
+        Ok(())
+    }
+}
+
+impl Inspection {
+    /// Describes what is wrong, with object names and error texts. `None` if the only problem is that the backup is
+    /// late, or that the last restore drill failed.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let coverage = &self.coverage;
+        let gap = coverage.gaps.iter().rev().find(|gap| gap.is_lost).map(crate::Gap::text);
+        let object = coverage.damaged.last().map(|(name, reason)| format!("{name}: {reason}"));
+        let parts: Vec<String> = [coverage.error.clone(), gap, object].into_iter().flatten().collect();
+        (!parts.is_empty() || coverage.verdict == Verdict::Empty && coverage.repair.is_some())
+            .then(|| [coverage.summary().headline].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
+    }
+}

@@ -1,0 +1,57 @@
+//! Backup and restore of clusters that serve etcd's v3 API.
+//!
+//! A *full backup* is the snapshot that a member's `Snapshot` call sends, so every version of etcdutl can read it.
+//! Between full backups, a watch over all keys provides *deltas*: complete revisions with their rows as members store
+//! them (docs/format/backup.md). Together they can restore any revision and any point in time in the period for which
+//! deltas are kept.
+//!
+//! [`run`] backs up continuously, [`now`] takes one full backup, [`restore`] creates a data directory, and [`Archive`]
+//! lists the contents of a backup. [`Inspector`] answers whether it can be restored. All decisions are made in
+//! `decide`, which uses no files, sockets or clocks.
+//!
+//! # Paths
+//!
+//! - **backup**: `mainstay_server::backups`, or `mainstay backup run` → `backup::run`: a lock in the cluster, a
+//!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
+//!   `backup::restore` builds a database from a full backup and deltas, and `snapshots::NewMember` makes the
+//!   directory.
+//! - **undo**: `backup::undo` compares a database restored from the backup with the cluster, lists the differences
+//!   in a journal, and writes them by compare-and-put.
+//! - **"can I restore?"**: `backup::Inspector` lists and reads a backup target → `decide::coverage` computes the
+//!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
+//!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
+//!   which `status`, `doctor` and `fleet` read.
+
+mod age;
+mod archive;
+mod database;
+mod decide;
+mod error;
+mod full;
+#[doc(hidden)]
+pub mod fuzzing;
+mod inspect;
+mod location;
+mod restore;
+mod run;
+pub mod simulated;
+mod source;
+pub mod undo;
+
+pub use age::{Identity, Recipient};
+pub use archive::{Archive, Found};
+pub use decide::{
+    catalogue::{Catalogue, Drill, FORMAT, Full, History, Plan, Pruning, Seal, State},
+    coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
+    delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},
+    names::Lineage,
+    retention::Retention,
+    schedule::Schedule,
+    time::Time,
+};
+pub use error::{Error, Result};
+pub use inspect::{Depth, Inspection, Inspector};
+pub use location::{Access, Packing, Target};
+pub use restore::{Restore, Restored, Until, restore};
+pub use run::{Event, Report, Settings, now, run};
+pub use source::now as clock;

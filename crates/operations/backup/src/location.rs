@@ -1,0 +1,351 @@
+//! Where a backup is kept: a directory or a bucket.
+
+mod bucket;
+mod directory;
+pub(crate) mod packing;
+mod scratch;
+
+use std::{
+    fmt, fs, io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use bucket::{Bucket, Provider};
+use directory::Directory;
+pub use packing::Packing;
+use scratch::Scratch;
+use snapshots::{LocalFile, Stream};
+
+use crate::{
+    decide::{
+        names::{Form, Name},
+        stamp::{Origin, Stamp},
+    },
+    error::{Error, Result},
+};
+
+/// An unfinished file that has not changed for this long was left by a process that was killed.
+const LEFT: Duration = Duration::from_secs(3600);
+
+/// Size of the pieces in which files are copied.
+const COPY_BYTES: usize = 256 << 10;
+
+/// Whether an unfinished file was abandoned. Files with a time in the future are kept, because the clock may have been set
+/// back.
+fn is_left(about: &fs::Metadata) -> bool {
+    about.modified().ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age > LEFT)
+}
+
+/// An unfinished file. Unless it was stored, it is removed on drop, so that it does not waste space on a full disk.
+pub(crate) struct Draft(pub(crate) LocalFile);
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // If the file was stored, it no longer exists.
+        let _ = fs::remove_file(&self.0.path);
+    }
+}
+
+/// An object in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Listed {
+    /// Its name in the store.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// A number that changes when the object is written again.
+    pub version: u64,
+}
+
+/// A store for named objects. All calls block.
+///
+/// An object exists as a whole or not at all, even if the writer is killed, and survives a power loss. After an error,
+/// the call may or may not have taken effect; retrying it is safe.
+pub trait Store: Send + Sync {
+    /// All objects.
+    fn list(&self) -> io::Result<Vec<Listed>>;
+    /// Reads a whole object.
+    fn read(&self, name: &str) -> io::Result<Vec<u8>>;
+    /// Copies an object to a new file.
+    fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()>;
+    /// Writes an object. Replaces an existing one.
+    fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Writes an object. Fails with `AlreadyExists` if it exists with different contents.
+    fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Moves a file from `draft` into the store, as an object.
+    fn take(&self, name: &str, file: &LocalFile) -> io::Result<()>;
+    /// Removes an object. Succeeds if it does not exist.
+    fn remove(&self, name: &str) -> io::Result<()>;
+    /// An unused file that is later passed to `take`. Creates its directory if necessary.
+    fn draft(&self) -> io::Result<LocalFile>;
+    /// Removes the unfinished files of killed writers.
+    fn tidy(&self) -> io::Result<()>;
+    /// Milliseconds between two writes of changes. Stores with expensive writes use a longer interval.
+    fn pace(&self) -> u64;
+    /// The directory in which the objects are files, if there is one.
+    fn directory(&self) -> Option<&Path> {
+        None
+    }
+}
+
+/// Where the credentials for an object store may come from, besides environment variables and files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    /// Whether the metadata service of the cloud instance may be asked.
+    pub instance_credentials: bool,
+}
+
+/// A location that can store backups.
+#[derive(Clone)]
+pub struct Target {
+    url: String,
+    store: Arc<dyn Store>,
+    /// Number of running calls.
+    calls: Arc<AtomicUsize>,
+    packing: Arc<Packing>,
+    /// For files that must not be stored in the target.
+    scratch: Arc<Scratch>,
+    /// The name of the etcd key that makes a cluster the owner. It is cached so that all attempts use the same name.
+    pub(crate) claim: Arc<OnceLock<String>>,
+    /// The origin with which new objects are stamped.
+    pub(crate) origin: Option<Origin>,
+}
+
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Target").field(&self.url).finish()
+    }
+}
+
+/// Counts a call while it runs.
+struct Call<'a>(&'a AtomicUsize);
+
+impl<'a> Call<'a> {
+    fn new(calls: &'a AtomicUsize) -> Call<'a> {
+        calls.fetch_add(1, Ordering::Relaxed);
+        Call(calls)
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Target {
+    /// Opens a target from a path, `file://FOLDER`, `s3://BUCKET/FOLDER`, `az://CONTAINER/FOLDER`, or `gs://BUCKET/FOLDER`.
+    ///
+    /// # Errors
+    /// `Misused` for any other URL, and for invalid settings of an object store.
+    pub fn open(url: &str) -> Result<Target> {
+        Target::open_with(url, Access::default())
+    }
+
+    /// Like [`Target::open`], with further sources of credentials.
+    ///
+    /// # Errors
+    /// As [`Target::open`].
+    pub fn open_with(url: &str, access: Access) -> Result<Target> {
+        // Some tools accept an access key in front of the bucket name. The key must not appear in logs.
+        let shown = match (url.split_once("://"), url.rsplit_once('@')) {
+            (Some((scheme, _)), Some((_, place))) => format!("{scheme}://...@{place}"),
+            _ => url.to_owned(),
+        };
+        // Azure's URLs may end with a token.
+        let shown = match shown.split_once('?') {
+            Some((place, _)) if place.contains("://") => format!("{place}?..."),
+            _ => shown,
+        };
+        let misused =
+            |reason: &str| Err(Error::Misused(format!("{shown:?} is not a valid backup location: {reason}")));
+        let path = match url.split_once("://") {
+            None if url.is_empty() => return misused("it is empty"),
+            None => url,
+            Some(("file", path)) if path.starts_with('/') => path,
+            Some(("file", _)) => {
+                return misused("the path after file:// must begin with a slash: file:///var/backups/etcd");
+            }
+            Some((scheme, name)) => {
+                let Some(provider) = Provider::of(scheme) else {
+                    return misused(&format!(
+                        "{scheme}:// is not supported; use a directory, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
+                         az://CONTAINER/FOLDER or gs://BUCKET/FOLDER"
+                    ));
+                };
+                return match Bucket::open(provider, name, access) {
+                    Ok((url, store)) => Ok(Target::new(url, Arc::new(store))),
+                    Err(reason) => misused(&reason),
+                };
+            }
+        };
+        let path = std::path::absolute(path).map_err(crate::error::file(Path::new(path)))?;
+        // Removes a trailing slash: the name of the writers' lock depends on the path.
+        let path: PathBuf = path.components().collect();
+        Ok(Target::new(format!("file://{}", path.display()), Arc::new(Directory::new(path))))
+    }
+
+    /// A target with a custom store.
+    #[must_use]
+    pub fn new(url: String, store: Arc<dyn Store>) -> Target {
+        Target {
+            url,
+            store,
+            calls: Arc::default(),
+            packing: Arc::default(),
+            scratch: Scratch::new().into(),
+            claim: Arc::default(),
+            origin: None,
+        }
+    }
+
+    /// The name for messages.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// A copy of this target whose calls do not count towards the original's [`Target::is_busy`].
+    pub(crate) fn apart(&self) -> Target {
+        Target { calls: Arc::default(), ..self.clone() }
+    }
+
+    /// The path, if the target is a directory.
+    #[must_use]
+    pub fn directory(&self) -> Option<&Path> {
+        self.store.directory()
+    }
+
+    pub(crate) fn stamp(&self, name: &Name) -> Stamp {
+        Stamp::new(self.origin, name)
+    }
+
+    /// The error for an object that has changed since it was written.
+    pub(crate) fn damaged(&self, name: &Name, reason: String) -> Error {
+        Error::Object { url: self.url.clone(), name: name.to_string(), reason }
+    }
+
+    /// Whether any calls are running, including hung calls.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.calls.load(Ordering::Relaxed) > 0
+    }
+
+    fn call<T>(&self, what: &str, work: impl FnOnce(&dyn Store) -> io::Result<T>) -> Result<T> {
+        let _call = Call::new(&self.calls);
+        work(&*self.store).map_err(|error| {
+            let (url, action, reason) = (self.url.clone(), what.to_owned(), error.to_string());
+            match error.kind() {
+                io::ErrorKind::NotFound => Error::Gone { url, action, reason },
+                _ => Error::Target { url, action, reason },
+            }
+        })
+    }
+
+    pub(crate) fn list(&self) -> Result<Vec<Listed>> {
+        self.call("it cannot be listed", |store| store.list())
+    }
+
+    pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>> {
+        self.call(&format!("{name} cannot be read"), |store| store.read(name))
+    }
+
+    /// Opens an object for reading. A remote object is first copied to a temporary file.
+    pub(crate) fn open_object(&self, name: &str) -> Result<Stream> {
+        let action = format!("{name} cannot be read");
+        if let Some(directory) = self.directory() {
+            return self.call(&action, |_| LocalFile::clear(directory.join(name)).open());
+        }
+        let copy = self.scratch()?;
+        self.fetch(name, &copy.0)?;
+        copy.0.open().map_err(crate::error::file(&copy.0.path))
+    }
+
+    pub(crate) fn fetch(&self, name: &str, to: &LocalFile) -> Result<()> {
+        self.call(&format!("{name} cannot be copied to {}", to.path.display()), |store| store.fetch(name, to))
+    }
+
+    pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        self.call(&format!("{name} cannot be written"), |store| store.write(name, bytes))
+    }
+
+    /// Returns whether the object now exists with these contents.
+    pub(crate) fn create(&self, name: &str, bytes: &[u8]) -> Result<bool> {
+        self.call(&format!("{name} cannot be written"), |store| match store.create(name, bytes) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            done => done.map(|()| true),
+        })
+    }
+
+    pub(crate) fn take(&self, name: &str, file: &LocalFile) -> Result<()> {
+        self.call(&format!("{name} cannot be written"), |store| store.take(name, file))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<()> {
+        self.call(&format!("{name} cannot be removed"), |store| store.remove(name))
+    }
+
+    pub(crate) fn draft(&self) -> Result<Draft> {
+        self.call("cannot create a temporary file", |store| store.draft().map(Draft))
+    }
+
+    /// Like [`Target::draft`], but for the plaintext snapshot. If `form` is encrypted, the file is kept outside the
+    /// target.
+    pub(crate) fn plain_draft(&self, form: Form) -> Result<Draft> {
+        if form.age { self.scratch() } else { self.draft() }
+    }
+
+    /// An unused, encrypted file outside the target, which may be read-only.
+    pub(crate) fn scratch(&self) -> Result<Draft> {
+        self.call("cannot create a temporary file", |_| self.scratch.draft().map(Draft))
+    }
+
+    pub(crate) fn tidy(&self) -> Result<()> {
+        self.call("unfinished files cannot be removed", |store| {
+            if self.form().age {
+                scratch::sweep()?;
+            }
+            store.tidy()
+        })
+    }
+
+    pub(crate) fn pace(&self) -> u64 {
+        self.store.pace()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encrypted_targets_contain_no_plain_drafts() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::open(dir.path().to_str().unwrap()).unwrap();
+        let is_there = |age| {
+            let draft = target.plain_draft(Form { gzip: false, age }).unwrap();
+            draft.0.path.starts_with(dir.path())
+        };
+        assert!(is_there(false) && !is_there(true));
+    }
+
+    #[test]
+    fn a_folder_has_one_name() {
+        for text in ["/a/b", "/a/b/", "/a//b", "file:///a/b/"] {
+            assert_eq!(Target::open(text).unwrap().url(), "file:///a/b", "{text}");
+        }
+        assert!(Target::open("ftp://a/b").unwrap_err().to_string().contains("not supported"));
+        for text in ["az://c/a?sig=secret", "https://a.example/c?sig=secret"] {
+            assert!(!Target::open(text).unwrap_err().to_string().contains("secret"));
+        }
+        assert!(Target::open("s3://").unwrap_err().to_string().contains("s3://BUCKET/FOLDER"));
+        for text in ["s3://me:secret@b/a", "s3://me:secret/x@b/a", "https://me:secret@b/a"] {
+            let error = Target::open(text).unwrap_err().to_string();
+            assert!(error.contains("...@b/a") && !error.contains("secret"), "{error}");
+        }
+    }
+}

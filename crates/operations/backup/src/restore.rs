@@ -1,0 +1,249 @@
+//! Creates a data directory from a backup.
+
+mod build;
+mod plan;
+pub(crate) mod rows;
+mod users;
+
+use std::path::{Path, PathBuf};
+
+use snapshots::{LocalFile, NewMember};
+
+use self::{build::Built, plan::Chosen};
+use crate::{
+    Coverage, HashRecord, Lineage, Plan, Time,
+    archive::Archive,
+    decide::{catalogue::Choice, names::Name},
+    error::{Error, Result, file},
+    location::Target,
+};
+
+/// The state to restore.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Until {
+    /// The newest stored state.
+    #[default]
+    Newest,
+    /// The last state up to a time.
+    Time(Time),
+    /// The state at a revision.
+    Revision(i64),
+}
+
+/// The settings of a restore.
+#[derive(Clone, Debug)]
+pub struct Restore {
+    /// Where the backup is.
+    pub target: Target,
+    /// The state to restore. Must be `Newest` if an existing plan is given, because the plan determines the state.
+    pub until: Until,
+    /// The lineage to restore; `None` for the newest one that has the state.
+    pub lineage: Option<String>,
+    /// Keeps the old revision numbers instead of raising them by a large amount. Clients that have seen later revisions
+    /// then do not notice the restore.
+    pub keep_revisions: bool,
+    /// The plan that was printed when the first member was restored, or `new` for a new plan.
+    pub plan: Option<String>,
+    /// The member to create. If its cluster token is empty, a unique one is generated.
+    pub member: NewMember,
+}
+
+/// Maximum number of attempts to read a target while other processes modify it.
+const TRIES: u32 = 3;
+
+/// The result of a restore.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    /// The plan, for the other members.
+    pub plan: Plan,
+    /// The plan, encoded as a single word; `None` if the cluster has no other members.
+    pub plan_id: Option<String>,
+    /// Number of restored keys.
+    pub keys: u64,
+    /// The revision of the new cluster when it starts.
+    pub begins: i64,
+    /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
+    /// requested.
+    pub time: Option<Time>,
+    /// The point in time up to which all writes were restored, if known.
+    pub until: Option<Time>,
+    /// A hash of the old cluster that the restored keys match, if there was one to compare with.
+    pub compared: Option<HashRecord>,
+}
+
+/// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
+const STAGING_DIR: &str = "backup.restore.tmp";
+/// Name of the database file in that directory.
+const DATABASE: &str = "db";
+
+/// Creates the data directory for a member of a new cluster. It only reads the backup. `tell` receives lines to print.
+///
+/// # Errors
+/// `Misused`, `Missing`, `Target` and `Damaged`.
+pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
+    let misused = |failure: snapshots::Failure| Error::Misused(failure.text);
+    let data_dir =
+        std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
+    let staging = StagingDir::new(&data_dir)?;
+    restore.member.check().map_err(misused)?;
+    let database = restore.member.file(staging.0.join(DATABASE));
+    let (mut chosen, built) = gather(restore, &database, tell)?;
+    let plan_id = chosen.finish(restore, built.users_time);
+    let raised_by = match chosen.plan.raised_to {
+        None => 0,
+        Some(to) => {
+            to.checked_sub(built.last_row).and_then(|by| u64::try_from(by).ok()).ok_or_else(|| {
+                Error::Damaged(format!(
+                    "the plan raises revisions to {to}, but they are already at {}",
+                    built.last_row
+                ))
+            })?
+        }
+    };
+    let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
+    member.start_from(&built.file, raised_by).map_err(misused)?;
+    Ok(Restored {
+        begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
+        plan: chosen.plan,
+        plan_id,
+        keys: built.keys,
+        time: chosen.time,
+        until: chosen.time.or(built.time),
+        compared: built.compared,
+    })
+}
+
+/// A database with the keys of a stored state.
+pub(crate) struct Database {
+    pub(crate) file: LocalFile,
+    pub(crate) lineage: String,
+    pub(crate) revision: i64,
+    /// See [`Restored::time`].
+    pub(crate) time: Option<Time>,
+}
+
+/// Builds the database of a state in `staging`, as a restore does, so that its keys can be read. The file is encrypted.
+/// Only reads the target.
+pub(crate) fn database(
+    target: Target,
+    until: Until,
+    lineage: Option<String>,
+    staging: &Path,
+) -> Result<Database> {
+    let member = NewMember::default();
+    let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
+    let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
+    let (Chosen { plan, time, .. }, built) = gather(&restore, &database, &|_| {})?;
+    Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
+}
+
+/// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
+/// object is damaged and other objects can restore the same state.
+fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
+    let (mut tries, mut damaged) = (1, Vec::new());
+    // The revision that was chosen before any damage was found, and the damage that was found last.
+    let (mut wanted, mut last_damage) = (None, None::<String>);
+    loop {
+        let attempt = Archive::read(&restore.target).and_then(|archive| {
+            let archive = archive.without(damaged.clone());
+            let chosen = plan::choose(restore, &archive);
+            let state =
+                chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));
+            match &last_damage {
+                Some(damage) if state.is_none() || state < wanted => {
+                    return Err(instead(&archive, wanted, damage));
+                }
+                Some(_) => {}
+                None => wanted = state,
+            }
+            build(restore, &archive, chosen?, database, tell)
+        });
+        match attempt {
+            Err(Error::Target { .. } | Error::Gone { .. }) if tries < TRIES => tries += 1,
+            Err(Error::Object { url, name, reason }) => {
+                let text = format!("{name} in {url} is damaged: {reason}");
+                let known = Name::parse(&name).filter(|name| damaged.iter().all(|(other, _)| other != name));
+                damaged.push((known.ok_or_else(|| Error::Damaged(text.clone()))?, reason));
+                tell(&format!("Warning: {text}; trying without it"));
+                last_damage = Some(text);
+            }
+            done => return done,
+        }
+    }
+}
+
+/// The error for a state that cannot be restored because of damage. It names the newest earlier state that may be
+/// intact.
+fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> Error {
+    let spans = archive.catalogue.lineages.iter().flat_map(|history| {
+        history.spans().into_iter().map(|(first, last)| ((history.lineage, first), (history.lineage, last)))
+    });
+    let before = spans.filter_map(|(first, last)| match wanted {
+        Some(wanted) => (first <= wanted).then(|| last.min(wanted)),
+        None => Some(last),
+    });
+    Error::Damaged(match before.max() {
+        Some((lineage, revision)) => format!(
+            "{damage}; --lineage {lineage} --revision {revision} restores the newest earlier state that is not affected"
+        ),
+        None => format!("{damage}; no earlier state can be restored without it"),
+    })
+}
+
+fn build(
+    restore: &Restore,
+    archive: &Archive,
+    chosen: Chosen,
+    database: &LocalFile,
+    tell: &dyn Fn(&str),
+) -> Result<(Chosen, Built)> {
+    let Choice { full, revision, .. } = &chosen.choice;
+    tell(&format!(
+        "restoring revision {revision}, from the full backup at {} and the changes after it",
+        full.time()
+    ));
+    if restore.until == Until::Newest && restore.lineage.is_none() {
+        for gap in Coverage::gaps_of(&archive.catalogue).iter().filter(|gap| gap.is_lost && gap.is_last) {
+            tell(&format!("Warning: the backup has later changes, which cannot be restored; {}", gap.text()));
+        }
+        let catalogue = &archive.catalogue;
+        if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
+            tell(&format!(
+                "Warning: it is not certain which cluster this backup belongs to; restoring from lineage {}",
+                full.name.lineage
+            ));
+        }
+    }
+    let staging = database.path.parent().unwrap_or(&database.path);
+    std::fs::create_dir_all(staging).map_err(file(staging))?;
+    let mut built = build::build(archive, &chosen.choice, chosen.users, database, tell)?;
+    let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
+    let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
+    let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
+    built.time = built.time.max(recorded).max(taken);
+    Ok((chosen, built))
+}
+
+/// A temporary directory on the same file system as the data directory, so that the finished database can be moved.
+struct StagingDir(PathBuf);
+
+impl StagingDir {
+    fn new(data_dir: &Path) -> Result<StagingDir> {
+        let path = if data_dir.exists() {
+            data_dir.join(STAGING_DIR)
+        } else {
+            data_dir.with_added_extension(STAGING_DIR)
+        };
+        match std::fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(file(&path)(error)),
+            _ => Ok(StagingDir(path)),
+        }
+    }
+}
+
+impl Drop for StagingDir {
+    fn drop(&mut self) {
+        // If this fails, the next restore removes the directory.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
