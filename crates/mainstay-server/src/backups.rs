@@ -26,7 +26,7 @@ use self::known::seconds;
 use crate::peers;
 
 /// Timeout for a call.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a member's hash of all keys is recorded.
 const CHECK_EVERY: Duration = Duration::from_secs(3600);
 /// Maximum time to store the last changes when the member stops.
@@ -67,7 +67,7 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
         endpoints: settings.cluster.advertise_client.iter().map(ToString::to_string).collect(),
         tls: peers::client_tls(settings),
         login,
-        request_timeout: Some(PATIENCE),
+        request_timeout: Some(TIMEOUT),
         ..client::Settings::default()
     };
     let packing = Packing::new(wanted.compress, &wanted.encrypt_to)

@@ -44,15 +44,15 @@ struct Checker {
     summary: Arc<Summary>,
     questions: Questions,
     /// The timeout for each response.
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// Compares the keys before clients are served.
 ///
 /// # Errors
 /// Fails if another member has different keys, or if this member cannot compute its hash.
-pub(crate) fn check_initially(handle: &NodeHandle, questions: Questions, patience: Duration) -> Result<()> {
-    let checker = Checker::new(handle, questions, patience);
+pub(crate) fn check_initially(handle: &NodeHandle, questions: Questions, timeout: Duration) -> Result<()> {
+    let checker = Checker::new(handle, questions, timeout);
     let checked = runtime()?.block_on(async {
         tokio::select! {
             checked = checker.initial() => checked,
@@ -73,7 +73,7 @@ pub(crate) fn start(
     checks: Checks,
     handle: &NodeHandle,
     questions: Questions,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Option<JoinHandle<()>>> {
     if checks.periodic.is_none() && checks.compaction.is_none() {
         return Ok(None);
@@ -85,7 +85,7 @@ pub(crate) fn start(
     }
     let (runtime, handle) = (runtime()?, handle.clone());
     let work = move || {
-        let checker = Checker::new(&handle, questions, patience);
+        let checker = Checker::new(&handle, questions, timeout);
         runtime.block_on(async {
             tokio::select! {
                 () = every(checks.periodic, async || checker.periodic().await) => {}
@@ -112,8 +112,8 @@ async fn every<F: Future<Output = ()>>(interval: Option<Duration>, mut work: imp
 }
 
 impl Checker {
-    fn new(handle: &NodeHandle, questions: Questions, patience: Duration) -> Checker {
-        Checker { port: handle.port(), summary: handle.summary(), questions, patience }
+    fn new(handle: &NodeHandle, questions: Questions, timeout: Duration) -> Checker {
+        Checker { port: handle.port(), summary: handle.summary(), questions, timeout }
     }
 
     fn me(&self) -> MemberId {
@@ -127,7 +127,7 @@ impl Checker {
     async fn initial(&self) -> Result<()> {
         let me = self.me();
         log!(Info, "starting initial corruption check",
-            "local-member-id" => me.to_string(), "timeout" => log::duration(self.patience));
+            "local-member-id" => me.to_string(), "timeout" => log::duration(self.timeout));
         let own = self.own().await.with_context(|| format!("{me} failed to fetch hash"))?;
         let asked = self.ask(own.hash.revision).await?;
         match judge::initial(me, &own.hash, &asked) {
@@ -186,7 +186,7 @@ impl Checker {
 
     async fn compare_compactions(&self, checked: &std::cell::Cell<i64>) -> Result<()> {
         log!(Info, "starting compact hash check",
-            "local-member-id" => self.me().to_string(), "timeout" => log::duration(self.patience));
+            "local-member-id" => self.me().to_string(), "timeout" => log::duration(self.timeout));
         let mut hashes = self.port.compaction_hashes(Caller::internal(), ()).await?;
         hashes.retain(|hash| hash.revision > checked.get());
         let mut looked_at = 0;
@@ -227,7 +227,7 @@ impl Checker {
         for member in members.into_iter().filter(|member| member.id != self.me().0) {
             let mut answer = Err(HashRefusal::Other("it has no peer URL".into()));
             for url in &member.peer_ur_ls {
-                answer = self.questions.hash_kv(url, revision, self.patience).await;
+                answer = self.questions.hash_kv(url, revision, self.timeout).await;
                 let Err(error) = &answer else { break };
                 log!(Warn, "failed hash kv request", "local-member-id" => self.me().to_string(),
                     "requested-revision" => revision, "remote-peer-endpoint" => url.as_str(),

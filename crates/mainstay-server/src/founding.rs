@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const REMINDER: Duration = Duration::from_secs(10);
 /// How long a member with an explicit `--initial-cluster-token` waits for another cluster to shut down. etcd allows
 /// a new cluster to take over the addresses of an old cluster member by member.
-const TAKEOVER_PATIENCE: Duration = Duration::from_secs(30);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The most relevant answer from the other members. An answer that forbids a new cluster takes priority.
 ///
@@ -124,7 +124,7 @@ pub(crate) fn confirm(
         }
         // The disk may have been mounted meanwhile.
         let has_log_now = was_new && !node::is_new(&config, &RealDisk)?;
-        if has_log_now || doubt == Doubt::Takeover && begun.elapsed() >= TAKEOVER_PATIENCE {
+        if has_log_now || doubt == Doubt::Takeover && begun.elapsed() >= TAKEOVER_TIMEOUT {
             return Ok(Confirmed::NotNew);
         }
         if begun.elapsed() >= reminder {

@@ -4,7 +4,7 @@
 //! An interrupted join resumes at the next start. The peer URLs are stored before the first request, so this member
 //! recognizes itself as the unstarted member with those URLs.
 
-mod place;
+mod address;
 
 use std::{
     io::ErrorKind,
@@ -17,7 +17,7 @@ use config::{Settings, Url};
 use proto::etcdserverpb as pb;
 use telemetry::log;
 
-pub(crate) use self::place::{Held, NOTE, settle};
+pub(crate) use self::address::{Held, NOTE, settle};
 use crate::others::{Others, Trouble, joining, member_at};
 
 /// Pause between two attempts.

@@ -14,11 +14,11 @@ use types::{ClusterId, MemberId};
 use crate::peers;
 
 /// Timeout for a response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for the answers at the peer URLs.
-const SURVEY_PATIENCE: Duration = Duration::from_secs(2);
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for checking whether a member already runs elsewhere.
-const LOOK_PATIENCE: Duration = Duration::from_secs(1);
+const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why a request has failed.
 pub(crate) enum Trouble {
@@ -74,16 +74,12 @@ impl Others {
         let tls = peers::client_tls(settings);
         let secure = tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify;
         let endpoints: Vec<String> =
-            settings.cluster.join.iter().map(|place| url_of(place, secure)).collect();
+            settings.cluster.join.iter().map(|address| url_of(address, secure)).collect();
         // Users may specify the port for clients or the one for members.
         let peer_urls = if endpoints.is_empty() { config.urls_of_others() } else { endpoints.clone() };
         Ok(Others {
             runtime: runtime::Builder::new_current_thread().enable_all().build()?,
-            settings: client::Settings {
-                tls,
-                request_timeout: Some(PATIENCE),
-                ..client::Settings::default()
-            },
+            settings: client::Settings { tls, request_timeout: Some(TIMEOUT), ..client::Settings::default() },
             endpoints,
             peer_urls,
             way: peers::plan(settings).way,
@@ -111,7 +107,7 @@ impl Others {
             Err(Trouble::Now(why)) => why,
             done => return done,
         };
-        let answers = peer::survey(&self.peer_urls, self.way.clone(), SURVEY_PATIENCE)?;
+        let answers = peer::survey(&self.peer_urls, self.way.clone(), SURVEY_TIMEOUT)?;
         let listings: Vec<Listing> = answers.into_iter().filter_map(Presence::listing).collect();
         if listings.is_empty() {
             let unreachable = || "no other member can be reached at its peer URLs".to_owned();
@@ -169,7 +165,7 @@ impl Others {
             return false;
         }
         let settings =
-            client::Settings { endpoints, request_timeout: Some(LOOK_PATIENCE), ..self.settings.clone() };
+            client::Settings { endpoints, request_timeout: Some(LOOK_TIMEOUT), ..self.settings.clone() };
         let asked = async { Client::open(&settings).await?.status(pb::StatusRequest {}).await };
         let status = self.wait(asked);
         status.is_ok_and(|status| status.header.is_some_and(|header| header.member_id == member.id))
@@ -182,7 +178,7 @@ impl Others {
         let urls = started.flat_map(|member| member.peer_ur_ls.iter().cloned());
         let urls: Vec<String> = urls.filter(|url| !self.own_peer_urls.contains(url)).collect();
         let mut reasons = Vec::new();
-        for (answer, url) in peer::survey(&urls, self.way.clone(), SURVEY_PATIENCE)?.into_iter().zip(&urls) {
+        for (answer, url) in peer::survey(&urls, self.way.clone(), SURVEY_TIMEOUT)?.into_iter().zip(&urls) {
             match answer {
                 Presence::Member(_) => return Ok(()),
                 Presence::Waiting => {}
@@ -285,11 +281,11 @@ fn own_cluster(listings: &[Listing], own: &[String]) -> Result<ClusterId, String
 }
 
 /// Converts an address from a command line to a URL.
-fn url_of(place: &str, secure: bool) -> String {
-    if place.contains("://") {
-        return with_usual_port(place);
+fn url_of(address: &str, secure: bool) -> String {
+    if address.contains("://") {
+        return with_usual_port(address);
     }
-    format!("{}://{}", if secure { "https" } else { "http" }, with_usual_port(place))
+    format!("{}://{}", if secure { "https" } else { "http" }, with_usual_port(address))
 }
 
 /// The configuration for joining the cluster that has added this member.
@@ -335,12 +331,12 @@ mod tests {
 
     #[test]
     fn member_addresses_are_accepted_in_all_usual_forms() {
-        for (place, secure, url) in [
+        for (address, secure, url) in [
             ("10.0.0.1", false, "http://10.0.0.1:2379"),
             ("db1:2380", true, "https://db1:2380"),
             ("http://db1:1", true, "http://db1:1"),
         ] {
-            assert_eq!(url_of(place, secure), url);
+            assert_eq!(url_of(address, secure), url);
         }
     }
 }

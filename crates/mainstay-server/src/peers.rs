@@ -28,7 +28,7 @@ use crate::{donor::Donation, founding, peer_port, spelling};
 /// Connecting may take this much longer than an election timeout (upstream: `config.PeerDialTimeout`).
 const DIAL_SLACK: Duration = Duration::from_secs(1);
 /// How long a member with lost data keeps asking the others, which may still be starting.
-const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The settings for connections to other members.
 pub(crate) struct PeerPlan {
@@ -110,10 +110,10 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
         config.running_cluster = founding::look_around(config, &plan.way)?;
         return Ok(());
     }
-    let patience = config.tick * config.election_ticks + DIAL_SLACK;
+    let timeout = config.tick * config.election_ticks + DIAL_SLACK;
     let own = &config.advertise_peer_urls;
     let peer::Listing { cluster, learners, .. } =
-        peer::running_cluster(&urls, own, plan.way.clone(), patience)
+        peer::running_cluster(&urls, own, plan.way.clone(), timeout)
             .context("cannot fetch cluster info from peer urls")?;
     let theirs: Vec<_> = cluster.members.iter().map(|member| member.urls.clone()).collect();
     spelling::make_alike(config, &theirs);
@@ -147,7 +147,7 @@ pub(crate) fn start(
     config.donors = Some(Arc::new(peer::RepairSource {
         way: plan.way.clone(),
         dial_timeout,
-        patience: REPAIR_PATIENCE,
+        timeout: REPAIR_TIMEOUT,
         release: config.release,
         disk: Arc::clone(&disk),
         secret: secret.clone(),

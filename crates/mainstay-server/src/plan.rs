@@ -264,14 +264,14 @@ pub(crate) fn network_defaults() -> Network {
 /// Maximum number of connections, so that enough file descriptors remain for the member itself.
 fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let most = usize::try_from(files).unwrap_or(usize::MAX).saturating_sub(OWN_FILES);
-    most.clamp(1, rpc::Limits::default().connections_max)
+    let max = usize::try_from(files).unwrap_or(usize::MAX).saturating_sub(OWN_FILES);
+    max.clamp(1, rpc::Limits::default().connections_max)
 }
 
 /// Maximum total size of the requests and replies in flight: at most a quarter of the process's memory limit.
 fn bytes_in_flight_max(memory: Option<u64>) -> usize {
-    let most = rpc::Limits::default().bytes_in_flight_max;
-    memory.map_or(most, |bytes| size(bytes / 4).clamp(BYTES_IN_FLIGHT_MIN, most))
+    let max = rpc::Limits::default().bytes_in_flight_max;
+    memory.map_or(max, |bytes| size(bytes / 4).clamp(BYTES_IN_FLIGHT_MIN, max))
 }
 
 /// The size of a queue: `default`, or the process's memory limit divided by `divisor` if that is less.

@@ -29,7 +29,7 @@ use crate::{
 /// After a stop, open calls may continue for this long plus two election timeouts. The sum is the request timeout.
 const GRACE: Duration = Duration::from_secs(5);
 /// Time after which a member logs a warning if it has not published itself.
-const PUBLISH_PATIENCE: Duration = Duration::from_secs(30);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running server.
 pub struct Running {
@@ -94,7 +94,7 @@ impl Running {
         let audit = network.audit.clone().map(open_audit_log).transpose()?;
         let (tracer, traces) = network.tracing.as_ref().map(start_traces).transpose()?.unzip();
         let election_timeout = config.tick * config.election_ticks;
-        let patience = config.request_timeout();
+        let timeout = config.request_timeout();
         let names = site::names(&config, &network.listen);
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =
@@ -138,7 +138,7 @@ impl Running {
             announce(listener, bound);
         }
         if let Some(questions) = questions.clone().filter(|_| check_first)
-            && let Err(error) = corruption::check_initially(&handle, questions, patience)
+            && let Err(error) = corruption::check_initially(&handle, questions, timeout)
         {
             // The error from the check is more important than an error from the stop.
             let _ = member.stop();
@@ -165,7 +165,7 @@ impl Running {
             announce(listener, bound);
         }
         let begun = Instant::now();
-        let mut patience_ends = PUBLISH_PATIENCE;
+        let mut deadline = PUBLISH_TIMEOUT;
         let lookout = questions.clone().map(|questions| Lookout::new(handle.clone(), questions));
         loop {
             let is_published = member.wait_published(WATCH_INTERVAL);
@@ -190,9 +190,9 @@ impl Running {
                 metrics.into_iter().chain([peers]).for_each(|server| server.shutdown(Duration::ZERO));
                 return stopped.map(|()| None).map_err(anyhow::Error::msg);
             }
-            if begun.elapsed() >= patience_ends {
+            if begun.elapsed() >= deadline {
                 log!(Warn, "the member has not published itself yet", "took" => format!("{:?}", begun.elapsed()));
-                patience_ends += PUBLISH_PATIENCE;
+                deadline += PUBLISH_TIMEOUT;
             }
         }
         let mut config = server_config();
@@ -210,13 +210,13 @@ impl Running {
             config.page_calls = Some(site::calls(site));
         }
         let checks = match questions.clone() {
-            Some(questions) => corruption::start(checks, &handle, questions, patience)?,
+            Some(questions) => corruption::start(checks, &handle, questions, timeout)?,
             None => None,
         };
         let to_leader =
             questions.clone().map(|questions| Arc::new(ToLeader(questions)) as Arc<dyn rpc::AskLeader>);
         let doors = move || match to_leader.clone() {
-            Some(to_leader) => rpc::MemberClient::forwarding(&handle, to_leader, patience),
+            Some(to_leader) => rpc::MemberClient::forwarding(&handle, to_leader, timeout),
             None => rpc::MemberClient::new(&handle),
         };
         let keys = encryption.start(key_requests)?;

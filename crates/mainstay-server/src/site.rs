@@ -14,7 +14,7 @@ use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 use crate::{checks, encryption, setup::Setup};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Requests the state of the other members.
 struct Others(peer::Questions);
@@ -26,7 +26,7 @@ impl ui::Others for Others {
 
     fn ask(&self, id: MemberId) -> Asked {
         let questions = self.0.clone();
-        Box::pin(async move { questions.page(id, Route::Facts.path(), PATIENCE).await })
+        Box::pin(async move { questions.page(id, Route::Facts.path(), TIMEOUT).await })
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn start(
             Box::new(move || Some(json!(known.as_ref()?.answer()?)))
         },
         answer: |seen| backup_answer(seen).map(|summary| json!(summary)),
-        page: backups.map(|known| Box::new(move || known.tell()) as Box<_>),
+        page: backups.map(|known| Box::new(move || known.to_json()) as Box<_>),
     };
     let encryption = Box::new(move || json!(keys.report()));
     Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption })

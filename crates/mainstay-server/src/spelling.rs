@@ -7,7 +7,7 @@ use std::{
     net::{SocketAddr, ToSocketAddrs},
 };
 
-use config::{Url, same_places};
+use config::{Url, same_addresses};
 
 /// Rewrites the URLs in `config`. If this member joins the `running` members, `--initial-cluster` takes their spelling.
 /// The advertised URLs then take the spelling of `--initial-cluster`. As in etcd, a joining member advertises the URLs
@@ -53,7 +53,7 @@ fn urls_of(pairs: &[(String, String)], name: &str) -> Vec<String> {
 fn lead_alike(one: &[String], other: &[String]) -> bool {
     let parse = |urls: &[String]| urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<_>, _>>();
     let (Ok(one), Ok(other)) = (parse(one), parse(other)) else { return false };
-    same_places(&one, &other, &resolve).is_ok()
+    same_addresses(&one, &other, &resolve).is_ok()
 }
 
 fn resolve(address: &str) -> io::Result<SocketAddr> {

@@ -13,7 +13,7 @@ use crate::{Config, Error, Member, port::Port, temporary::new_dir};
 /// Maximum number of members.
 const MEMBERS_MAX: usize = 9;
 /// How long an election may take, even on a busy machine.
-const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between checks for a leader.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -120,7 +120,7 @@ impl TestCluster {
     /// # Errors
     /// Fails at once if those members are not a majority, and after a minute if they do not agree.
     pub fn leader(&self) -> Result<usize, Error> {
-        let until = Instant::now() + ELECTION_PATIENCE;
+        let until = Instant::now() + ELECTION_TIMEOUT;
         while self.has_majority() && Instant::now() < until {
             let views: Option<Vec<_>> =
                 self.active().map(|(number, member)| Some((number, member.view()?))).collect();
@@ -132,7 +132,7 @@ impl TestCluster {
             thread::sleep(LOOK_INTERVAL);
         }
         Err(Error::Failed(match self.has_majority() {
-            true => format!("there is no leader after {ELECTION_PATIENCE:?}"),
+            true => format!("there is no leader after {ELECTION_TIMEOUT:?}"),
             false => {
                 "there can be no leader, because no majority is running: restart or resume members".into()
             }
@@ -223,7 +223,7 @@ mod tests {
         let follower = cluster.seats[(leader + 1) % 3].member.as_ref().unwrap();
         assert!(follower.is_running() && !follower.is_leader());
         client.member_remove(MemberRemoveRequest { id: follower.view().unwrap().0.0 }).await.unwrap();
-        let until = Instant::now() + ELECTION_PATIENCE;
+        let until = Instant::now() + ELECTION_TIMEOUT;
         while follower.is_running() {
             assert!(Instant::now() < until, "it still runs");
             tokio::time::sleep(LOOK_INTERVAL).await;

@@ -12,10 +12,10 @@ use mainstay_client::{Client, Settings};
 use mainstay_server::{Config, Error, Level, Member, TestCluster};
 
 /// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn connect(endpoint: &str) -> Client {
-    Client::connect(Settings::new([endpoint]).timeout(PATIENCE)).await.unwrap()
+    Client::connect(Settings::new([endpoint]).timeout(TIMEOUT)).await.unwrap()
 }
 
 /// Puts a value with retries, so that an election does not fail the test.
@@ -39,14 +39,14 @@ fn request(endpoint: &str, path: &str) -> std::io::Result<TcpStream> {
     Ok(stream)
 }
 
-fn answer(mut stream: TcpStream, patience: Duration) -> std::io::Result<String> {
+fn answer(mut stream: TcpStream, timeout: Duration) -> std::io::Result<String> {
     let mut text = String::new();
-    stream.set_read_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(timeout))?;
     stream.read_to_string(&mut text).map(|_| text)
 }
 
 fn metric(endpoint: &str, name: &str) -> f64 {
-    let page = answer(request(endpoint, "/metrics").unwrap(), PATIENCE).unwrap();
+    let page = answer(request(endpoint, "/metrics").unwrap(), TIMEOUT).unwrap();
     page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap().parse().unwrap()
 }
 
@@ -71,7 +71,7 @@ async fn data_survives_a_stop_and_a_drop() {
     for start in 1..=3 {
         let member = Member::start(Config::new(dir.path())).unwrap();
         assert!(member.is_running() && member.is_leader());
-        let client = Client::connect(member.client_settings().timeout(PATIENCE)).await.unwrap();
+        let client = Client::connect(member.client_settings().timeout(TIMEOUT)).await.unwrap();
         client.put("key", "value").await.unwrap();
         assert_eq!(client.get("key").await.unwrap().unwrap().version, start);
         let endpoint = member.endpoints().remove(0);
@@ -100,7 +100,7 @@ async fn members_share_no_data_metrics_or_log() {
     assert_eq!([&one, &other].map(|at| metric(at, "etcd_mvcc_put_total")), [1.0, 0.0]);
     assert_eq!(logs.each_ref().map(|log| log.has("first-one")), [true, false]);
     assert_eq!(logs.each_ref().map(|log| log.has("second-one")), [false, true]);
-    let variables = answer(request(&one, "/debug/vars").unwrap(), PATIENCE).unwrap();
+    let variables = answer(request(&one, "/debug/vars").unwrap(), TIMEOUT).unwrap();
     assert!(variables.contains("--name=first-one") && !variables.contains("embedded-"), "{variables}");
 }
 
@@ -173,7 +173,7 @@ async fn a_paused_leader_accepts_connections_and_answers_only_when_it_resumes() 
     let silence = answer(waiting.try_clone().unwrap(), Duration::from_millis(1)).unwrap_err();
     assert_eq!(silence.kind(), ErrorKind::WouldBlock);
     cluster.resume(first);
-    assert!(answer(waiting, PATIENCE).unwrap().contains("etcdserver"));
+    assert!(answer(waiting, TIMEOUT).unwrap().contains("etcdserver"));
     assert_eq!(value(&endpoints[first], "key").await.as_deref(), Some("new"));
     // Dropping the cluster must not wait for a paused member.
     cluster.pause(second);
@@ -192,7 +192,7 @@ async fn a_member_with_tls_hands_out_a_client_with_tls() {
         .flag("socket-reuse-port", true)
         .flag("auto-tls", true);
     let member = Member::start(config).unwrap();
-    Client::connect(member.client_settings().timeout(PATIENCE))
+    Client::connect(member.client_settings().timeout(TIMEOUT))
         .await
         .unwrap()
         .put("key", "value")

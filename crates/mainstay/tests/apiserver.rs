@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use tls::ClientTls;
 
 /// Maximum time to wait for a response or a change.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Api {
     child: Child,
@@ -129,7 +129,7 @@ impl Api {
         let name = ServerName::try_from("localhost").unwrap();
         let connection = ClientConnection::new(Arc::new(config), name).unwrap();
         let socket = TcpStream::connect(&self.address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         StreamOwned::new(connection, socket)
     }
 
@@ -254,7 +254,7 @@ fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(begun.elapsed() < PATIENCE, "it did not come");
+        assert!(begun.elapsed() < TIMEOUT, "it did not come");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

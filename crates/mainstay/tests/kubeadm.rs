@@ -22,7 +22,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// Maximum time to wait for any event.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between checks.
 const POLL: Duration = Duration::from_millis(5);
 
@@ -117,7 +117,7 @@ impl Server {
         let mut server = Server { child, log };
         let begun = Instant::now();
         while !server.lines().iter().any(|line| line["msg"] == "ready to serve client requests") {
-            assert!(begun.elapsed() < PATIENCE, "not ready: {:#?}", server.lines());
+            assert!(begun.elapsed() < TIMEOUT, "not ready: {:#?}", server.lines());
             let status = server.child.try_wait().expect("a child can be waited for");
             assert!(status.is_none(), "ended with {status:?}: {:#?}", server.lines());
             thread::sleep(POLL);

@@ -196,8 +196,8 @@ impl Progress {
         let mut latencies = self.latencies.borrow_mut();
         latencies.sort_unstable();
         let at = |share: f64| {
-            let place = ((latencies.len() as f64 * share) as usize).min(latencies.len().saturating_sub(1));
-            Duration::from_micros(latencies.get(place).copied().unwrap_or(0).into())
+            let index = ((latencies.len() as f64 * share) as usize).min(latencies.len().saturating_sub(1));
+            Duration::from_micros(latencies.get(index).copied().unwrap_or(0).into())
         };
         Outcome {
             requests: latencies.len() as u64,
@@ -294,14 +294,14 @@ async fn open(
         let mut worker = Worker::new(client.clone(), load, number);
         let progress = Rc::clone(progress);
         asked.push(tokio::task::spawn_local(async move {
-            let least = match worker.ask(number, &progress).await {
+            let min = match worker.ask(number, &progress).await {
                 Err(error) if is_given_up(&error) => {
                     progress.given_up.set(progress.given_up.get() + 1);
-                    PATIENCE
+                    TIMEOUT
                 }
                 answer => answer.map(|()| Duration::ZERO)?,
             };
-            progress.took(due.elapsed().max(least));
+            progress.took(due.elapsed().max(min));
             anyhow::Ok(())
         }));
     }
@@ -313,7 +313,7 @@ async fn open(
 
 /// How long a server tries to complete a request (contract/semantics.md 9.13). A request that is refused
 /// immediately because of overload is recorded with this latency too.
-const PATIENCE: Duration = Duration::from_secs(7);
+const TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Whether the server did not complete a request because of overload.
 fn is_given_up(error: &anyhow::Error) -> bool {

@@ -174,8 +174,8 @@ async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
 /// The given quantile in thousandths; zero without values.
 fn percentile(micros: &mut [u32], share: usize) -> Duration {
     micros.sort_unstable();
-    let place = (micros.len() * share / 1000).min(micros.len().saturating_sub(1));
-    Duration::from_micros(micros.get(place).copied().unwrap_or(0).into())
+    let index = (micros.len() * share / 1000).min(micros.len().saturating_sub(1));
+    Duration::from_micros(micros.get(index).copied().unwrap_or(0).into())
 }
 
 /// Writes at the planned rate, regardless of replies. Returns the 99th percentile of the latencies, excluding

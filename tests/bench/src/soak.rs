@@ -65,7 +65,7 @@ const UNSYNCED_MAX: usize = 2 << 20;
 /// Pause before a refused update is sent again. The pause counts towards the update's latency.
 const RETRY: Duration = Duration::from_millis(20);
 /// Time for the watchers to receive the last events.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The objects of one resource.
 struct Objects {
@@ -148,7 +148,7 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
 
 /// Saves a snapshot on the member's disk, a moment after the load has begun. Returns how long that took.
 async fn back_up(target: &Target, path: &Path) -> Result<Duration> {
-    sleep(PATIENCE).await;
+    sleep(TIMEOUT).await;
     let (begun, mut file, mut unsynced) = (Instant::now(), File::create(path)?, 0);
     let save = |bytes: &[u8]| {
         unsynced += bytes.len();
@@ -225,7 +225,7 @@ async fn drive(
     }
     calls.join_all().await.into_iter().collect::<Result<()>>()?;
     let events = ticks * (LEASE_UPDATES + 1) * WATCHERS as u64;
-    timeout(PATIENCE, crowd.arrived.wait_for(events))
+    timeout(TIMEOUT, crowd.arrived.wait_for(events))
         .await
         .context("the watchers have not received all events")?;
     Ok(minutes.take())

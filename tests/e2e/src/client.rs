@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Version};
 use prost::Message;
 use tokio::{net::TcpStream, runtime::Runtime, time::timeout};
 
-use crate::{PATIENCE, rpcs::Rpc};
+use crate::{TIMEOUT, rpcs::Rpc};
 
 /// Large enough that no test waits for flow control.
 const WINDOW: u32 = 64 << 20;
@@ -40,7 +40,7 @@ impl fmt::Display for Status {
     }
 }
 
-/// A connection. Each call blocks for at most [`PATIENCE`].
+/// A connection. Each call blocks for at most [`TIMEOUT`].
 #[derive(Clone)]
 pub struct Client {
     runtime: Rc<Runtime>,
@@ -393,5 +393,5 @@ fn percent_decode(text: &str) -> String {
 }
 
 async fn bounded<T>(work: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, work).await.unwrap_or_else(|_| panic!("no answer within {PATIENCE:?}"))
+    timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("no answer within {TIMEOUT:?}"))
 }

@@ -31,7 +31,7 @@ use std::{
 };
 
 /// Maximum time to wait for something that normally happens immediately. A busy machine can be slow.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The root of the repository.
 ///

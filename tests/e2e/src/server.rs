@@ -13,7 +13,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use crate::{PATIENCE, binary, client::Client, exposition::Page, http1};
+use crate::{TIMEOUT, binary, client::Client, exposition::Page, http1};
 
 /// Polling interval.
 const POLL: Duration = Duration::from_millis(2);
@@ -105,22 +105,22 @@ fn assert_no_panic(stderr: &str) {
     }
 }
 
-/// Waits for at most [`PATIENCE`].
+/// Waits for at most [`TIMEOUT`].
 fn wait(child: &mut Child) -> Option<ExitStatus> {
     poll(|| child.try_wait().expect("a child can be waited for"))
 }
 
-/// Calls `ask` repeatedly until it returns a value, for at most [`PATIENCE`].
+/// Calls `ask` repeatedly until it returns a value, for at most [`TIMEOUT`].
 pub fn poll<T>(ask: impl FnMut() -> Option<T>) -> Option<T> {
-    poll_for(PATIENCE, ask)
+    poll_for(TIMEOUT, ask)
 }
 
-/// Calls `ask` repeatedly until it returns a value, for at most `patience`.
-pub fn poll_for<T>(patience: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
+/// Calls `ask` repeatedly until it returns a value, for at most `timeout`.
+pub fn poll_for<T>(timeout: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
     let begun = Instant::now();
     loop {
         match ask() {
-            None if begun.elapsed() < patience => thread::sleep(POLL),
+            None if begun.elapsed() < timeout => thread::sleep(POLL),
             answer => return answer,
         }
     }

@@ -85,7 +85,7 @@ async fn run(mut random: Random, time: Duration) {
     let mut members = tokio::task::spawn_blocking(move || Members::start(shared)).await.unwrap();
     let writing = connect(&network, 0).await;
     // The checks at the end wait as long as necessary.
-    let client = writing.timeout(2 * e2e::PATIENCE);
+    let client = writing.timeout(2 * e2e::TIMEOUT);
 
     let (delays, over) = (Arc::new(Delays::default()), Arc::new(AtomicBool::new(false)));
     let audit = Audit::begin(&client).await;
@@ -127,6 +127,6 @@ async fn run(mut random: Random, time: Duration) {
 /// Waits for tasks, and propagates their panics.
 async fn all(tasks: Vec<JoinHandle<()>>) {
     for task in tasks {
-        tokio::time::timeout(2 * e2e::PATIENCE, task).await.expect("a task does not end").unwrap();
+        tokio::time::timeout(2 * e2e::TIMEOUT, task).await.expect("a task does not end").unwrap();
     }
 }

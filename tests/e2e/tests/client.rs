@@ -7,7 +7,7 @@ mod renewal;
 use std::time::Duration;
 
 use client::{Client, Election, Error, Mutex, Observer, Session, Settings, Watches, prefix_end};
-use e2e::{PATIENCE, server::Server};
+use e2e::{TIMEOUT, server::Server};
 use proto::etcdserverpb as pb;
 use tokio::{net::TcpSocket, time::timeout};
 
@@ -15,7 +15,7 @@ use crate::relay::Relay;
 
 fn settings(endpoints: &[&str]) -> Settings {
     let endpoints = endpoints.iter().map(|endpoint| (*endpoint).to_owned()).collect();
-    Settings { endpoints, request_timeout: Some(PATIENCE), wait: true, ..Settings::default() }
+    Settings { endpoints, request_timeout: Some(TIMEOUT), wait: true, ..Settings::default() }
 }
 
 async fn open(endpoint: &str) -> Client {
@@ -39,7 +39,7 @@ fn with_server<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String)
 /// Runs a test in the same kind of runtime as the tools use.
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { timeout(PATIENCE, test).await.unwrap() });
+    runtime.block_on(async { timeout(TIMEOUT, test).await.unwrap() });
 }
 
 /// Enables authentication. Returns the settings with root's login.

@@ -19,13 +19,13 @@ mod sessions;
 mod tls;
 mod watches;
 
-use e2e::{PATIENCE, cluster::Cluster, server::Server};
+use e2e::{TIMEOUT, cluster::Cluster, server::Server};
 use mainstay_client::{Client, Settings};
 use mainstay_server::{Config, TestCluster};
 
 /// A client whose timeouts are long enough for a slow machine.
 async fn connect(endpoints: &str) -> Client {
-    Client::connect(Settings::new([endpoints]).timeout(PATIENCE)).await.unwrap()
+    Client::connect(Settings::new([endpoints]).timeout(TIMEOUT)).await.unwrap()
 }
 
 /// Whether each test has a cluster of its own instead of a single server.
@@ -67,5 +67,5 @@ fn with_process<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String
 
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(PATIENCE, test).await.unwrap() });
+    runtime.block_on(async { tokio::time::timeout(TIMEOUT, test).await.unwrap() });
 }

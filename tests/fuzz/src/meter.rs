@@ -97,8 +97,8 @@ mod tests {
         let kept = unmeasured(|| vec![0u8; 5000]);
         let more = vec![0u8; 700];
         assert!((1000..1100).contains(&peak()), "{}", peak());
-        let most = vec![0u8; 900];
+        let max = vec![0u8; 900];
         assert!((1600..1700).contains(&peak()), "{}", peak());
-        assert_eq!(kept.len() + more.len() + most.len(), 6600);
+        assert_eq!(kept.len() + more.len() + max.len(), 6600);
     }
 }

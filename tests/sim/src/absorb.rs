@@ -10,12 +10,13 @@ use crate::{
 
 impl World {
     /// Adds the newly applied entries of a member to the model.
-    pub(crate) fn absorb(&mut self, place: usize) -> Checked {
-        let machine = &self.machines[place];
+    pub(crate) fn absorb(&mut self, machine_index: usize) -> Checked {
+        let machine = &self.machines[machine_index];
         let id = machine.id.0;
         let Some(life) = &machine.life else { return Ok(()) };
         let Some(figures) = life.stepped.figures() else { return Ok(()) };
-        let facts = [place as u64, figures.term, figures.commit, figures.applied, figures.revision as u64];
+        let facts =
+            [machine_index as u64, figures.term, figures.commit, figures.applied, figures.revision as u64];
         self.trace.note(self.now, "turn", &facts);
         let before = self.raft.applied_by(id);
         if figures.applied > before {
@@ -28,7 +29,7 @@ impl World {
                 return violation(format!("{id:x} applied {} from nowhere", figures.applied));
             }
         }
-        let life = self.machines[place].life.as_mut();
+        let life = self.machines[machine_index].life.as_mut();
         for (index, writes) in life.map(|life| life.stepped.take_written()).unwrap_or_default() {
             self.raft.wrote(id, index, &writes)?;
         }

@@ -114,8 +114,8 @@ impl World {
         if backups.keeper.is_some() {
             self.keep();
         } else if !std::mem::replace(&mut backups.starting, true) {
-            match self.any_place() {
-                Some(place) => self.call(BACKUP, place, newest_of_all()),
+            match self.any_machine() {
+                Some(machine_index) => self.call(BACKUP, machine_index, newest_of_all()),
                 None => self.backup_lost(),
             }
         }
@@ -133,9 +133,9 @@ impl World {
     /// In the final phase of a run, which has deadlines, new calls avoid removed members, just as the real client
     /// avoids members without a leader. Otherwise each attempt at a full backup could get a stale database, which is
     /// refused.
-    fn any_place(&mut self) -> Option<usize> {
+    fn any_machine(&mut self) -> Option<usize> {
         let mut running = if self.settling { self.staying() } else { (0..self.machines.len()).collect() };
-        running.retain(|place| self.machines[*place].life.is_some());
+        running.retain(|machine_index| self.machines[*machine_index].life.is_some());
         let backups = self.backups.as_mut()?;
         (!running.is_empty()).then(|| *backups.chance.pick(&running))
     }
@@ -165,7 +165,7 @@ impl World {
             }
             return;
         };
-        if keeper.told(ask, outcome, time, now).is_err() {
+        if keeper.record(ask, outcome, time, now).is_err() {
             backups.keeper = None;
         }
     }

@@ -30,7 +30,7 @@ pub(crate) const CACHES: usize = usize::MAX - 200;
 const AGE_MAX: Duration = Duration::from_secs(20);
 const BYTES_MAX: usize = 50_000;
 /// Timeout for reading the latest state.
-const PATIENCE: u64 = 10 * SECOND;
+const TIMEOUT: u64 = 10 * SECOND;
 /// Interval at which a waiting reader asks the store for its revision.
 const ASK_AGAIN: u64 = 50 * MILLIS;
 
@@ -66,7 +66,7 @@ fn same(entry: &mainstay_client::Entry, kv: &KeyValue) -> bool {
 impl World {
     /// Where a watcher's next stream must begin. `None` when its cache needs a list first, which is then
     /// requested.
-    pub(crate) fn cache_begins(&mut self, watcher: usize, place: usize) -> Option<i64> {
+    pub(crate) fn cache_begins(&mut self, watcher: usize, machine_index: usize) -> Option<i64> {
         let (key, range_end) = self.range_of(watcher);
         let cached = self.watchers[watcher].cache.as_mut()?;
         if let Some(following) = &mut cached.following {
@@ -75,7 +75,7 @@ impl World {
         if !std::mem::replace(&mut cached.lists, true) {
             self.call(
                 CACHES + watcher,
-                place,
+                machine_index,
                 Ask::Range(RangeRequest { key, range_end, ..RangeRequest::default() }),
             );
         }
@@ -93,7 +93,7 @@ impl World {
         let Some(cached) = &mut self.watchers[watcher].cache else { return };
         let pause = match cached.wants {
             _ if cached.following.is_none() => SECOND,
-            Some(wants) if self.now < wants.since + PATIENCE => {
+            Some(wants) if self.now < wants.since + TIMEOUT => {
                 self.ask_how_far(watcher);
                 ASK_AGAIN
             }
@@ -123,30 +123,31 @@ impl World {
             self.judge(checked);
             self.count("cache read");
         }
-        let running = (0..self.machines.len()).filter(|place| self.machines[*place].life.is_some());
+        let running =
+            (0..self.machines.len()).filter(|machine_index| self.machines[*machine_index].life.is_some());
         let running: Vec<usize> = running.collect();
         if running.is_empty() {
             return self.heap.plan(self.now + SECOND, Event::Client { client });
         }
-        let place = *self.cache_chance.pick(&running);
+        let machine_index = *self.cache_chance.pick(&running);
         let (key, range_end) = self.range_of(watcher);
         let serializable = self.options.asks_one_member;
         let probe =
             RangeRequest { key, range_end, serializable, count_only: true, ..RangeRequest::default() };
-        self.call(client, place, Ask::Range(probe));
+        self.call(client, machine_index, Ask::Range(probe));
     }
 
     /// Requests the progress on the watcher's own stream.
     fn ask_how_far(&mut self, watcher: usize) {
-        let Some(place) = self.watchers[watcher].at else { return };
-        let Some(life) = &self.machines[place].life else { return };
+        let Some(machine_index) = self.watchers[watcher].at else { return };
+        let Some(life) = &self.machines[machine_index].life else { return };
         if let Some(stream) = life.streams.iter().find(|stream| stream.watcher == watcher) {
             let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
             stream.input.send(WatchRequest { request_union: Some(request) });
             life.wake();
         }
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
     }
 
     /// Processes an answer for a cache.
@@ -252,9 +253,10 @@ impl World {
             let (Some(_), Some(remembered)) = (&cached.following, &cached.remembered) else { continue };
             let state = remembered.newest();
             self.check_state(watcher, &state)?;
-            let place = self.watchers[watcher].at;
-            let leaves =
-                place.is_some_and(|place| self.machines[place].leaving || self.machines[place].broken);
+            let machine_index = self.watchers[watcher].at;
+            let leaves = machine_index.is_some_and(|machine_index| {
+                self.machines[machine_index].leaving || self.machines[machine_index].broken
+            });
             let model = &self.history.model;
             let right = model.pairs(&key, &range_end, model.revision);
             let equal =

@@ -40,12 +40,12 @@ impl World {
     /// client has to wait.
     pub(crate) fn serving(&mut self) -> Option<usize> {
         let patient = self.load.random.one_in(3);
-        let ready = |place: &usize| {
-            let machine = &self.machines[*place];
+        let ready = |machine_index: &usize| {
+            let machine = &self.machines[*machine_index];
             machine.life.is_some() && (patient || machine.paused_until <= self.now)
         };
-        let places: Vec<usize> = (0..self.machines.len()).filter(ready).collect();
-        if places.is_empty() { None } else { Some(*self.load.random.pick(&places)) }
+        let machine_indexes: Vec<usize> = (0..self.machines.len()).filter(ready).collect();
+        if machine_indexes.is_empty() { None } else { Some(*self.load.random.pick(&machine_indexes)) }
     }
 
     /// A client makes its next call.
@@ -59,7 +59,7 @@ impl World {
         if client >= CACHES {
             return self.cache_reader(client);
         }
-        let Some(mut place) = self.serving() else {
+        let Some(mut machine_index) = self.serving() else {
             return self.heap.plan(self.now + SECOND, Event::Client { client });
         };
         let ask = self.next_calls.remove(&client).unwrap_or_else(|| {
@@ -74,7 +74,7 @@ impl World {
             && let Some(near) = self.near_trouble()
             && self.load.random.one_in(2)
         {
-            place = near;
+            machine_index = near;
         }
         if let Ask::Compact(_) = &ask
             && self.options.close
@@ -88,26 +88,26 @@ impl World {
         {
             // Only a leader answers these calls. Followers forward them, but that code is outside of the core. Behind
             // a balancer, a client reaches the old and the new leader in any order.
-            place = *self.load.random.pick(&leaders);
+            machine_index = *self.load.random.pick(&leaders);
         }
         if let Ask::Revoke(request) = &ask {
             self.leases.revoke_asked(request.id);
         }
-        self.call(client, place, ask);
+        self.call(client, machine_index, ask);
     }
 
     /// A member that considers itself the leader.
     pub(crate) fn leader(&self) -> Option<usize> {
-        (0..self.machines.len()).find(|place| self.believes_to_lead(*place))
+        (0..self.machines.len()).find(|machine_index| self.believes_to_lead(*machine_index))
     }
 
     /// All members that consider themselves the leader.
     pub(crate) fn leaders(&self) -> Vec<usize> {
-        (0..self.machines.len()).filter(|place| self.believes_to_lead(*place)).collect()
+        (0..self.machines.len()).filter(|machine_index| self.believes_to_lead(*machine_index)).collect()
     }
 
-    fn believes_to_lead(&self, place: usize) -> bool {
-        let machine = &self.machines[place];
+    fn believes_to_lead(&self, machine_index: usize) -> bool {
+        let machine = &self.machines[machine_index];
         let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
         figures.is_some_and(|figures| figures.leader == machine.id.0)
     }
@@ -116,14 +116,14 @@ impl World {
     /// leader, or one that restarts repeatedly.
     fn near_trouble(&self) -> Option<usize> {
         let newest = self.raft.newest_term_led();
-        self.machines.iter().enumerate().position(|(place, machine)| {
+        self.machines.iter().enumerate().position(|(machine_index, machine)| {
             let Some(life) = machine.life.as_ref().filter(|_| machine.paused_until <= self.now) else {
                 return false;
             };
             let deposed = |figures: node::stepping::RaftFigures| {
                 figures.leader == machine.id.0 && figures.term < newest
             };
-            self.is_looping(place) || life.stepped.figures().is_some_and(deposed)
+            self.is_looping(machine_index) || life.stepped.figures().is_some_and(deposed)
         })
     }
 
@@ -138,18 +138,18 @@ impl World {
     }
 
     /// A call by the simulator itself. Its answer is stored in `probed`.
-    pub(crate) fn probe(&mut self, place: usize, ask: Ask) {
-        self.probed.remove(&place);
-        self.call(PROBE, place, ask);
+    pub(crate) fn probe(&mut self, machine_index: usize, ask: Ask) {
+        self.probed.remove(&machine_index);
+        self.call(PROBE, machine_index, ask);
     }
 
     /// Whether a call by [`World::probe`] is still unanswered.
-    pub(crate) fn is_probed(&self, place: usize) -> bool {
-        let life = self.machines[place].life.as_ref();
+    pub(crate) fn is_probed(&self, machine_index: usize) -> bool {
+        let life = self.machines[machine_index].life.as_ref();
         life.is_some_and(|life| life.calls.iter().any(|open| open.client == PROBE))
     }
 
-    pub(crate) fn call(&mut self, client: usize, place: usize, ask: Ask) {
+    pub(crate) fn call(&mut self, client: usize, machine_index: usize, ask: Ask) {
         let who = match &ask {
             _ if client >= CACHES => Who::Internal,
             // These calls need admin rights, so they are usually made as root.
@@ -158,19 +158,19 @@ impl World {
             }
             _ => self.load.who(self.history.model.users.now()),
         };
-        let applied = self.raft.applied_by(self.machines[place].id.0);
+        let applied = self.raft.applied_by(self.machines[machine_index].id.0);
         let called = self.history.called(&ask, self.now, applied);
-        let reader = self.slow_reader(client, place, &ask);
-        let Some(life) = &mut self.machines[place].life else { return };
+        let reader = self.slow_reader(client, machine_index, &ask);
+        let Some(life) = &mut self.machines[machine_index].life else { return };
         let pending = call(life.port.clone(), &who, ask.clone(), reader.clone());
         life.calls.push(OpenCall { client, who, ask, called, pending, reader });
         life.wake();
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
     }
 
     /// Decides whether a client reads the reply to this call late, and when.
-    fn slow_reader(&mut self, client: usize, place: usize, ask: &Ask) -> Option<SlowReader> {
+    fn slow_reader(&mut self, client: usize, machine_index: usize, ask: &Ask) -> Option<SlowReader> {
         let has_rows = matches!(ask, Ask::Range(_) | Ask::Txn(_) | Ask::Delete(_));
         if !(self.options.slow_readers
             && client < self.options.clients
@@ -180,36 +180,36 @@ impl World {
             return None;
         }
         let reads_at = self.now + *self.load.random.pick(&[SECOND, 10 * SECOND, 70 * SECOND]);
-        self.heap.plan(reads_at, Event::Readers { place });
+        self.heap.plan(reads_at, Event::Readers { machine_index });
         Some(SlowReader { reads_at, reads: Rc::default() })
     }
 
     /// Lets the slow clients of a member read, if their time has come or the run is ending.
-    pub(crate) fn release_readers(&mut self, place: usize) {
-        let Some(life) = &self.machines[place].life else { return };
+    pub(crate) fn release_readers(&mut self, machine_index: usize) {
+        let Some(life) = &self.machines[machine_index].life else { return };
         for reader in life.calls.iter().filter_map(|open| open.reader.as_ref()) {
             reader.reads.set(self.settling || reader.reads_at <= self.now);
         }
         life.wake();
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
     }
 
     /// Exchanges requests and answers with a core.
-    pub(crate) fn poll(&mut self, place: usize) {
-        while let Some(life) = self.machines[place].life.as_mut().filter(|life| life.is_woken()) {
+    pub(crate) fn poll(&mut self, machine_index: usize) {
+        while let Some(life) = self.machines[machine_index].life.as_mut().filter(|life| life.is_woken()) {
             let ended = life.poll();
             for (open, outcome) in ended {
-                self.answered(place, open, outcome);
+                self.answered(machine_index, open, outcome);
             }
-            self.poll_streams(place, false);
+            self.poll_streams(machine_index, false);
         }
     }
 
-    fn answered(&mut self, place: usize, open: OpenCall, outcome: Outcome) {
+    fn answered(&mut self, machine_index: usize, open: OpenCall, outcome: Outcome) {
         let OpenCall { client, who, ask, mut called, reader, .. } = open;
         let shown = outcome.as_ref().map_or(-1, Answer::revision);
-        self.trace.note(self.now, "answer", &[place as u64, client as u64, shown as u64]);
+        self.trace.note(self.now, "answer", &[machine_index as u64, client as u64, shown as u64]);
         self.count(if outcome.is_ok() { ask.name() } else { "call failed" });
         if let Ok(Answer::KeepAlive(renewed)) = &outcome
             && renewed.header.as_ref().is_some_and(|header| header.raft_term < self.raft.newest_term_led())
@@ -219,7 +219,7 @@ impl World {
             called.had_lease = false;
         }
         if let Err(node::Error::Storage(_)) = &outcome
-            && self.machines[place].may_give_up()
+            && self.machines[machine_index].may_give_up()
         {
             self.count("hurt member refused to answer");
         } else if let Err(node::Error::Rejected(node::Rejection::NoSpace)) = &outcome
@@ -259,9 +259,9 @@ impl World {
             _ => {}
         }
         if client == PROBE {
-            self.probed.insert(place, outcome);
+            self.probed.insert(machine_index, outcome);
         } else if client == OPERATOR {
-            self.operator_told(place, &outcome);
+            self.operator_told(machine_index, &outcome);
         } else if client == BACKUP {
             self.backup_told(&ask, &outcome);
         } else if client >= LOCKERS {

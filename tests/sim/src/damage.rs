@@ -53,21 +53,21 @@ impl Damage {
 
 impl World {
     /// Damages data that a member has stored, or will store next.
-    pub(crate) fn damage(&mut self, kind: FaultKind, place: usize) {
-        if !self.can_do_without(place) {
+    pub(crate) fn damage(&mut self, kind: FaultKind, machine_index: usize) {
+        if !self.can_do_without(machine_index) {
             return;
         }
         self.count("member hurt");
-        self.machines[place].was_hurt = true;
+        self.machines[machine_index].was_hurt = true;
         match kind {
             FaultKind::LostDisk => {
-                self.kill(place);
+                self.kill(machine_index);
                 self.count(kind.name());
-                self.machines[place].disk = SimDisk::new();
-                self.machines[place].hurt = Some(Hurt::Disk);
+                self.machines[machine_index].disk = SimDisk::new();
+                self.machines[machine_index].hurt = Some(Hurt::Disk);
             }
             FaultKind::LostWrite | FaultKind::MisdirectedWrite => {
-                let machine = &mut self.machines[place];
+                let machine = &mut self.machines[machine_index];
                 machine.hurt = Some(Hurt::Write);
                 let forward = SECTOR << self.chance.below(6);
                 let lost = kind == FaultKind::LostWrite;
@@ -77,16 +77,16 @@ impl World {
             _ => {
                 // Half of the time the member is killed first; otherwise the damage hits it while it runs.
                 if self.chance.one_in(2) {
-                    self.kill(place);
+                    self.kill(machine_index);
                 }
-                let damages = self.draw_damage(kind, place);
+                let damages = self.draw_damage(kind, machine_index);
                 if !damages.is_empty() {
                     self.count(kind.name());
                 }
                 for damage in &damages {
-                    self.trace.note(self.now, "stored bytes change", &[place as u64, damage.offset]);
+                    self.trace.note(self.now, "stored bytes change", &[machine_index as u64, damage.offset]);
                 }
-                let machine = &mut self.machines[place];
+                let machine = &mut self.machines[machine_index];
                 damages.iter().for_each(|damage| {
                     let poked = machine.disk.poke(&damage.path, damage.offset, &damage.read);
                     debug_assert!(poked.is_ok(), "the file was there a moment ago");
@@ -99,15 +99,15 @@ impl World {
     }
 
     /// Whether a quorum of healthy members remains without this member, and this member is itself healthy.
-    fn can_do_without(&self, place: usize) -> bool {
+    fn can_do_without(&self, machine_index: usize) -> bool {
         let known = self.machines.iter().filter(|machine| !machine.gone).count();
         let well = self.machines.iter().filter(|machine| machine.is_well()).count();
         let alone = self.options.members == 1;
-        self.machines[place].is_well() && (alone || well > known / 2 + 1) && !self.options.membership
+        self.machines[machine_index].is_well() && (alone || well > known / 2 + 1) && !self.options.membership
     }
 
-    fn draw_damage(&mut self, kind: FaultKind, place: usize) -> Vec<Damage> {
-        let disk = self.machines[place].disk.clone();
+    fn draw_damage(&mut self, kind: FaultKind, machine_index: usize) -> Vec<Damage> {
+        let disk = self.machines[machine_index].disk.clone();
         let Some(path) = self.draw_file(&disk) else { return Vec::new() };
         let end = disk.stored_end(&path).unwrap_or(0);
         let sectors = end / SECTOR;
@@ -154,8 +154,8 @@ impl World {
 
     /// The cluster as the others describe it to a member without a log; `None` when none of them is
     /// available.
-    pub(crate) fn running_cluster(&self, place: usize) -> Option<RunningCluster> {
-        let mut others = (0..self.machines.len()).filter(|other| *other != place);
+    pub(crate) fn running_cluster(&self, machine_index: usize) -> Option<RunningCluster> {
+        let mut others = (0..self.machines.len()).filter(|other| *other != machine_index);
         let asked = others.find(|other| self.machines[*other].published && self.is_up(*other))?;
         let life = self.machines[asked].life.as_ref()?;
         let id: ClusterId = life.stepped.handle().summary().cluster_id;
@@ -165,17 +165,17 @@ impl World {
         Some(RunningCluster { id, members: known().map(address).collect(), started })
     }
 
-    fn is_up(&self, place: usize) -> bool {
-        self.machines[place].life.is_some() && self.machines[place].paused_until <= self.now
+    fn is_up(&self, machine_index: usize) -> bool {
+        self.machines[machine_index].life.is_some() && self.machines[machine_index].paused_until <= self.now
     }
 
     /// A hurt member fails to start.
-    pub(crate) fn refused(&mut self, place: usize, error: &BootError, givers: usize) {
+    pub(crate) fn refused(&mut self, machine_index: usize, error: &BootError, givers: usize) {
         self.count("hurt member refused to start");
         if error.to_string().is_empty() {
             self.judge(crate::check::violation("a refusal without a reason"));
         }
-        self.ended(place, None);
+        self.ended(machine_index, None);
         if matches!(error, BootError::Unrepaired { .. }) {
             if givers == 0 && self.options.members > 1 && !self.settling {
                 // It tries again, because no other member was available.
@@ -183,14 +183,14 @@ impl World {
             }
             self.count("repair was not possible");
         }
-        self.take_care(place);
+        self.take_care(machine_index);
     }
 
     /// The operator handles a hurt member that has given up: either the damage is undone, or the member is marked for
     /// replacement.
-    pub(crate) fn take_care(&mut self, place: usize) {
+    pub(crate) fn take_care(&mut self, machine_index: usize) {
         let mend = self.settling || self.options.members < 3 || self.chance.one_in(2);
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         let bytes = machine.hurt == Some(Hurt::Bytes) && !machine.damages.is_empty();
         if bytes && mend && machine.damages.iter().rev().all(|damage| damage.undo(&machine.disk)) {
             machine.damages.clear();
@@ -208,8 +208,8 @@ impl World {
 
     /// Called after a member has exited. If the planned write fault never happened, the member is no longer
     /// considered hurt.
-    pub(crate) fn look_at_writes(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    pub(crate) fn look_at_writes(&mut self, machine_index: usize) {
+        let machine = &mut self.machines[machine_index];
         let waits = |fault: &Fault| matches!(fault, Fault::LostWrite | Fault::MisdirectedWrite { .. });
         if machine.hurt == Some(Hurt::Write) && machine.disk.faults_left().iter().any(waits) {
             machine.hurt = None;
@@ -218,30 +218,30 @@ impl World {
 
     /// Before the end of a run, undoes disk damage where possible, and marks members that are still hurt as broken.
     pub(crate) fn end_damage(&mut self) {
-        for place in 0..self.machines.len() {
-            let machine = &self.machines[place];
+        for machine_index in 0..self.machines.len() {
+            let machine = &self.machines[machine_index];
             if machine.hurt.is_none() || machine.broken {
                 continue;
             }
-            self.kill(place);
-            if self.machines[place].hurt.is_some() {
-                self.take_care(place);
+            self.kill(machine_index);
+            if self.machines[machine_index].hurt.is_some() {
+                self.take_care(machine_index);
             }
         }
     }
 
     /// Whether a machine may start now. If its disk is empty and no other member is available, another start is
     /// scheduled.
-    pub(crate) fn may_start(&mut self, place: usize) -> bool {
-        if self.machines[place].broken {
+    pub(crate) fn may_start(&mut self, machine_index: usize) -> bool {
+        if self.machines[machine_index].broken {
             return false;
         }
-        if self.machines[place].hurt == Some(Hurt::Disk) {
-            let Some(running) = self.running_cluster(place) else {
-                self.heap.plan(self.now + SECOND, Event::Start { place });
+        if self.machines[machine_index].hurt == Some(Hurt::Disk) {
+            let Some(running) = self.running_cluster(machine_index) else {
+                self.heap.plan(self.now + SECOND, Event::Start { machine_index });
                 return false;
             };
-            self.machines[place].config.running_cluster = Some(running);
+            self.machines[machine_index].config.running_cluster = Some(running);
         }
         true
     }

@@ -17,7 +17,7 @@ use crate::{
 const UNREACHABLE_PAUSE: u64 = 100 * MILLIS;
 
 impl World {
-    fn place_of(&self, id: u64) -> Option<usize> {
+    fn index_of(&self, id: u64) -> Option<usize> {
         self.machines.iter().position(|machine| machine.id == MemberId(id))
     }
 
@@ -28,7 +28,7 @@ impl World {
                 Sent::Message(message) => {
                     let checked = self.raft.sent(&message);
                     self.judge(checked);
-                    let Some(to) = self.place_of(message.to) else { continue };
+                    let Some(to) = self.index_of(message.to) else { continue };
                     let [first, second] = self.network.arrivals(self.now, from, to, message.kind);
                     if let Some(at) = second {
                         self.heap.plan(at, Event::Message { from, to, message: message.clone() });
@@ -39,7 +39,7 @@ impl World {
                     }
                 }
                 Sent::Snapshot(message, image) => {
-                    let Some(to) = self.place_of(message.to) else { continue };
+                    let Some(to) = self.index_of(message.to) else { continue };
                     let mut file = vec![0; image.len() as usize];
                     let whole = image.read_at(0, &mut file).is_ok_and(|read| read == file.len());
                     match self.network.arrival_of_database(self.now, from, to) {
@@ -61,19 +61,19 @@ impl World {
         if machine.unreachable_told_at + UNREACHABLE_PAUSE <= self.now {
             machine.unreachable_told_at = self.now;
             let input = PeerInput::Unreachable(about);
-            self.heap.plan(self.now + self.options.delay, Event::Told { place: from, input });
+            self.heap.plan(self.now + self.options.delay, Event::Told { machine_index: from, input });
         }
     }
 
     fn snapshot_sent(&mut self, from: usize, to: u64, delivered: bool) {
         let input = PeerInput::SnapshotSent { to: MemberId(to), delivered };
-        self.heap.plan(self.now + self.options.delay, Event::Told { place: from, input });
+        self.heap.plan(self.now + self.options.delay, Event::Told { machine_index: from, input });
     }
 
-    pub(crate) fn tell(&mut self, place: usize, input: PeerInput) {
-        if let Some(life) = &self.machines[place].life {
+    pub(crate) fn tell(&mut self, machine_index: usize, input: PeerInput) {
+        if let Some(life) = &self.machines[machine_index].life {
             life.stepped.handle().peer_input(input);
-            self.touch(place);
+            self.touch(machine_index);
         }
     }
 

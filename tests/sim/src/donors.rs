@@ -82,28 +82,28 @@ impl Givers {
 
 impl World {
     /// Before a machine starts, lets it request data from the reachable members. Returns how many are reachable.
-    pub(crate) fn bring_givers(&mut self, place: usize) -> usize {
+    pub(crate) fn bring_givers(&mut self, machine_index: usize) -> usize {
         let in_reach = |other: &usize| {
             let machine = &self.machines[*other];
-            *other != place
+            *other != machine_index
                 && machine.life.is_some()
                 && machine.published
                 && machine.paused_until <= self.now
-                && !self.network.is_cut(place, *other)
-                && !self.network.is_cut(*other, place)
+                && !self.network.is_cut(machine_index, *other)
+                && !self.network.is_cut(*other, machine_index)
         };
         let giver = |machine: &Machine| (machine.config.clone(), Arc::clone(&machine.opened));
         let others: Vec<_> =
             (0..self.machines.len()).filter(in_reach).map(|other| giver(&self.machines[other])).collect();
         let count = others.len();
-        let receiver = Arc::clone(&self.machines[place].opened);
-        self.machines[place].config.donors = Some(Arc::new(Givers { others, receiver }));
+        let receiver = Arc::clone(&self.machines[machine_index].opened);
+        self.machines[machine_index].config.donors = Some(Arc::new(Givers { others, receiver }));
         count
     }
 
     /// Counts the data that a member received from others at startup. The member is healthy again.
-    pub(crate) fn repaired(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    pub(crate) fn repaired(&mut self, machine_index: usize) {
+        let machine = &mut self.machines[machine_index];
         let repairs = machine.life.as_ref().map(|life| life.stepped.repairs()).unwrap_or_default();
         let is_resumed = std::mem::take(&mut machine.repair_interrupted);
         // A repair must not hide that a member damages its own files.
@@ -112,11 +112,11 @@ impl World {
             self.judge(violation(what));
         }
         if repairs.records > 0 {
-            self.machines[place].hurt = None;
+            self.machines[machine_index].hurt = None;
             self.count("log repaired from others");
         }
         if repairs.databases > 0 {
-            self.machines[place].hurt = None;
+            self.machines[machine_index].hurt = None;
             self.count("database repaired from others");
         }
     }

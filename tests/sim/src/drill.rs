@@ -60,7 +60,8 @@ impl World {
         let silence_max = if was_calm { timeout + tick * 3 / 2 } else { 2 * timeout - tick };
         let drift = options.drift;
         let slowest_clock = |span: u64| span + span / (1_000_000 - drift) * drift;
-        let others: Vec<usize> = (0..self.machines.len()).filter(|place| *place != leader).collect();
+        let others: Vec<usize> =
+            (0..self.machines.len()).filter(|machine_index| *machine_index != leader).collect();
         let anyone = self.chance.below(self.machines.len() as u64) as usize;
         let election = tick / 4 * (others.len() as u64 - 1) + tick / 8 + 12 * hop;
         use Trouble::{CutOff, Deposed, FalseEvidence, LeaderKilled, LeaderPaused, SlowDisk};
@@ -73,7 +74,7 @@ impl World {
                 let lost_at = self.now + self.chance.below(3 * hop);
                 let silence = if trouble == LeaderKilled { 0 } else { silence_max };
                 let bar = slowest_clock(silence + election);
-                others.iter().for_each(|place| self.probe(*place, write()));
+                others.iter().for_each(|machine_index| self.probe(*machine_index, write()));
                 while self.heap.next_at().is_some_and(|at| at < lost_at) {
                     self.run_until(self.now + 1)?;
                 }
@@ -94,8 +95,8 @@ impl World {
             }
             CutOff => {
                 self.isolate(anyone, 10 * timeout + 10 * SECOND);
-                let patience = (2 * (timeout + tick)).max(2 * SECOND) + 2 * tick + hop;
-                self.expect(trouble, &[anyone], [write()], slowest_clock(patience), false)?;
+                let time_limit = (2 * (timeout + tick)).max(2 * SECOND) + 2 * tick + hop;
+                self.expect(trouble, &[anyone], [write()], slowest_clock(time_limit), false)?;
                 self.expect(trouble, &[anyone], [read(), write()], MILLIS, false)
             }
             Deposed => {
@@ -110,12 +111,12 @@ impl World {
                 // This confirms the leader, which then renews alone for a while.
                 self.expect(trouble, &[leader], [renewal()], election, true)?;
                 self.isolate(leader, 10 * timeout);
-                others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
+                others.iter().for_each(|machine_index| self.report_refusal(*machine_index, leader, self.now));
                 // Renew once at the new leader, and keep renewing at the old one. The lease checker verifies every TTL
                 // that they confirm.
                 let mut has_asked_successor = false;
                 for _ in 0..2 * timeout / tick {
-                    let successor = self.leaders().into_iter().find(|place| *place != leader);
+                    let successor = self.leaders().into_iter().find(|machine_index| *machine_index != leader);
                     if let Some(successor) = successor.filter(|_| !has_asked_successor) {
                         has_asked_successor = true;
                         self.probe(successor, renewal());
@@ -141,34 +142,40 @@ impl World {
         }
     }
 
-    /// Sends each call to all members in `places`, and waits for their answers before the next call.
+    /// Sends each call to all members in `machine_indexes`, and waits for their answers before the next call.
     fn expect(
         &mut self,
         trouble: Trouble,
-        places: &[usize],
+        machine_indexes: &[usize],
         asks: impl IntoIterator<Item = Ask>,
         bar: u64,
         served: bool,
     ) -> Checked {
         for ask in asks {
-            places.iter().for_each(|place| self.probe(*place, ask.clone()));
-            self.expect_answers(trouble, places, bar, served)?;
+            machine_indexes.iter().for_each(|machine_index| self.probe(*machine_index, ask.clone()));
+            self.expect_answers(trouble, machine_indexes, bar, served)?;
         }
         Ok(())
     }
 
     /// The calls at these members must complete within `bar`. They must succeed if `served` is set, and fail otherwise.
-    fn expect_answers(&mut self, trouble: Trouble, places: &[usize], bar: u64, served: bool) -> Checked {
+    fn expect_answers(
+        &mut self,
+        trouble: Trouble,
+        machine_indexes: &[usize],
+        bar: u64,
+        served: bool,
+    ) -> Checked {
         let begun = self.now;
-        while places.iter().any(|place| self.is_probed(*place)) {
+        while machine_indexes.iter().any(|machine_index| self.is_probed(*machine_index)) {
             self.run_until(self.now + 1)?;
             if self.now - begun > bar {
                 return violation(format!("{trouble:?}: a client waits for more than {} ms", bar / MILLIS));
             }
         }
-        places.iter().try_for_each(|place| match self.probed.get(place) {
+        machine_indexes.iter().try_for_each(|machine_index| match self.probed.get(machine_index) {
             Some(outcome) if outcome.is_ok() == served => Ok(()),
-            outcome => Err(Violation(format!("{trouble:?}: member {place} answers {outcome:?}"))),
+            outcome => Err(Violation(format!("{trouble:?}: member {machine_index} answers {outcome:?}"))),
         })
     }
 }

@@ -147,23 +147,23 @@ impl World {
     /// Begins a rotation on a running member, often with a new key-encryption key.
     pub(crate) fn rotate(&mut self) {
         self.plan_rotation();
-        let place = self.key_chance.below(self.machines.len() as u64) as usize;
-        self.rotate_at(place);
+        let machine_index = self.key_chance.below(self.machines.len() as u64) as usize;
+        self.rotate_at(machine_index);
     }
 
     /// If a rotation failed while writing the key ring, it may already have stored its key. It would then continue only
     /// after a restart, so the operator retries it, as the manual says.
     pub(crate) fn repeat_failed_rotations(&mut self) {
-        for place in 0..self.machines.len() {
-            if self.machines[place].life.as_ref().is_some_and(|life| life.rotation_failed) {
+        for machine_index in 0..self.machines.len() {
+            if self.machines[machine_index].life.as_ref().is_some_and(|life| life.rotation_failed) {
                 self.count("rotation repeated");
-                self.rotate_at(place);
+                self.rotate_at(machine_index);
             }
         }
     }
 
-    fn rotate_at(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    fn rotate_at(&mut self, machine_index: usize) {
+        let machine = &mut self.machines[machine_index];
         let (Some(service), Some(keys)) = (&machine.key_service, cipher::keys_of(&*machine.opened)) else {
             return;
         };
@@ -179,15 +179,15 @@ impl World {
             drop(known);
             self.count("rotation begun");
         } else if machine.disk.power_lost() {
-            self.power_lost(place);
+            self.power_lost(machine_index);
         }
     }
 
     /// Sets up a machine's keys before it starts, and may inject a key fault or convert its directory.
     /// Returns `false` if the start must wait.
-    pub(crate) fn prepare_keys(&mut self, place: usize) -> bool {
+    pub(crate) fn prepare_keys(&mut self, machine_index: usize) -> bool {
         let encryption = self.options.encryption;
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         if encryption == Encryption::Off || self.settling && machine.lives > 0 {
             return true;
         }
@@ -201,19 +201,19 @@ impl World {
             return true;
         }
         if encryption == Encryption::Mixed && self.key_chance.one_in(3) {
-            self.convert(place);
+            self.convert(machine_index);
         } else if machine.key_service.is_some() && self.key_chance.one_in(5) {
-            let checked = self.start_without_the_key(place);
+            let checked = self.start_without_the_key(machine_index);
             self.judge(checked);
             let delay = self.key_chance.around(SECOND);
-            self.heap.plan(self.now + delay, Event::Start { place });
+            self.heap.plan(self.now + delay, Event::Start { machine_index });
             return false;
         }
         true
     }
 
     /// A key that is missing, wrong or late must change nothing, and must not look like damage.
-    fn start_without_the_key(&mut self, place: usize) -> Checked {
+    fn start_without_the_key(&mut self, machine_index: usize) -> Checked {
         let (what, keys) = match self.key_chance.below(3) {
             0 => ("key was missing", None),
             1 => ("key was wrong", Some(vec![self.key_chance.next()])),
@@ -222,7 +222,7 @@ impl World {
         self.count(what);
         let is_late = keys.as_ref().is_some_and(Vec::is_empty);
         let source = keys.map(|keys| KeyService::new(&self.secrets, keys).source());
-        let Machine { config, disk, name, .. } = &self.machines[place];
+        let Machine { config, disk, name, .. } = &self.machines[machine_index];
         let before = disk.io_count();
         match node::open_disk(config, Arc::new(disk.clone()), source, 0) {
             Err(BootError::Keys(error)) if error.is_unavailable() == is_late && disk.io_count() == before => {
@@ -233,14 +233,14 @@ impl World {
     }
 
     /// Converts the directory of a stopped member to the other format, with power losses.
-    fn convert(&mut self, place: usize) {
-        let checked = self.check_markers(place);
+    fn convert(&mut self, machine_index: usize) {
+        let checked = self.check_markers(machine_index);
         self.judge(checked);
-        let old = self.machines[place].key_service.clone();
+        let old = self.machines[machine_index].key_service.clone();
         let service =
             old.clone().unwrap_or_else(|| KeyService::new(&self.secrets, vec![self.key_chance.next()]));
         let result = loop {
-            let Machine { config, disk, .. } = &self.machines[place];
+            let Machine { config, disk, .. } = &self.machines[machine_index];
             if self.key_chance.one_in(2) {
                 disk.fail_at(disk.io_count() + self.key_chance.below(CONVERSION_IOS_MAX), Fault::Crash);
             }
@@ -254,11 +254,11 @@ impl World {
             }
             self.count("conversion interrupted");
             let plan = self.crash_plan();
-            self.machines[place].disk = self.machines[place].disk.crash(plan);
+            self.machines[machine_index].disk = self.machines[machine_index].disk.crash(plan);
         };
         match result {
             Ok(_) => {
-                self.machines[place].key_service = old.is_none().then_some(service);
+                self.machines[machine_index].key_service = old.is_none().then_some(service);
                 self.count("directory converted");
             }
             Err(BootError::Mismatch(text)) if text.contains("was installing") => {}
@@ -266,15 +266,15 @@ impl World {
             Err(BootError::Backend { source: bolt::BoltError::Io { source, .. }, .. })
                 if source.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                let what = format!("{} cannot be converted: {error}", self.machines[place].name);
+                let what = format!("{} cannot be converted: {error}", self.machines[machine_index].name);
                 self.judge(violation(what));
             }
         }
     }
 
     /// Checks what a machine has written since the last call.
-    pub(crate) fn check_markers(&mut self, place: usize) -> Checked {
-        let machine = &self.machines[place];
+    pub(crate) fn check_markers(&mut self, machine_index: usize) -> Checked {
+        let machine = &self.machines[machine_index];
         let Some(marker) = machine.disk.take_found().pop() else { return Ok(()) };
         if machine.key_service.is_some() {
             return violation(format!(
@@ -301,9 +301,9 @@ impl World {
 
     /// After a power loss, the keys that are left in each ring must be enough for every block and record.
     pub(crate) fn compare_keys(&mut self) -> Checked {
-        for place in 0..self.machines.len() {
-            self.check_markers(place)?;
-            let machine = &self.machines[place];
+        for machine_index in 0..self.machines.len() {
+            self.check_markers(machine_index)?;
+            let machine = &self.machines[machine_index];
             if let Some(service) = machine.key_service.as_ref().filter(|_| machine.is_well()) {
                 let disk = machine.disk.crash(CrashPlan::LoseUnsynced);
                 match has_one_key(machine, disk, service.source()) {
@@ -339,8 +339,9 @@ fn has_one_key(
     used.extend(blocks.into_iter().zip(0_u64..).filter_map(|(key, block)| Some((key?, Some(block)))));
     match used.into_iter().find(|(key, _)| *key != current) {
         Some((old, block)) => {
-            let place = block.map_or("the log".to_owned(), |block| format!("block {block} of the database"));
-            Err(format!("{place} still has data key {old}, not {current}").into())
+            let machine_index =
+                block.map_or("the log".to_owned(), |block| format!("block {block} of the database"));
+            Err(format!("{machine_index} still has data key {old}, not {current}").into())
         }
         None => Ok(current),
     }

@@ -19,24 +19,28 @@ const NO_SPACE: &str = "No space left on device";
 
 impl World {
     /// A machine starts its member, if that is allowed.
-    pub(crate) fn start(&mut self, place: usize) {
+    pub(crate) fn start(&mut self, machine_index: usize) {
         let life_seed = self.chance.next();
-        let machine = &mut self.machines[place];
-        if machine.life.is_some() || machine.gone || !self.may_start(place) || !self.prepare_keys(place) {
+        let machine = &mut self.machines[machine_index];
+        if machine.life.is_some()
+            || machine.gone
+            || !self.may_start(machine_index)
+            || !self.prepare_keys(machine_index)
+        {
             return;
         }
-        let opened = self.machines[place].open_disk();
-        let givers = self.bring_givers(place);
-        let machine = &mut self.machines[place];
-        self.trace.note(self.now, "start", &[place as u64]);
+        let opened = self.machines[machine_index].open_disk();
+        let givers = self.bring_givers(machine_index);
+        let machine = &mut self.machines[machine_index];
+        self.trace.note(self.now, "start", &[machine_index as u64]);
         if self.options.faults.contains(&FaultKind::ClockJump) && life_seed.is_multiple_of(4) {
             machine.reset_wall_clock(self.now);
         }
         match opened.and_then(|()| machine.start(self.now, life_seed)) {
             Ok(()) => {
                 machine.damages.clear();
-                self.repaired(place);
-                let machine = &mut self.machines[place];
+                self.repaired(machine_index);
+                let machine = &mut self.machines[machine_index];
                 let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
                 let id = machine.id.0;
                 if let Some(figures) = figures {
@@ -44,37 +48,41 @@ impl World {
                     self.judge(checked);
                 }
                 self.reach_changed();
-                self.begin_tending(place);
-                self.loop_on(place);
-                self.after_step(place);
+                self.begin_tending(machine_index);
+                self.loop_on(machine_index);
+                self.after_step(machine_index);
             }
-            Err(_) if machine.disk.power_lost() => self.power_lost(place),
+            Err(_) if machine.disk.power_lost() => self.power_lost(machine_index),
             // A removed member may know of its removal.
-            Err(_) if machine.may_fail || machine.leaving => self.ended(place, None),
+            Err(_) if machine.may_fail || machine.leaving => self.ended(machine_index, None),
             // Without a reserve from an earlier run, a full disk prevents the start.
-            Err(_) if machine.filled && !machine.published => self.ended(place, None),
-            Err(error) if error.has_lost_log() && self.had_not_begun(place) => self.begin_again(place),
-            Err(error) if self.machines[place].hurt.is_some() => self.refused(place, &error, givers),
+            Err(_) if machine.filled && !machine.published => self.ended(machine_index, None),
+            Err(error) if error.has_lost_log() && self.had_not_begun(machine_index) => {
+                self.begin_again(machine_index)
+            }
+            Err(error) if self.machines[machine_index].hurt.is_some() => {
+                self.refused(machine_index, &error, givers)
+            }
             Err(error) => {
-                let what = format!("{} does not start: {error}", self.machines[place].name);
+                let what = format!("{} does not start: {error}", self.machines[machine_index].name);
                 self.judge(violation(what));
             }
         }
     }
 
     /// Cuts the power of a machine.
-    pub(crate) fn lose_power(&mut self, place: usize) {
-        if self.machines[place].life.is_some() {
-            self.power_lost(place);
+    pub(crate) fn lose_power(&mut self, machine_index: usize) {
+        if self.machines[machine_index].life.is_some() {
+            self.power_lost(machine_index);
         }
     }
 
     /// Handles a machine that has lost power, now or since its last I/O.
-    pub(crate) fn power_lost(&mut self, place: usize) {
+    pub(crate) fn power_lost(&mut self, machine_index: usize) {
         self.count("crash");
-        self.count_fired(place);
+        self.count_fired(machine_index);
         let plan = self.crash_plan();
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         // The side file of the log is synced twice a second. If a disk loses a write and then loses power before the
         // next such sync, nothing remains that could reveal the lost write (RELIABILITY.md, P3).
         let plan = if machine.hurt == Some(Hurt::Write) { CrashPlan::KeepUnsynced } else { plan };
@@ -82,29 +90,29 @@ impl World {
         // Anything that the member writes while it is being dropped is lost.
         let life = machine.life.take();
         machine.disk = image;
-        self.ended(place, life);
+        self.ended(machine_index, life);
     }
 
     /// The process is killed, but its writes remain visible to the next process.
-    pub(crate) fn kill(&mut self, place: usize) {
-        self.count_fired(place);
-        let machine = &mut self.machines[place];
+    pub(crate) fn kill(&mut self, machine_index: usize) {
+        self.count_fired(machine_index);
+        let machine = &mut self.machines[machine_index];
         if machine.life.is_some() {
             let image = machine.disk.kill();
             let life = machine.life.take();
             machine.disk = image;
-            self.ended(place, life);
-            self.close_connections(place);
+            self.ended(machine_index, life);
+            self.close_connections(machine_index);
         }
     }
 
-    pub(crate) fn ended(&mut self, place: usize, life: Option<Life>) {
-        self.trace.note(self.now, "ended", &[place as u64]);
-        self.count_fired(place);
-        self.look_at_writes(place);
-        let checked = self.check_markers(place).and_then(|()| self.check_nonces());
+    pub(crate) fn ended(&mut self, machine_index: usize, life: Option<Life>) {
+        self.trace.note(self.now, "ended", &[machine_index as u64]);
+        self.count_fired(machine_index);
+        self.look_at_writes(machine_index);
+        let checked = self.check_markers(machine_index).and_then(|()| self.check_nonces());
         self.judge(checked);
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         machine.disk.clear_faults();
         machine.may_fail = false;
         machine.stops = false;
@@ -120,13 +128,13 @@ impl World {
             self.abandon(life);
         }
         self.reach_changed();
-        let down = if self.settling { SECOND } else { self.time_down(place, 4 * SECOND) };
-        self.heap.plan(self.now + down, Event::Start { place });
+        let down = if self.settling { SECOND } else { self.time_down(machine_index, 4 * SECOND) };
+        self.heap.plan(self.now + down, Event::Start { machine_index });
     }
 
     /// Handles a member that has exited by itself, either on request or because of a failure.
-    pub(crate) fn check_ended(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    pub(crate) fn check_ended(&mut self, machine_index: usize) {
+        let machine = &mut self.machines[machine_index];
         let may_give_up = machine.may_give_up();
         let Some(life) = &mut machine.life else { return };
         let Some(result) = life.stepped.ended() else { return };
@@ -149,14 +157,14 @@ impl World {
             }
         }
         if machine.disk.power_lost() {
-            return self.power_lost(place);
+            return self.power_lost(machine_index);
         }
         let life = machine.life.take();
-        self.ended(place, life);
-        self.close_connections(place);
-        if gave_up && self.machines[place].hurt.is_some() {
+        self.ended(machine_index, life);
+        self.close_connections(machine_index);
+        if gave_up && self.machines[machine_index].hurt.is_some() {
             self.count("hurt member stopped");
-            self.take_care(place);
+            self.take_care(machine_index);
         }
     }
 }

@@ -11,26 +11,26 @@ use crate::{
 impl World {
     /// A member's process has exited on a machine that is still up. Members that can reach it notice this after its
     /// last messages have arrived.
-    pub(crate) fn close_connections(&mut self, place: usize) {
+    pub(crate) fn close_connections(&mut self, machine_index: usize) {
         for other in 0..self.machines.len() {
-            if !self.network.is_cut(place, other) && !self.network.is_cut(other, place) {
-                self.report_refusal(other, place, self.now);
+            if !self.network.is_cut(machine_index, other) && !self.network.is_cut(other, machine_index) {
+                self.report_refusal(other, machine_index, self.now);
             }
         }
     }
 
     /// Some or all members are wrongly told that a member refuses connections. That member may be cut off
     /// from then on, so that a leader does not learn of its successor.
-    pub(crate) fn slander(&mut self, place: usize) {
+    pub(crate) fn slander(&mut self, machine_index: usize) {
         let by_all = self.chance.one_in(2);
         for other in 0..self.machines.len() {
             if by_all || self.chance.one_in(2) {
-                self.report_refusal(other, place, self.now);
+                self.report_refusal(other, machine_index, self.now);
             }
         }
         if self.chance.one_in(2) {
             let lasts = self.chance.around(5 * self.options.election_timeout());
-            self.isolate(place, lasts);
+            self.isolate(machine_index, lasts);
         }
     }
 
@@ -43,11 +43,12 @@ impl World {
         (0..self.machines.len()).for_each(|other| self.report_refusal(other, leader, at));
     }
 
-    /// Tells the member at `place` that the one at `about` has refused connections since `at`.
-    pub(crate) fn report_refusal(&mut self, place: usize, about: usize, at: u64) {
-        if place != about {
+    /// Tells the member at `machine_index` that the one at `about` has refused connections since `at`.
+    pub(crate) fn report_refusal(&mut self, machine_index: usize, about: usize, at: u64) {
+        if machine_index != about {
             let at = at + self.chance.between(self.options.delay + 1, 3 * self.options.delay);
-            self.heap.plan(at, Event::Told { place, input: PeerInput::Refused(self.machines[about].id) });
+            self.heap
+                .plan(at, Event::Told { machine_index, input: PeerInput::Refused(self.machines[about].id) });
         }
     }
 }

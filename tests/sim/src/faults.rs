@@ -44,47 +44,49 @@ impl World {
     }
 
     fn strike_with(&mut self, kind: FaultKind) {
-        let place = self.victim();
-        if kind.happens_at_once() && (kind.is_of_network() || self.machines[place].life.is_some()) {
+        let machine_index = self.victim();
+        if kind.happens_at_once() && (kind.is_of_network() || self.machines[machine_index].life.is_some()) {
             self.count(kind.name());
         }
-        self.trace.note(self.now, kind.name(), &[place as u64]);
+        self.trace.note(self.now, kind.name(), &[machine_index as u64]);
         match kind {
-            FaultKind::PowerLoss => self.lose_power(place),
-            FaultKind::PowerLossAtIo => self.lose_power_soon(place),
-            FaultKind::Blackout => (0..self.machines.len()).for_each(|place| self.lose_power(place)),
-            FaultKind::Kill => self.kill(place),
+            FaultKind::PowerLoss => self.lose_power(machine_index),
+            FaultKind::PowerLossAtIo => self.lose_power_soon(machine_index),
+            FaultKind::Blackout => {
+                (0..self.machines.len()).for_each(|machine_index| self.lose_power(machine_index))
+            }
+            FaultKind::Kill => self.kill(machine_index),
             FaultKind::Stop => {
-                let machine = &mut self.machines[place];
+                let machine = &mut self.machines[machine_index];
                 machine.stops = true;
                 if let Some(life) = &machine.life {
                     life.stepped.stop();
                 }
-                self.touch(place);
+                self.touch(machine_index);
             }
             FaultKind::Pause => {
                 let until = self.now + self.chance.around(3 * SECOND);
-                self.machines[place].paused_until = until;
+                self.machines[machine_index].paused_until = until;
             }
             FaultKind::DiskStall => {
                 let until = self.now + self.chance.around(3 * SECOND);
-                self.machines[place].stalled_until = until;
+                self.machines[machine_index].stalled_until = until;
             }
             FaultKind::SlowDisk => {
                 let until = self.now + self.chance.around(10 * SECOND);
-                self.machines[place].slow_disk = (self.chance.around(200 * MILLIS), until);
+                self.machines[machine_index].slow_disk = (self.chance.around(200 * MILLIS), until);
                 if self.chance.one_in(2) {
-                    self.lose_power_soon(place);
+                    self.lose_power_soon(machine_index);
                 }
             }
-            FaultKind::FalseEvidence => self.slander(place),
+            FaultKind::FalseEvidence => self.slander(machine_index),
             FaultKind::LateProposals => self.delay_proposals(),
             FaultKind::StuckAppends => {
                 let until = self.now + self.chance.around(3 * SECOND);
-                self.network.hold_appends(place, until);
+                self.network.hold_appends(machine_index, until);
             }
-            FaultKind::WriteFails => self.fail_io(place, Fault::Eio),
-            FaultKind::SyncFails => self.fail_io(place, Fault::SyncFails),
+            FaultKind::WriteFails => self.fail_io(machine_index, Fault::Eio),
+            FaultKind::SyncFails => self.fail_io(machine_index, Fault::SyncFails),
             FaultKind::DamagedDatabase => self.damage_next = true,
             FaultKind::Hunt => {
                 let lasts = self.chance.around(30 * self.options.election_timeout());
@@ -96,58 +98,62 @@ impl World {
             | FaultKind::SwappedSectors
             | FaultKind::LostWrite
             | FaultKind::MisdirectedWrite
-            | FaultKind::LostDisk => self.damage(kind, place),
-            FaultKind::FullDisk => self.fill(place),
-            FaultKind::CrashLoop => self.begin_loop(place),
-            FaultKind::BadRead => self.read_badly(place),
+            | FaultKind::LostDisk => self.damage(kind, machine_index),
+            FaultKind::FullDisk => self.fill(machine_index),
+            FaultKind::CrashLoop => self.begin_loop(machine_index),
+            FaultKind::BadRead => self.read_badly(machine_index),
             FaultKind::ClockJump => {
                 let jump = self.chance.between(0, 7_200_000) as i64 - 3_600_000;
-                self.machines[place].wall_off += jump;
+                self.machines[machine_index].wall_off += jump;
             }
-            FaultKind::Drift => self.change_pace(place),
+            FaultKind::Drift => self.change_pace(machine_index),
             FaultKind::Partition
             | FaultKind::Isolation
             | FaultKind::OneWay
             | FaultKind::Ring
             | FaultKind::Flapping
-            | FaultKind::Loss => self.disturb(kind, place),
+            | FaultKind::Loss => self.disturb(kind, machine_index),
         }
     }
 
     /// The power fails at one of the next I/Os.
-    fn lose_power_soon(&mut self, place: usize) {
-        let disk = &self.machines[place].disk;
+    fn lose_power_soon(&mut self, machine_index: usize) {
+        let disk = &self.machines[machine_index].disk;
         let at = disk.io_count() + self.chance.below(CRASH_IOS_MAX);
         disk.fail_at(at, Fault::Crash);
     }
 
     /// One of the next I/Os fails. The member stops because of that, and starts again.
-    fn fail_io(&mut self, place: usize, fault: Fault) {
-        let machine = &mut self.machines[place];
+    fn fail_io(&mut self, machine_index: usize, fault: Fault) {
+        let machine = &mut self.machines[machine_index];
         machine.may_fail = true;
         let at = machine.disk.io_count() + self.chance.below(CRASH_IOS_MAX);
         machine.disk.fail_at(at, fault);
     }
 
     /// One read fails or returns a wrong bit, while a member runs or starts.
-    fn read_badly(&mut self, place: usize) {
+    fn read_badly(&mut self, machine_index: usize) {
         let fault = match self.chance.below(3) {
             0 => Fault::ReadEio,
             1 => Fault::ReadBitFlip { bit: self.chance.next() },
             _ => Fault::ShortRead { bytes: self.chance.between(1, 4096) as usize },
         };
         if self.chance.one_in(2) {
-            self.kill(place);
+            self.kill(machine_index);
         }
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         machine.may_fail = true;
         machine.disk.fail_read_at(machine.disk.read_count() + self.chance.below(START_READS), fault);
     }
 
     /// Counts the faults of a disk since the last call.
-    pub(crate) fn count_fired(&mut self, place: usize) {
-        for fault in self.machines[place].disk.take_fired() {
-            self.trace.note(self.now, "disk fault", &[place as u64, self.machines[place].disk.io_count()]);
+    pub(crate) fn count_fired(&mut self, machine_index: usize) {
+        for fault in self.machines[machine_index].disk.take_fired() {
+            self.trace.note(
+                self.now,
+                "disk fault",
+                &[machine_index as u64, self.machines[machine_index].disk.io_count()],
+            );
             self.count(match fault {
                 Fault::Crash => FaultKind::PowerLossAtIo.name(),
                 Fault::Eio => FaultKind::WriteFails.name(),
@@ -173,29 +179,29 @@ impl World {
         }
     }
 
-    fn change_pace(&mut self, place: usize) {
+    fn change_pace(&mut self, machine_index: usize) {
         // A clock must not go back, so the member is restarted when its clock changes speed.
         let drift = self.options.drift;
-        self.machines[place].drift = self.chance.between(0, 2 * drift) as i64 - drift as i64;
-        self.kill(place);
+        self.machines[machine_index].drift = self.chance.between(0, 2 * drift) as i64 - drift as i64;
+        self.kill(machine_index);
     }
 
-    fn disturb(&mut self, kind: FaultKind, place: usize) {
+    fn disturb(&mut self, kind: FaultKind, machine_index: usize) {
         self.network.mend();
         self.disturbances += 1;
         let members = self.machines.len();
         let lasts = self.chance.around(8 * SECOND);
         match kind {
             FaultKind::Partition => self.split(),
-            FaultKind::Isolation => self.cut_between(|one, _| one == place),
+            FaultKind::Isolation => self.cut_between(|one, _| one == machine_index),
             FaultKind::OneWay => {
-                let other = (place + 1 + self.chance.below(members as u64 - 1) as usize) % members;
-                self.network.cut(place, other);
+                let other = (machine_index + 1 + self.chance.below(members as u64 - 1) as usize) % members;
+                self.network.cut(machine_index, other);
                 // Sometimes all outgoing or all incoming connections of the member are cut too.
                 match self.chance.below(3) {
                     0 => {}
-                    1 => (0..members).for_each(|other| self.network.cut(place, other)),
-                    _ => (0..members).for_each(|other| self.network.cut(other, place)),
+                    1 => (0..members).for_each(|other| self.network.cut(machine_index, other)),
+                    _ => (0..members).for_each(|other| self.network.cut(other, machine_index)),
                 }
             }
             FaultKind::Ring => self.cut_between(|one, other| {
@@ -221,10 +227,10 @@ impl World {
     }
 
     /// Disconnects one member from all others for a while.
-    pub(crate) fn isolate(&mut self, place: usize, lasts: u64) {
+    pub(crate) fn isolate(&mut self, machine_index: usize, lasts: u64) {
         self.network.mend();
         self.disturbances += 1;
-        self.cut_between(|one, _| one == place);
+        self.cut_between(|one, _| one == machine_index);
         self.mend_after(lasts);
     }
 

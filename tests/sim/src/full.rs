@@ -13,43 +13,43 @@ const AFTERMATH: u64 = 20 * SECOND;
 
 impl World {
     /// Starts the periodic check of a member's disk space.
-    pub(crate) fn begin_tending(&mut self, place: usize) {
+    pub(crate) fn begin_tending(&mut self, machine_index: usize) {
         if self.options.reserve_bytes > 0
-            && let Some(life) = &self.machines[place].life
+            && let Some(life) = &self.machines[machine_index].life
         {
             let life = life.number;
-            self.heap.plan(self.now + TEND, Event::Tend { place, life });
+            self.heap.plan(self.now + TEND, Event::Tend { machine_index, life });
         }
     }
 
-    pub(crate) fn tend(&mut self, place: usize, life: u64) {
-        let machine = &mut self.machines[place];
+    pub(crate) fn tend(&mut self, machine_index: usize, life: u64) {
+        let machine = &mut self.machines[machine_index];
         let Some(alive) = machine.life.as_mut().filter(|alive| alive.number == life) else { return };
         if machine.paused_until <= self.now {
             alive.stepped.tend_space();
         }
-        self.heap.plan(self.now + TEND, Event::Tend { place, life });
-        if self.machines[place].disk.power_lost() {
-            self.power_lost(place);
+        self.heap.plan(self.now + TEND, Event::Tend { machine_index, life });
+        if self.machines[machine_index].disk.power_lost() {
+            self.power_lost(machine_index);
         }
     }
 
     /// Another process begins to fill the disk.
-    pub(crate) fn fill(&mut self, place: usize) {
+    pub(crate) fn fill(&mut self, machine_index: usize) {
         let until = self.now + self.chance.around(10 * SECOND);
-        let begun = self.machines[place].full_until > self.now;
-        self.machines[place].full_until = until;
+        let begun = self.machines[machine_index].full_until > self.now;
+        self.machines[machine_index].full_until = until;
         if !begun {
             self.count("disk filled");
-            self.hog(place);
+            self.hog(machine_index);
         }
     }
 
-    pub(crate) fn hog(&mut self, place: usize) {
-        let full = self.machines[place].full_until > self.now;
+    pub(crate) fn hog(&mut self, machine_index: usize) {
+        let full = self.machines[machine_index].full_until > self.now;
         let spare = self.chance.below(64 << 10);
-        self.machines[place].filled = full;
-        let disk = &self.machines[place].disk;
+        self.machines[machine_index].filled = full;
+        let disk = &self.machines[machine_index].disk;
         // This runs repeatedly, so the other process soon also takes any space that the member frees.
         disk.set_capacity(full.then(|| disk.used() + spare));
         if !full {
@@ -57,7 +57,7 @@ impl World {
         }
         if full {
             let soon = self.chance.between(50, 500) * MILLIS;
-            self.heap.plan(self.now + soon, Event::Hog { place });
+            self.heap.plan(self.now + soon, Event::Hog { machine_index });
         }
     }
 

@@ -19,7 +19,7 @@ struct Planned {
     at: u64,
     number: u64,
     /// The position of the event.
-    place: usize,
+    index: usize,
 }
 
 impl<E> Heap<E> {
@@ -29,13 +29,13 @@ impl<E> Heap<E> {
 
     /// Schedules an event, with the simulated time in nanoseconds.
     pub(crate) fn plan(&mut self, at: u64, event: E) {
-        let place = self.free.pop().unwrap_or_else(|| {
+        let index = self.free.pop().unwrap_or_else(|| {
             self.events.push(None);
             self.events.len() - 1
         });
-        self.events[place] = Some(event);
+        self.events[index] = Some(event);
         self.planned += 1;
-        self.heap.push(Planned { at, number: self.planned, place });
+        self.heap.push(Planned { at, number: self.planned, index });
     }
 
     /// The time of the next event.
@@ -45,9 +45,9 @@ impl<E> Heap<E> {
 
     /// The next event and its time.
     pub(crate) fn next(&mut self) -> Option<(u64, E)> {
-        let Planned { at, place, .. } = self.heap.pop()?;
-        self.free.push(place);
-        self.events[place].take().map(|event| (at, event))
+        let Planned { at, index, .. } = self.heap.pop()?;
+        self.free.push(index);
+        self.events[index].take().map(|event| (at, event))
     }
 }
 

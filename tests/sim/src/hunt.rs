@@ -35,19 +35,19 @@ impl World {
     }
 
     /// Called after a turn: marks a member that has become leader.
-    pub(crate) fn mark_leader(&mut self, place: usize) {
+    pub(crate) fn mark_leader(&mut self, machine_index: usize) {
         if !self.is_hunting() {
             return;
         }
-        let Some(life) = &self.machines[place].life else { return };
+        let Some(life) = &self.machines[machine_index].life else { return };
         let Some(figures) = life.stepped.figures() else { return };
-        if figures.leader != self.machines[place].id.0 || figures.term < self.hunt.term {
+        if figures.leader != self.machines[machine_index].id.0 || figures.term < self.hunt.term {
             return;
         }
         let life = life.number;
         if figures.term == self.hunt.term {
             if self.hunt.spared_up_to.is_some_and(|commit| figures.commit > commit) {
-                self.cut_off_on_purpose(place);
+                self.cut_off_on_purpose(machine_index);
             }
             return;
         }
@@ -55,44 +55,44 @@ impl World {
         self.hunt.spared_up_to = None;
         match self.hunt.rivals {
             Some(lost) if lost % 3 == 2 => self.hunt.spared_up_to = Some(figures.commit),
-            Some(_) => self.cut_off_on_purpose(place),
+            Some(_) => self.cut_off_on_purpose(machine_index),
             None => {
                 let soon = self.chance.below(6 * self.options.delay + 4 * self.options.disk_delay);
-                self.heap.plan(self.now + soon, Event::Hunted { place, life });
+                self.heap.plan(self.now + soon, Event::Hunted { machine_index, life });
             }
         }
     }
 
-    fn cut_off_on_purpose(&mut self, place: usize) {
+    fn cut_off_on_purpose(&mut self, machine_index: usize) {
         self.hunt.spared_up_to = None;
         self.hunt.rivals = self.hunt.rivals.map(|lost| lost + 1);
         self.count("leader hunted down");
-        self.cut_off(place);
+        self.cut_off(machine_index);
     }
 
     /// The marked leader is lost: either stopped, or disconnected with its newest entries.
-    pub(crate) fn hunted(&mut self, place: usize, life: u64) {
-        if self.settling || self.machines[place].life.as_ref().is_none_or(|now| now.number != life) {
+    pub(crate) fn hunted(&mut self, machine_index: usize, life: u64) {
+        if self.settling || self.machines[machine_index].life.as_ref().is_none_or(|now| now.number != life) {
             return;
         }
         self.count("leader hunted down");
         match self.chance.below(3) {
-            0 => self.lose_power(place),
-            1 => self.kill(place),
-            _ => self.cut_off(place),
+            0 => self.lose_power(machine_index),
+            1 => self.kill(machine_index),
+            _ => self.cut_off(machine_index),
         }
     }
 
     /// Disconnects a member for long enough that the others elect another leader.
-    fn cut_off(&mut self, place: usize) {
+    fn cut_off(&mut self, machine_index: usize) {
         let timeout = self.options.election_timeout();
         let lasts = timeout + self.chance.below(timeout) + MILLIS;
-        self.isolate(place, lasts);
+        self.isolate(machine_index, lasts);
     }
 
     /// How long a member is stopped.
-    pub(crate) fn time_down(&mut self, place: usize, usual: u64) -> u64 {
-        let usual = if self.is_looping(place) {
+    pub(crate) fn time_down(&mut self, machine_index: usize, usual: u64) -> u64 {
+        let usual = if self.is_looping(machine_index) {
             usual / 20
         } else if self.is_hunting() {
             usual / 4

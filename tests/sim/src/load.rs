@@ -151,7 +151,7 @@ impl Load {
             return Ask::Txn(self.fill_some());
         }
         let weights: Vec<u64> = self.ops.iter().map(|(_, weight)| *weight).collect();
-        let kind = self.random.weighted(&weights).map_or(OpKind::Put, |place| self.ops[place].0);
+        let kind = self.random.weighted(&weights).map_or(OpKind::Put, |index| self.ops[index].0);
         self.count += 1;
         match kind {
             OpKind::Put => Ask::Put(self.put(0)),
@@ -173,8 +173,8 @@ impl Load {
                 Ask::Range(self.list(revision))
             }
             OpKind::Compact => {
-                let most = *self.random.pick(&[1, 5, 100]);
-                let keep = self.random.below(most) as i64;
+                let max = *self.random.pick(&[1, 5, 100]);
+                let keep = self.random.below(max) as i64;
                 let revision = (seen.revision - keep).max(1);
                 let physical = self.random.one_in(2);
                 Ask::Compact(pb::CompactionRequest { revision, physical })

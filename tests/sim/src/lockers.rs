@@ -55,7 +55,7 @@ impl World {
     /// A lock client makes its next call.
     pub(crate) fn locker(&mut self, client: usize) {
         let again = Event::Client { client };
-        let Some(place) = self.serving() else { return self.heap.plan(self.now + SECOND, again) };
+        let Some(machine_index) = self.serving() else { return self.heap.plan(self.now + SECOND, again) };
         let mut locker = self.lockers[client - LOCKERS].clone();
         if locker.lease != 0 && locker.until < self.now {
             // It can no longer rely on its lock.
@@ -64,8 +64,8 @@ impl World {
         let ask = self.next_of_locker(&mut locker);
         self.lockers[client - LOCKERS] = locker;
         let renews = matches!(ask, Ask::KeepAlive(_));
-        let place = if renews { self.leader().unwrap_or(place) } else { place };
-        self.call(client, place, ask);
+        let machine_index = if renews { self.leader().unwrap_or(machine_index) } else { machine_index };
+        self.call(client, machine_index, ask);
     }
 
     fn next_of_locker(&mut self, locker: &mut Locker) -> Ask {

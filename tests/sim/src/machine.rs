@@ -157,8 +157,8 @@ pub(crate) fn peer_url(name: &str) -> String {
 }
 
 impl Machine {
-    pub(crate) fn new(place: usize, names: &[String], options: &Options) -> Machine {
-        let name = names[place].clone();
+    pub(crate) fn new(machine_index: usize, names: &[String], options: &Options) -> Machine {
+        let name = names[machine_index].clone();
         let cluster: Vec<String> = names.iter().map(|name| format!("{name}={}", peer_url(name))).collect();
         let config = Config {
             initial_cluster: cluster.join(","),
@@ -315,11 +315,13 @@ impl Life {
         let mut context = Context::from_waker(&waker);
         while self.woken.0.swap(false, Ordering::Relaxed) {
             self.drive.take_if(|drive| drive.as_mut().poll(&mut context).is_ready());
-            let mut place = 0;
-            while place < self.calls.len() {
-                match self.calls[place].pending.as_mut().poll(&mut context) {
-                    std::task::Poll::Ready(outcome) => ended.push((self.calls.remove(place), outcome)),
-                    std::task::Poll::Pending => place += 1,
+            let mut machine_index = 0;
+            while machine_index < self.calls.len() {
+                match self.calls[machine_index].pending.as_mut().poll(&mut context) {
+                    std::task::Poll::Ready(outcome) => {
+                        ended.push((self.calls.remove(machine_index), outcome))
+                    }
+                    std::task::Poll::Pending => machine_index += 1,
                 }
             }
         }

@@ -35,13 +35,13 @@ impl World {
         if self.operator_waits || !needed {
             return;
         }
-        let Some(place) = self.leader() else { return };
-        self.ask_as_operator(place, Ask::Members(pb::MemberListRequest { linearizable: true }));
+        let Some(machine_index) = self.leader() else { return };
+        self.ask_as_operator(machine_index, Ask::Members(pb::MemberListRequest { linearizable: true }));
     }
 
-    pub(crate) fn ask_as_operator(&mut self, place: usize, ask: Ask) {
+    pub(crate) fn ask_as_operator(&mut self, machine_index: usize, ask: Ask) {
         self.operator_waits = true;
-        self.call(OPERATOR, place, ask);
+        self.call(OPERATOR, machine_index, ask);
     }
 
     /// The member that the operator has called is gone.
@@ -50,7 +50,7 @@ impl World {
     }
 
     /// Processes an answer for the operator.
-    pub(crate) fn operator_told(&mut self, place: usize, outcome: &Outcome) {
+    pub(crate) fn operator_told(&mut self, machine_index: usize, outcome: &Outcome) {
         self.operator_waits = false;
         if matches!(outcome, Err(node::Error::Unhealthy)) {
             // The request was refused before it was proposed, so it has not removed any member.
@@ -65,26 +65,26 @@ impl World {
             let cluster = list.header.as_ref().map_or(0, |header| header.cluster_id);
             self.follow(&list.members);
             let started = self.start_added(cluster, &list.members);
-            if !started && !self.replace_in_place(place, cluster, &list.members) {
-                self.next_step(place, &list.members);
+            if !started && !self.replace_in_place(machine_index, cluster, &list.members) {
+                self.next_step(machine_index, &list.members);
             }
         }
     }
 
     /// Removes the machines of former members.
     fn follow(&mut self, members: &[pb::Member]) {
-        for place in 0..self.machines.len() {
-            let machine = &mut self.machines[place];
+        for machine_index in 0..self.machines.len() {
+            let machine = &mut self.machines[machine_index];
             let votes = members.iter().any(|member| member.id == machine.id.0 && !member.is_learner);
             if votes && !machine.voter {
                 machine.voter = true;
-                self.end_replacement(place);
+                self.end_replacement(machine_index);
             }
-            let machine = &mut self.machines[place];
+            let machine = &mut self.machines[machine_index];
             let known = members.iter().any(|member| member.id == machine.id.0);
             if machine.id.0 != 0 && !known && machine.leaving {
                 machine.gone = true;
-                self.kill(place);
+                self.kill(machine_index);
             }
         }
     }
@@ -101,9 +101,9 @@ impl World {
             let mut machine = self.joining(name, cluster, members);
             machine.id = MemberId(member.id);
             self.machines.push(machine);
-            let place = self.machines.len() - 1;
-            self.trace.note(self.now, "join", &[place as u64, member.id]);
-            self.heap.plan(self.now + SECOND, Event::Start { place });
+            let machine_index = self.machines.len() - 1;
+            self.trace.note(self.now, "join", &[machine_index as u64, member.id]);
+            self.heap.plan(self.now + SECOND, Event::Start { machine_index });
             any = true;
         }
         any
@@ -136,7 +136,7 @@ impl World {
         machine
     }
 
-    fn next_step(&mut self, place: usize, members: &[pb::Member]) {
+    fn next_step(&mut self, machine_index: usize, members: &[pb::Member]) {
         let broken = |member: &&pb::Member| {
             let left = |machine: &Machine| machine.broken && !machine.replaces_itself;
             self.machines.iter().any(|machine| left(machine) && machine.id.0 == member.id)
@@ -144,7 +144,7 @@ impl World {
         if let Some(id) = members.iter().find(broken).map(|member| member.id) {
             self.count("hurt member replaced");
             let ask = self.removal(id);
-            return self.ask_as_operator(place, ask);
+            return self.ask_as_operator(machine_index, ask);
         }
         let whole = members.len() >= self.options.members && members.iter().all(|member| !member.is_learner);
         if whole && !self.options.membership {
@@ -157,11 +157,11 @@ impl World {
             } else {
                 Ask::Promote(pb::MemberPromoteRequest { id })
             };
-            return self.ask_as_operator(place, ask);
+            return self.ask_as_operator(machine_index, ask);
         }
-        let most = self.options.members + MEMBERS_MORE;
+        let max = self.options.members + MEMBERS_MORE;
         let add = members.len() < 3 || !self.options.membership || self.load.random.one_in(2);
-        let ask = if members.len() < most && add {
+        let ask = if members.len() < max && add {
             let url = peer_url(&format!("m{}", self.machines.len()));
             // Small clusters add only learners. A voter that is never started could cost them the quorum, and
             // the operator could then not remove it again.
@@ -173,7 +173,7 @@ impl World {
         } else {
             return;
         };
-        self.ask_as_operator(place, ask);
+        self.ask_as_operator(machine_index, ask);
     }
 
     fn removal(&mut self, id: u64) -> Ask {

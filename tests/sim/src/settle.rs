@@ -28,39 +28,39 @@ impl World {
         }
         self.disturbances += 1;
         self.reach_changed();
-        for place in 0..self.machines.len() {
-            let machine = &mut self.machines[place];
+        for machine_index in 0..self.machines.len() {
+            let machine = &mut self.machines[machine_index];
             machine.paused_until = 0;
             machine.stalled_until = 0;
             machine.slow_disk = (0, 0);
             machine.disk.clear_faults();
             // Slow watchers and slow clients read at normal speed now.
-            self.release_readers(place);
+            self.release_readers(machine_index);
         }
         // Calls may wait until their timeout, and then leaders may have to be elected.
-        let patience = 40 * SECOND + 30 * self.options.election_timeout();
-        self.wait("all members agree", patience, World::agrees)?;
+        let timeout = 40 * SECOND + 30 * self.options.election_timeout();
+        self.wait("all members agree", timeout, World::agrees)?;
         self.clear_alarms()?;
-        for place in self.staying() {
-            self.write(place)?;
+        for machine_index in self.staying() {
+            self.write(machine_index)?;
         }
         self.repeat_failed_rotations();
-        self.wait("rotations finish", 2 * patience, World::has_rotated)?;
+        self.wait("rotations finish", 2 * timeout, World::has_rotated)?;
         self.compare_keys()?;
-        self.wait("all members agree again", patience, World::agrees)?;
+        self.wait("all members agree again", timeout, World::agrees)?;
         self.compare_members()?;
-        self.wait("watchers have everything", patience, World::watchers_are_served)?;
+        self.wait("watchers have everything", timeout, World::watchers_are_served)?;
         self.compare_caches()?;
-        self.wait("the backup has everything", patience, World::is_backed_up)?;
+        self.wait("the backup has everything", timeout, World::is_backed_up)?;
         self.compare_backup()?;
         self.wait_for_leases()?;
-        self.wait("all members agree at the end", patience, World::agrees)?;
+        self.wait("all members agree at the end", timeout, World::agrees)?;
         self.drill()
     }
 
-    /// Runs the simulation until `done` returns `true`. Fails after `patience`.
-    fn wait(&mut self, what: &str, patience: u64, done: impl Fn(&World) -> bool) -> Checked {
-        let deadline = self.now + patience;
+    /// Runs the simulation until `done` returns `true`. Fails after `timeout`.
+    fn wait(&mut self, what: &str, timeout: u64, done: impl Fn(&World) -> bool) -> Checked {
+        let deadline = self.now + timeout;
         while !done(self) {
             if self.now > deadline {
                 return violation(format!("in vain: {what}; {}", self.describe()));
@@ -99,13 +99,17 @@ impl World {
 
     /// Machines whose members are not being removed.
     pub(crate) fn staying(&self) -> Vec<usize> {
-        let stays = |place: &usize| !self.machines[*place].leaving && !self.machines[*place].broken;
+        let stays = |machine_index: &usize| {
+            !self.machines[*machine_index].leaving && !self.machines[*machine_index].broken
+        };
         (0..self.machines.len()).filter(stays).collect()
     }
 
     fn watchers_are_served(&self) -> bool {
         // A removed member that does not know of its removal still serves its old data to watchers.
-        let counts = |place: usize| !self.machines[place].leaving && !self.machines[place].broken;
+        let counts = |machine_index: usize| {
+            !self.machines[machine_index].leaving && !self.machines[machine_index].broken
+        };
         let mut watchers = self.watchers.iter().filter(|watcher| watcher.at.is_none_or(counts));
         // A cache that has its first list but no stream yet has no missing events, so also require an open stream.
         watchers.all(|watcher| {
@@ -115,25 +119,28 @@ impl World {
     }
 
     /// Calls a member until it answers.
-    fn insist(&mut self, place: usize, ask: Ask) -> Result<Answer, crate::check::Violation> {
+    fn insist(&mut self, machine_index: usize, ask: Ask) -> Result<Answer, crate::check::Violation> {
         let deadline = self.now + 30 * SECOND;
         loop {
-            self.probe(place, ask.clone());
-            while !self.probed.contains_key(&place) {
+            self.probe(machine_index, ask.clone());
+            while !self.probed.contains_key(&machine_index) {
                 let next = self.now + LOOK / 10;
                 self.run_until(next)?;
                 if self.now > deadline {
-                    return violation(format!("{place} does not answer {ask:?}; {}", self.describe()));
+                    return violation(format!(
+                        "{machine_index} does not answer {ask:?}; {}",
+                        self.describe()
+                    ));
                 }
-                if !self.is_probed(place) {
+                if !self.is_probed(machine_index) {
                     // The member has exited or not started yet, so the call is retried.
                     break;
                 }
             }
-            match self.probed.remove(&place) {
+            match self.probed.remove(&machine_index) {
                 Some(Ok(answer)) => return Ok(answer),
                 Some(Err(error)) if self.now > deadline => {
-                    return violation(format!("{place} answers {ask:?} with {error}"));
+                    return violation(format!("{machine_index} answers {ask:?} with {error}"));
                 }
                 // An alarm that a member had proposed earlier may have been raised only now.
                 Some(Err(_)) if !matches!(ask, Ask::Alarm(_)) => self.clear_alarms()?,
@@ -144,39 +151,42 @@ impl World {
 
     /// Most writes are refused while an alarm is active.
     fn clear_alarms(&mut self) -> Checked {
-        let Some(place) = self.staying().first().copied() else { return Ok(()) };
+        let Some(machine_index) = self.staying().first().copied() else { return Ok(()) };
         while let Some((alarm, member_id)) = self.history.model.alarms.now().first().copied() {
             let action = AlarmAction::Deactivate as i32;
-            self.insist(place, Ask::Alarm(pb::AlarmRequest { action, member_id, alarm }))?;
+            self.insist(machine_index, Ask::Alarm(pb::AlarmRequest { action, member_id, alarm }))?;
         }
         Ok(())
     }
 
-    fn write(&mut self, place: usize) -> Checked {
+    fn write(&mut self, machine_index: usize) -> Checked {
         let put = pb::PutRequest {
-            key: format!("last-{place}").into(),
+            key: format!("last-{machine_index}").into(),
             value: self.seed.to_string().into(),
             ..pb::PutRequest::default()
         };
-        self.insist(place, Ask::Put(put)).map(drop)
+        self.insist(machine_index, Ask::Put(put)).map(drop)
     }
 
     /// Checks that every member has all pairs of the model (the history checks their values), with equal
     /// hashes.
     fn compare_members(&mut self) -> Checked {
         let revision = self.history.model.revision;
-        for place in self.staying() {
+        for machine_index in self.staying() {
             let everything = pb::RangeRequest {
                 key: Bytes::from_static(b"\0"),
                 range_end: Bytes::from_static(b"\0"),
                 serializable: true,
                 ..pb::RangeRequest::default()
             };
-            let answer = self.insist(place, Ask::Range(everything))?;
+            let answer = self.insist(machine_index, Ask::Range(everything))?;
             if answer.revision() < revision {
-                return violation(format!("{place} is at revision {}, not {revision}", answer.revision()));
+                return violation(format!(
+                    "{machine_index} is at revision {}, not {revision}",
+                    answer.revision()
+                ));
             }
-            self.insist(place, Ask::HashKv(pb::HashKvRequest { revision }))?;
+            self.insist(machine_index, Ask::HashKv(pb::HashKvRequest { revision }))?;
         }
         if self.history.acked() > self.history.model.revision {
             return violation("an acknowledged revision is gone");

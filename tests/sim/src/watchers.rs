@@ -56,22 +56,22 @@ impl World {
 
     /// A watcher opens a stream, or a slow watcher reads from its open stream.
     pub(crate) fn watcher(&mut self, watcher: usize) {
-        if let Some(place) = self.watchers[watcher].at {
+        if let Some(machine_index) = self.watchers[watcher].at {
             if self.watchers[watcher].slow {
-                self.poll_streams(place, true);
-                self.poll(place);
+                self.poll_streams(machine_index, true);
+                self.poll(machine_index);
             }
-            self.ask_progress(watcher, place);
-            self.touch(place);
+            self.ask_progress(watcher, machine_index);
+            self.touch(machine_index);
             let pause = self.load.random.around(3 * SECOND);
             return self.heap.plan(self.now + pause, Event::Watcher { watcher });
         }
         let again = self.now + SECOND;
         self.heap.plan(again, Event::Watcher { watcher });
-        let Some(place) = self.serving() else { return };
+        let Some(machine_index) = self.serving() else { return };
         let cached = self.watchers[watcher].cache.is_some();
         if cached {
-            let Some(next) = self.cache_begins(watcher, place) else { return };
+            let Some(next) = self.cache_begins(watcher, machine_index) else { return };
             self.watchers[watcher].watched.next = next;
         }
         let opened_by = match self.settling || cached {
@@ -79,8 +79,8 @@ impl World {
             false => self.load.who(self.history.model.users.now()),
         };
         let Watcher { watched, at, who, applied, .. } = &mut self.watchers[watcher];
-        *at = Some(place);
-        *applied = self.raft.applied_by(self.machines[place].id.0);
+        *at = Some(machine_index);
+        *applied = self.raft.applied_by(self.machines[machine_index].id.0);
         *who = opened_by;
         let caller = who.caller();
         watched.reopen();
@@ -93,32 +93,32 @@ impl World {
             fragment: self.load.random.one_in(2),
             ..WatchCreateRequest::default()
         };
-        let Some(life) = &mut self.machines[place].life else { return };
+        let Some(life) = &mut self.machines[machine_index].life else { return };
         let (input, output) = life.port.open_watch(caller);
         input.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
         life.streams.push(OpenStream { watcher, input, output });
         life.wake();
         self.count("watch opened");
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
     }
 
-    fn ask_progress(&mut self, watcher: usize, place: usize) {
+    fn ask_progress(&mut self, watcher: usize, machine_index: usize) {
         if !self.load.random.one_in(3) {
             return;
         }
-        let Some(life) = &self.machines[place].life else { return };
+        let Some(life) = &self.machines[machine_index].life else { return };
         if let Some(stream) = life.streams.iter().find(|stream| stream.watcher == watcher) {
             let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
             stream.input.send(WatchRequest { request_union: Some(request) });
             life.wake();
         }
-        self.poll(place);
+        self.poll(machine_index);
     }
 
     /// Processes frames that have arrived at a machine's streams; for slow watchers only on request.
-    pub(crate) fn poll_streams(&mut self, place: usize, slow: bool) {
-        let Some(life) = &mut self.machines[place].life else { return };
+    pub(crate) fn poll_streams(&mut self, machine_index: usize, slow: bool) {
+        let Some(life) = &mut self.machines[machine_index].life else { return };
         let waker = life.waker();
         let mut context = Context::from_waker(&waker);
         let (mut frames, mut broken) = (Vec::new(), Vec::new());
@@ -154,7 +154,7 @@ impl World {
         }
         for watcher in broken {
             self.watchers[watcher].at = None;
-            if let Some(life) = &mut self.machines[place].life {
+            if let Some(life) = &mut self.machines[machine_index].life {
                 life.streams.retain(|stream| stream.watcher != watcher);
                 life.wake();
             }
@@ -202,7 +202,7 @@ impl World {
             // A watcher that feeds a cache must resume from its previous position.
             return;
         }
-        let Some(place) = at.take() else { return };
+        let Some(machine_index) = at.take() else { return };
         let model = &self.history.model;
         let (low, high) = (model.compacted.max(1) as u64, model.revision as u64 + 5);
         let behind = (low + 1).min(high);
@@ -211,12 +211,12 @@ impl World {
             2 => behind,
             _ => self.load.random.between(low, high.max(low)),
         } as i64;
-        if let Some(life) = &mut self.machines[place].life {
+        if let Some(life) = &mut self.machines[machine_index].life {
             life.streams.retain(|stream| stream.watcher != watcher);
             life.wake();
         }
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
         self.heap.plan(self.now + MILLIS, Event::Watcher { watcher });
     }
 }

@@ -26,19 +26,19 @@ use crate::{
 /// An event.
 pub(crate) enum Event {
     /// A worker has finished its jobs.
-    Work { place: usize, life: u64, part: Part },
+    Work { machine_index: usize, life: u64, part: Part },
     /// A message arrives.
     Message { from: usize, to: usize, message: Message },
     /// A database arrives, with its message.
     Snapshot { from: usize, to: usize, message: Message, file: Vec<u8>, sum: u64 },
     /// A member learns that a peer is unreachable.
-    Told { place: usize, input: PeerInput },
+    Told { machine_index: usize, input: PeerInput },
     /// A member starts.
-    Start { place: usize },
+    Start { machine_index: usize },
     /// A client makes its next call.
     Client { client: usize },
     /// Slow clients of a member read their replies.
-    Readers { place: usize },
+    Readers { machine_index: usize },
     /// A watcher without a stream opens one, or a slow watcher reads its frames.
     Watcher { watcher: usize },
     /// The process that keeps the backup reads what has arrived.
@@ -52,13 +52,13 @@ pub(crate) enum Event {
     /// An additional fault occurs, outside of the regular interval.
     Accident,
     /// A member checks its disk space.
-    Tend { place: usize, life: u64 },
+    Tend { machine_index: usize, life: u64 },
     /// Another process starts or stops filling a disk.
-    Hog { place: usize },
+    Hog { machine_index: usize },
     /// A marked leader is lost.
-    Hunted { place: usize, life: u64 },
+    Hunted { machine_index: usize, life: u64 },
     /// The process of a member in a crash loop dies.
-    Looped { place: usize, life: u64 },
+    Looped { machine_index: usize, life: u64 },
     /// An unstable partition changes.
     Flap { number: u64 },
     /// A network fault ends.
@@ -125,10 +125,11 @@ const SPACE_PAUSE: u64 = 100 * MILLIS;
 
 impl World {
     pub(crate) fn new(seed: u64, options: Options) -> World {
-        let names: Vec<String> = (0..options.members).map(|place| format!("m{place}")).collect();
+        let names: Vec<String> =
+            (0..options.members).map(|machine_index| format!("m{machine_index}")).collect();
         let mut chance = Random::stream(seed, "faults");
         let mut machines: Vec<Machine> =
-            (0..options.members).map(|place| Machine::new(place, &names, &options)).collect();
+            (0..options.members).map(|machine_index| Machine::new(machine_index, &names, &options)).collect();
         for machine in &mut machines {
             machine.drift = chance.between(0, 2 * options.drift) as i64 - options.drift as i64;
         }
@@ -166,9 +167,9 @@ impl World {
             violation: None,
             options,
         };
-        for place in 0..world.machines.len() {
+        for machine_index in 0..world.machines.len() {
             let at = world.chance.below(SECOND);
-            world.heap.plan(at, Event::Start { place });
+            world.heap.plan(at, Event::Start { machine_index });
         }
         world.plan_clients();
         world.plan_lockers();
@@ -190,9 +191,9 @@ impl World {
         while self.now < until && !self.over {
             let next = self.heap.next_at();
             match self.next_turn() {
-                Some((at, place)) if next.is_none_or(|next| at < next) => {
+                Some((at, machine_index)) if next.is_none_or(|next| at < next) => {
                     self.now = at;
-                    self.turn(place);
+                    self.turn(machine_index);
                 }
                 _ => {
                     let Some((at, event)) = self.heap.next() else {
@@ -213,7 +214,9 @@ impl World {
     /// rescheduled once. Checking the few members is faster than a heap with outdated entries.
     fn next_turn(&self) -> Option<(u64, usize)> {
         let turns = self.machines.iter().enumerate();
-        turns.filter_map(|(place, machine)| Some((machine.life.as_ref()?.turn_at?, place))).min()
+        turns
+            .filter_map(|(machine_index, machine)| Some((machine.life.as_ref()?.turn_at?, machine_index)))
+            .min()
     }
 
     /// Records a violation. The first one is kept.
@@ -225,13 +228,13 @@ impl World {
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Work { place, life, part } => self.work(place, life, part),
+            Event::Work { machine_index, life, part } => self.work(machine_index, life, part),
             Event::Message { from, to, message } => self.message(from, to, message),
             Event::Snapshot { from, to, message, file, sum } => self.snapshot(from, to, message, file, sum),
-            Event::Told { place, input } => self.tell(place, input),
-            Event::Start { place } => self.start(place),
+            Event::Told { machine_index, input } => self.tell(machine_index, input),
+            Event::Start { machine_index } => self.start(machine_index),
             Event::Client { client } => self.client(client),
-            Event::Readers { place } => self.release_readers(place),
+            Event::Readers { machine_index } => self.release_readers(machine_index),
             Event::Watcher { watcher } => self.watcher(watcher),
             Event::Backup => self.backup(),
             Event::Operator => self.operate(),
@@ -243,18 +246,18 @@ impl World {
                 let gap = self.chance.around(self.options.fault_gap);
                 self.heap.plan(self.now + gap, Event::Strike);
             }
-            Event::Tend { place, life } => self.tend(place, life),
-            Event::Hog { place } => self.hog(place),
-            Event::Hunted { place, life } => self.hunted(place, life),
-            Event::Looped { place, life } => self.looped(place, life),
+            Event::Tend { machine_index, life } => self.tend(machine_index, life),
+            Event::Hog { machine_index } => self.hog(machine_index),
+            Event::Hunted { machine_index, life } => self.hunted(machine_index, life),
+            Event::Looped { machine_index, life } => self.looped(machine_index, life),
             Event::Flap { number } => self.flap(number),
             Event::Mend { number } => self.mend(number),
         }
     }
 
     /// Schedules the next events of a machine.
-    pub(crate) fn touch(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    pub(crate) fn touch(&mut self, machine_index: usize) {
+        let machine = &mut self.machines[machine_index];
         let (paused, stalled) = (machine.paused_until, machine.stalled_until);
         let slow = if self.now < machine.slow_disk.1 { machine.slow_disk.0 } else { 0 };
         let due = match &machine.life {
@@ -281,14 +284,14 @@ impl World {
                 let takes =
                     self.disk_time.between(usual / 4, usual).max(if part == Part::Reader { 0 } else { slow });
                 let done = (self.now.max(stalled) + takes).max(paused);
-                self.heap.plan(done, Event::Work { place, life: life.number, part });
+                self.heap.plan(done, Event::Work { machine_index, life: life.number, part });
             }
         }
     }
 
     /// Whether the machine is paused. The event is then rescheduled for the end of the pause.
-    fn is_paused(&mut self, place: usize, again: impl FnOnce() -> Event) -> bool {
-        let until = self.machines[place].paused_until;
+    fn is_paused(&mut self, machine_index: usize, again: impl FnOnce() -> Event) -> bool {
+        let until = self.machines[machine_index].paused_until;
         let paused = until > self.now;
         if paused {
             self.heap.plan(until, again());
@@ -297,57 +300,57 @@ impl World {
     }
 
     /// Runs a turn of a core.
-    fn turn(&mut self, place: usize) {
+    fn turn(&mut self, machine_index: usize) {
         let now = self.now;
-        let Some(life) = &mut self.machines[place].life else { return };
+        let Some(life) = &mut self.machines[machine_index].life else { return };
         life.turn_at = None;
-        if self.machines[place].paused_until > now {
-            return self.touch(place);
+        if self.machines[machine_index].paused_until > now {
+            return self.touch(machine_index);
         }
-        self.machines[place].set_clock(now);
-        if let Some(life) = &mut self.machines[place].life {
+        self.machines[machine_index].set_clock(now);
+        if let Some(life) = &mut self.machines[machine_index].life {
             life.stepped.turn();
         }
-        self.after_step(place);
+        self.after_step(machine_index);
     }
 
-    fn work(&mut self, place: usize, number: u64, part: Part) {
+    fn work(&mut self, machine_index: usize, number: u64, part: Part) {
         let now = self.now;
-        let stalled = self.machines[place].stalled_until;
-        if self.is_paused(place, || Event::Work { place, life: number, part }) {
+        let stalled = self.machines[machine_index].stalled_until;
+        if self.is_paused(machine_index, || Event::Work { machine_index, life: number, part }) {
             return;
         }
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         let Some(life) = machine.life.as_mut().filter(|life| life.number == number) else { return };
         if stalled > now && part != Part::Reader {
-            return self.heap.plan(stalled, Event::Work { place, life: number, part });
+            return self.heap.plan(stalled, Event::Work { machine_index, life: number, part });
         }
         let waits = life.stepped.work(part, machine.filled);
         life.busy[part as usize] = waits;
         if waits {
             // The worker waits for disk space.
-            self.heap.plan(now + SPACE_PAUSE, Event::Work { place, life: number, part });
+            self.heap.plan(now + SPACE_PAUSE, Event::Work { machine_index, life: number, part });
         }
-        self.trace.note(now, "work", &[place as u64, part as u64, machine.disk.io_count()]);
+        self.trace.note(now, "work", &[machine_index as u64, part as u64, machine.disk.io_count()]);
         if machine.disk.power_lost() {
-            return self.power_lost(place);
+            return self.power_lost(machine_index);
         }
-        self.touch(place);
+        self.touch(machine_index);
     }
 
     /// After a turn of a core: checks its state, sends its messages, and passes answers to clients.
-    pub(crate) fn after_step(&mut self, place: usize) {
-        if self.machines[place].disk.power_lost() {
-            return self.power_lost(place);
+    pub(crate) fn after_step(&mut self, machine_index: usize) {
+        if self.machines[machine_index].disk.power_lost() {
+            return self.power_lost(machine_index);
         }
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[machine_index];
         machine.published |= machine.life.as_ref().is_some_and(|life| life.stepped.take_published());
-        let checked = self.absorb(place);
+        let checked = self.absorb(machine_index);
         self.judge(checked);
-        self.mark_leader(place);
-        self.send(place);
-        self.poll(place);
-        self.check_ended(place);
-        self.touch(place);
+        self.mark_leader(machine_index);
+        self.send(machine_index);
+        self.poll(machine_index);
+        self.check_ended(machine_index);
+        self.touch(machine_index);
     }
 }

@@ -62,8 +62,8 @@ fn short(value: f64) -> String {
 }
 
 fn spread(values: &Value) -> String {
-    let [median, least, most] = ["median", "min", "max"].map(|name| short(number(&values[name])));
-    format!("{median} ({least}–{most})")
+    let [median, min, max] = ["median", "min", "max"].map(|name| short(number(&values[name])));
+    format!("{median} ({min}–{max})")
 }
 
 fn comparison(figures: &Value) -> String {

@@ -64,13 +64,13 @@ impl Problem {
 
 /// The first excess argument; `None` if there are too few.
 fn extra(positional: Positional, given: &[String]) -> Option<&str> {
-    let most = match positional {
+    let max = match positional {
         Positional::Never => 0,
         Positional::OneOf(_) => 1,
         Positional::Exactly(count) | Positional::Between(_, count) => count,
         Positional::Any | Positional::AtLeast(_) => usize::MAX,
     };
-    given.get(most).map(String::as_str)
+    given.get(max).map(String::as_str)
 }
 
 /// Writes the text of cobra and pflag.

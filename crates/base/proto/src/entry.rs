@@ -254,10 +254,10 @@ fn take_long_varint(rest: &mut &[u8]) -> Option<u64> {
         return Some(join_sevens(*first) | last << 56);
     }
     let (mut value, mut shift) = (0, 0);
-    for (place, &byte) in rest.iter().enumerate() {
+    for (index, &byte) in rest.iter().enumerate() {
         value |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            *rest = &rest[place + 1..];
+            *rest = &rest[index + 1..];
             return Some(value);
         }
         shift += 7;
@@ -282,12 +282,12 @@ pub fn push_header(entry: &mut BytesMut, id: u64, user: &str, auth_revision: u64
     if user.is_empty() {
         // The common case. The length of a header with only two numbers fits in one byte.
         numbers.push_varint(u64::from(HEADER) << 3 | u64::from(DELIMITED));
-        let place = numbers.len();
+        let index = numbers.len();
         numbers.push(0);
         numbers.push_field(1, id);
         numbers.push_field(3, auth_revision);
-        let len = numbers.len() - place - 1;
-        numbers[place] = len as u8;
+        let len = numbers.len() - index - 1;
+        numbers[index] = len as u8;
         return append(entry, &[&numbers]);
     }
     numbers.push_field(1, id);
@@ -423,8 +423,8 @@ mod tests {
                 pb::PutRequest { key: key.into(), value: "v".into(), lease, prev_kv, ignore_value, ignore_lease };
             let mut entry =
                 InternalRaftRequest { header, put: Some(put), ..InternalRaftRequest::default() }.encode_to_vec();
-            let place = flip % entry.len();
-            entry[place] ^= bits;
+            let index = flip % entry.len();
+            entry[index] ^= bits;
             entry.truncate(entry.len().saturating_sub(cut / 4));
             let entry = Bytes::from(entry);
             prop_assert_eq!(EntryContent::decode(&entry).map(meaning), expected(entry.clone()));

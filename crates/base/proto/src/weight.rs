@@ -20,14 +20,14 @@ const ELEMENT_BYTES: usize = {
         size_of::<mvccpb::KeyValue>(),
         size_of::<mvccpb::Event>(),
     ];
-    let (mut most, mut index) = (0, 0);
+    let (mut max, mut index) = (0, 0);
     while index < sizes.len() {
-        if sizes[index] > most {
-            most = sizes[index];
+        if sizes[index] > max {
+            max = sizes[index];
         }
         index += 1;
     }
-    most
+    max
 };
 /// Upper bound on allocated elements per element of a `Vec`. The first allocation holds four elements. During a
 /// reallocation, the old and the new buffer together hold three times the length.

@@ -41,7 +41,7 @@ impl Scope {
 
     /// Where lines of this level go.
     pub(crate) fn sink(&self, level: Level) -> Option<&Sink> {
-        self.0.log.as_ref().filter(|(least, _)| level >= *least).map(|(_, sink)| sink)
+        self.0.log.as_ref().filter(|(min, _)| level >= *min).map(|(_, sink)| sink)
     }
 }
 

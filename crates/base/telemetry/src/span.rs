@@ -64,7 +64,7 @@ pub struct Span {
     /// The part that has created it.
     pub scope: Scope,
     /// Its ids.
-    pub place: SpanIds,
+    pub ids: SpanIds,
     /// Its parent.
     pub parent: Parent,
     /// Describes the step.
@@ -105,8 +105,8 @@ impl Tracer {
     #[must_use]
     pub fn follow(&self, traceparent: Option<&str>) -> Option<(SpanIds, Parent)> {
         if let Some((parent, sampled)) = traceparent.and_then(parse) {
-            let place = SpanIds { trace: parent.trace, span: number() };
-            return sampled.then_some((place, Parent::Remote(parent.span)));
+            let ids = SpanIds { trace: parent.trace, span: number() };
+            return sampled.then_some((ids, Parent::Remote(parent.span)));
         }
         if self.bound == 0 {
             return None;
@@ -132,10 +132,10 @@ impl Tracer {
     }
 }
 
-/// The ids and the parent for a child of the span at `place`.
+/// The ids and the parent for a child of the span at `ids`.
 #[must_use]
-pub fn within(place: SpanIds) -> (SpanIds, Parent) {
-    (SpanIds { span: number(), ..place }, Parent::Local(place.span))
+pub fn within(ids: SpanIds) -> (SpanIds, Parent) {
+    (SpanIds { span: number(), ..ids }, Parent::Local(ids.span))
 }
 
 /// Eight random bytes, not all zero. Ids need not be secret, so the random keys of the standard library's
@@ -182,8 +182,8 @@ mod tests {
     #[test]
     fn the_callers_sampling_decision_is_used() {
         let (never, _queue) = Tracer::new(0);
-        let (place, parent) = never.follow(Some(&format!("00-{TRACE}-b7ad6b7169203331-01"))).unwrap();
-        assert_eq!(place.trace[..2], [0x0a, 0xf7]);
+        let (ids, parent) = never.follow(Some(&format!("00-{TRACE}-b7ad6b7169203331-01"))).unwrap();
+        assert_eq!(ids.trace[..2], [0x0a, 0xf7]);
         assert_eq!(parent, Parent::Remote([0xb7, 0xad, 0x6b, 0x71, 0x69, 0x20, 0x33, 0x31]));
         let (always, _queue) = Tracer::new(MILLION);
         assert_eq!(always.follow(Some(&format!("00-{TRACE}-b7ad6b7169203331-00"))), None);
@@ -219,11 +219,11 @@ mod tests {
     #[test]
     fn a_full_queue_drops_and_counts() {
         let (tracer, finished) = Tracer::new(MILLION);
-        let (place, parent) = tracer.follow(None).unwrap();
+        let (ids, parent) = tracer.follow(None).unwrap();
         let now = SystemTime::UNIX_EPOCH;
         let span = Span {
             scope: Scope::Calls,
-            place,
+            ids,
             parent,
             name: "x".into(),
             start: now,

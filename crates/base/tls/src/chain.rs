@@ -178,9 +178,9 @@ impl Trust {
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), rustls::Error> {
-        let place = self.roots.roots.iter().position(|root| std::ptr::eq(root, path.anchor()));
+        let index = self.roots.roots.iter().position(|root| std::ptr::eq(root, path.anchor()));
         let root =
-            place.and_then(|place| self.certificates.get(place)).ok_or(CertificateError::UnknownIssuer)?;
+            index.and_then(|index| self.certificates.get(index)).ok_or(CertificateError::UnknownIssuer)?;
         let root =
             syntax::parse(root).map_err(|fault| refusal(format!("the trusted certificate {fault}")))?;
         let between: Vec<_> = path.intermediate_certificates().map(|between| between.der()).collect();
@@ -192,7 +192,7 @@ impl Trust {
         if !chain[1..].iter().chain([&root]).all(may_sign) {
             return Err(rejection(Error::EndEntityUsedAsCa));
         }
-        if path_length(&root).is_some_and(|most| between.len() > most) {
+        if path_length(&root).is_some_and(|max| between.len() > max) {
             return Err(rejection(Error::PathLenConstraintViolated));
         }
         purpose.check(&root).and_then(|()| check_validity(&root, now)).map_err(rejection)?;

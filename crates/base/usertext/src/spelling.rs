@@ -16,8 +16,8 @@ pub fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&
 }
 
 /// Number of letters that must be inserted, removed or replaced to change one word into the other, or `None` if that
-/// is more than `most`. Giving up early keeps this cheap, because most names are very different from the word.
-fn typing_errors(a: &str, b: &str, most: usize) -> Option<usize> {
+/// is more than `max`. Giving up early keeps this cheap, because most names are very different from the word.
+fn typing_errors(a: &str, b: &str, max: usize) -> Option<usize> {
     let (mut a, mut b) = (a.chars(), b.chars());
     loop {
         let (whole_a, whole_b) = (a.as_str(), b.as_str());
@@ -25,9 +25,9 @@ fn typing_errors(a: &str, b: &str, most: usize) -> Option<usize> {
             (None, None) => return Some(0),
             (x, y) if x == y => {}
             _ => {
-                let (most, a, b) = (most.checked_sub(1)?, a.as_str(), b.as_str());
+                let (max, a, b) = (max.checked_sub(1)?, a.as_str(), b.as_str());
                 let edits = [(a, b), (whole_a, b), (a, whole_b)];
-                return Some(1 + edits.into_iter().filter_map(|(a, b)| typing_errors(a, b, most)).min()?);
+                return Some(1 + edits.into_iter().filter_map(|(a, b)| typing_errors(a, b, max)).min()?);
             }
         }
     }
@@ -47,10 +47,10 @@ mod tests {
             ("gét", "get", 1),
             ("member", "embers", 2),
         ] {
-            for most in 0..5 {
-                let expected = (errors <= most).then_some(errors);
-                assert_eq!(typing_errors(a, b, most), expected, "{a} {b} {most}");
-                assert_eq!(typing_errors(b, a, most), expected, "{b} {a} {most}");
+            for max in 0..5 {
+                let expected = (errors <= max).then_some(errors);
+                assert_eq!(typing_errors(a, b, max), expected, "{a} {b} {max}");
+                assert_eq!(typing_errors(b, a, max), expected, "{b} {a} {max}");
             }
         }
     }

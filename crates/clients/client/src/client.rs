@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use mainstay_client::raw::{
-    self, BadPlace, Demands,
+    self, BadEndpoint, Demands,
     Kind::{Read, Repeatable, Write},
 };
 use proto::etcdserverpb as pb;
@@ -37,8 +37,8 @@ impl Client {
     /// Returns `Endpoint` or `Tls`. A failed login returns the same errors as any other call.
     pub async fn open(settings: &Settings) -> Result<Client, Error> {
         let raw = raw::Client::new(settings.to_raw()).map_err(|error| match error {
-            BadPlace::Endpoint { endpoint, reason } => Error::Endpoint { endpoint, reason },
-            BadPlace::Tls(text) => Error::Tls(text),
+            BadEndpoint::Endpoint { endpoint, reason } => Error::Endpoint { endpoint, reason },
+            BadEndpoint::Tls(text) => Error::Tls(text),
         })?;
         let client = Client { raw, settings: Arc::new(settings.clone()) };
         if settings.token.is_none() {

@@ -101,21 +101,21 @@ impl Observer {
                 self.find().await?;
                 continue;
             };
-            let told = watches.next().await?;
-            if told.reply.compact_revision > 0 {
+            let reply = watches.next().await?;
+            if reply.reply.compact_revision > 0 {
                 // The next revisions were compacted before this watch could read them.
                 self.watches = None;
                 continue;
             }
-            if told.reply.canceled {
-                return Err(Error::WatchCanceled(told.reply.cancel_reason));
+            if reply.reply.canceled {
+                return Err(Error::WatchCanceled(reply.reply.cancel_reason));
             }
-            for event in told.reply.events {
+            for event in reply.reply.events {
                 if event.r#type() == EventType::Delete {
                     self.watches = None;
                     break;
                 }
-                self.seen.push_back(one(told.reply.header, event.kv));
+                self.seen.push_back(one(reply.reply.header, event.kv));
             }
         }
     }
@@ -143,15 +143,15 @@ impl Observer {
             };
             watches.add(create).await;
             while kv.is_none() {
-                let told = watches.next().await?;
-                if told.reply.compact_revision > 0 {
+                let received = watches.next().await?;
+                if received.reply.compact_revision > 0 {
                     return Ok(());
                 }
-                if told.reply.canceled {
-                    return Err(Error::WatchCanceled(told.reply.cancel_reason));
+                if received.reply.canceled {
+                    return Err(Error::WatchCanceled(received.reply.cancel_reason));
                 }
-                header = told.reply.header;
-                kv = told
+                header = received.reply.header;
+                kv = received
                     .reply
                     .events
                     .into_iter()

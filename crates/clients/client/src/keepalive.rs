@@ -10,14 +10,14 @@ use crate::{Client, Code, Error, Replies, Status};
 
 const PATH: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// Maximum time until the first renewal of a lease.
-const FIRST_PATIENCE: Duration = Duration::from_secs(5);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A lease that is renewed each time a third of its TTL has passed.
 #[derive(Debug)]
 pub struct KeepAlive {
     client: Client,
     id: i64,
-    talk: Option<Replies<pb::LeaseKeepAliveResponse>>,
+    exchange: Option<Replies<pb::LeaseKeepAliveResponse>>,
     /// All times are relative to this instant.
     begun: Instant,
     renewal: Renewal,
@@ -31,9 +31,9 @@ impl KeepAlive {
         KeepAlive {
             client,
             id,
-            talk: None,
+            exchange: None,
             begun: Instant::now(),
-            renewal: Renewal::new(Duration::ZERO, FIRST_PATIENCE),
+            renewal: Renewal::new(Duration::ZERO, FIRST_TIMEOUT),
             asked: None,
             pause: Pause::default(),
         }
@@ -43,9 +43,9 @@ impl KeepAlive {
         let mut pause = Pause::default();
         loop {
             let first = pb::LeaseKeepAliveRequest { id };
-            let mut talk: Replies<pb::LeaseKeepAliveResponse> =
-                client.talk(PATH, &[first], Demands::default()).await?;
-            match talk.next().await {
+            let mut exchange: Replies<pb::LeaseKeepAliveResponse> =
+                client.exchange(PATH, &[first], Demands::default()).await?;
+            match exchange.next().await {
                 Ok(Some(reply)) if reply.ttl <= 0 => {
                     return Err(Status::not_found("etcdserver: requested lease not found").into());
                 }
@@ -64,9 +64,9 @@ impl KeepAlive {
             let now = self.begun.elapsed();
             let until = self.begun + self.renewal.until();
             let request = pb::LeaseKeepAliveRequest { id: self.id };
-            let Some(talk) = &mut self.talk else {
-                match timeout_at(until, self.client.talk(PATH, &[request], Demands::default())).await {
-                    Ok(Ok(talk)) => (self.talk, self.asked) = (Some(talk), Some(now)),
+            let Some(exchange) = &mut self.exchange else {
+                match timeout_at(until, self.client.exchange(PATH, &[request], Demands::default())).await {
+                    Ok(Ok(exchange)) => (self.exchange, self.asked) = (Some(exchange), Some(now)),
                     Ok(Err(_)) => self.rest().await,
                     Err(_) => return None,
                 }
@@ -77,13 +77,13 @@ impl KeepAlive {
                     Step::Lost => return None,
                     Step::Wait(time) => sleep(time).await,
                     Step::Renew(_) => {
-                        talk.send(&request);
+                        exchange.send(&request);
                         self.asked = Some(now);
                     }
                 }
                 continue;
             };
-            match timeout_at(until, talk.next()).await {
+            match timeout_at(until, exchange.next()).await {
                 Err(_) => return None,
                 Ok(Ok(Some(reply))) if reply.ttl <= 0 => return None,
                 Ok(Ok(Some(reply))) => {
@@ -92,7 +92,7 @@ impl KeepAlive {
                     return Some(reply);
                 }
                 Ok(Ok(None) | Err(_)) => {
-                    self.talk = None;
+                    self.exchange = None;
                     self.rest().await;
                 }
             }

@@ -42,7 +42,7 @@ impl Client {
     }
 
     /// Opens a bidirectional stream and sends the first requests.
-    pub(crate) async fn talk<Q, A>(
+    pub(crate) async fn exchange<Q, A>(
         &self,
         path: &'static str,
         first: &[Q],

@@ -18,7 +18,7 @@ impl Watch {
         demands: Demands,
     ) -> Result<Watch, Error> {
         let first = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        Ok(Watch(client.talk(PATH, &[first], demands).await?))
+        Ok(Watch(client.exchange(PATH, &[first], demands).await?))
     }
 
     /// The next reply: the confirmation, events, or progress; `None` if the server has ended the stream.

@@ -19,7 +19,7 @@ pub struct Watches {
     /// The requests for the watches, by number.
     creates: Vec<pb::WatchCreateRequest>,
     together: Together,
-    talk: Option<Replies<pb::WatchResponse>>,
+    exchange: Option<Replies<pb::WatchResponse>>,
 }
 
 /// A reply and the watches that it belongs to.
@@ -35,15 +35,15 @@ impl Watches {
     /// Creates an empty set. With `require_leader`, a member without a leader ends the watches.
     pub fn new(client: &Client, require_leader: bool) -> Watches {
         let (creates, together) = (Vec::new(), Together::default());
-        Watches { client: client.clone(), require_leader, creates, together, talk: None }
+        Watches { client: client.clone(), require_leader, creates, together, exchange: None }
     }
 
     /// Adds a watch and returns its number.
     pub async fn add(&mut self, create: pb::WatchCreateRequest) -> usize {
         let number = self.together.add(create.start_revision);
-        if let Some(talk) = &mut self.talk {
+        if let Some(exchange) = &mut self.exchange {
             self.together.asked(number);
-            talk.send(&creation(&create, create.start_revision));
+            exchange.send(&creation(&create, create.start_revision));
         }
         self.creates.push(create);
         number
@@ -55,8 +55,8 @@ impl Watches {
     /// Fails if no stream can be opened.
     pub async fn ask_progress(&mut self) -> Result<(), Error> {
         self.open().await?;
-        if let Some(talk) = &mut self.talk {
-            talk.send(&request(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})));
+        if let Some(exchange) = &mut self.exchange {
+            exchange.send(&request(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})));
         }
         Ok(())
     }
@@ -73,12 +73,12 @@ impl Watches {
     pub async fn next(&mut self) -> Result<WatchReply, Error> {
         loop {
             self.open().await?;
-            let Some(talk) = &mut self.talk else { return Err(Error::TimeUp(None)) };
-            match talk.next().await {
+            let Some(exchange) = &mut self.exchange else { return Err(Error::TimeUp(None)) };
+            match exchange.next().await {
                 Ok(Some(reply)) if self.client.raw.needs_login(&reply.cancel_reason) => {
                     // The stream is dropped first, because the caller may drop this future before there is a
                     // new token.
-                    self.talk = None;
+                    self.exchange = None;
                     if let Err(error) = self.client.raw.log_in().await.map_err(Error::from)
                         && !may_pass(&error)
                     {
@@ -96,20 +96,20 @@ impl Watches {
                 Err(error) if may_pass(&error) && error.reason() != Some(Reason::NoLeader) => {}
                 Err(error) => return Err(error),
             }
-            self.talk = None;
+            self.exchange = None;
             tokio::time::sleep(PAUSE).await;
         }
     }
 
     /// Opens a stream with all remaining watches, unless a stream is already open.
     async fn open(&mut self) -> Result<(), Error> {
-        if self.talk.is_some() {
+        if self.exchange.is_some() {
             return Ok(());
         }
         let again = self.together.reopened().into_iter();
         let first: Vec<_> = again.map(|(number, from)| creation(&self.creates[number], from)).collect();
         let demands = Demands { leader: self.require_leader, ..Demands::default() };
-        self.talk = Some(self.client.talk(PATH, &first, demands).await?);
+        self.exchange = Some(self.client.exchange(PATH, &first, demands).await?);
         Ok(())
     }
 

@@ -391,7 +391,7 @@ pub(super) async fn drive(link: Rc<RefCell<Link>>, mut socket: impl AsyncRead + 
     let mut reader = Reader { input: Input::default(), decoder: Decoder::default(), known: Vec::new() };
     let (mut buffer, mut out, mut written) = (vec![0; BUFFER], Vec::new(), 0);
     std::future::poll_fn(|cx| {
-        let done = turn(&link, &mut socket, &mut reader, &mut buffer, (&mut out, &mut written), cx);
+        let done = poll_socket(&link, &mut socket, &mut reader, &mut buffer, (&mut out, &mut written), cx);
         if let Poll::Ready(why) = &done {
             link.borrow_mut().end(why);
         }
@@ -400,7 +400,7 @@ pub(super) async fn drive(link: Rc<RefCell<Link>>, mut socket: impl AsyncRead + 
     .await;
 }
 
-fn turn(
+fn poll_socket(
     link: &RefCell<Link>,
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     reader: &mut Reader,

@@ -259,7 +259,7 @@ impl Cache {
         }
         let before = self.shared.read(History::seen);
         if before < revision {
-            self.can_tell()?;
+            self.check_current()?;
         }
         // The store has just answered, so a watch that does not resume is an error here.
         self.resumed(self.wait_max).await?;
@@ -269,7 +269,7 @@ impl Cache {
                 self.client.range(&self.probe).await?;
                 let silent = self.shared.read(History::seen) == before;
                 self.shared.silent.store(silent, Ordering::Relaxed);
-                Err(self.can_tell().err().unwrap_or(error))
+                Err(self.check_current().err().unwrap_or(error))
             }
             latest => latest,
         }
@@ -306,7 +306,7 @@ impl Cache {
 
     /// # Errors
     /// `Unsupported` if the server cannot report whether the watch is complete.
-    fn can_tell(&self) -> Result<(), Error> {
+    fn check_current(&self) -> Result<(), Error> {
         let reason = if !self.shared.trusted.load(Ordering::Relaxed) {
             "etcd before 3.5.13 can report watch progress too early: use any() or at_least()"
         } else if self.shared.silent.load(Ordering::Relaxed) {

@@ -135,13 +135,13 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     }
 
     fn follow(cache: &Cache, keys: &Snapshot, first: State<T>, read: Read<T>) -> Configuration<T> {
-        let (tell, state) = watch::channel(first);
+        let (sender, state) = watch::channel(first);
         let (cache, follower) = (cache.clone(), cache.follow_from(keys));
         let task = tokio::spawn(async move {
-            let error = follow(&cache, follower, read, &tell).await;
+            let error = follow(&cache, follower, read, &sender).await;
             let reason = format!("{NOT_WATCHED}{error}");
             let refused = Refused { revision: cache.any().revision(), reason };
-            tell.send_modify(|state| {
+            sender.send_modify(|state| {
                 state.refused = Some(refused);
                 state.ended = Some(error);
             });
@@ -191,7 +191,7 @@ async fn follow<T>(
     cache: &Cache,
     mut follower: Follower,
     read: Read<T>,
-    tell: &watch::Sender<State<T>>,
+    sender: &watch::Sender<State<T>>,
 ) -> Error {
     loop {
         match follower.next().await {
@@ -201,7 +201,7 @@ async fn follow<T>(
         }
         // This is the newest state, so several changes may be combined.
         let new = read(&cache.any());
-        tell.send_modify(|state| match new {
+        sender.send_modify(|state| match new {
             Ok(value) => *state = State { value: Arc::new(value), refused: None, ended: None },
             Err(refused) => state.refused = Some(refused),
         });

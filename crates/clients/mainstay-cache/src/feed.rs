@@ -98,9 +98,9 @@ async fn relist(client: &Client, keys: &Keys) -> Result<(Snapshot, Watch), Error
     }
 }
 
-/// A random time below `most`.
-fn random(most: Duration) -> Duration {
+/// A random time below `max`.
+fn random(max: Duration) -> Duration {
     // The random keys of the hasher are the only source of random numbers in the standard library.
-    let part = std::hash::RandomState::new().hash_one(most) % 1024;
-    most * u32::try_from(part).unwrap_or_default() / 1024
+    let part = std::hash::RandomState::new().hash_one(max) % 1024;
+    max * u32::try_from(part).unwrap_or_default() / 1024
 }

@@ -7,9 +7,9 @@ use tokio::time::timeout;
 pub(crate) use crate::engine::Method;
 use crate::{
     Client, Error,
-    decide::retry::{Class, Patience},
+    decide::retry::{Class, RetryLimits},
     engine::{Failed, Sent},
-    net::{Connection, Talk, decoded, framed},
+    net::{Connection, Exchange, decoded, framed},
     wire,
 };
 
@@ -23,7 +23,7 @@ pub(crate) struct Answered<A> {
     /// Size of the reply in bytes.
     pub(crate) bytes: usize,
     /// For further requests and replies.
-    pub(crate) talk: Talk,
+    pub(crate) exchange: Exchange,
     /// Whether the request may have been executed more than once, because an earlier attempt failed without a
     /// clear result.
     pub(crate) in_doubt: bool,
@@ -48,12 +48,12 @@ impl Client {
         A: Message + Default,
     {
         let sent = Sent::Frames(framed(request));
-        let opened = self.inner.open(method, sent, Patience::ENDLESS, self.timeout).await?;
+        let opened = self.inner.open(method, sent, RetryLimits::ENDLESS, self.timeout).await?;
         let reply = opened.first.unwrap_or_default();
         // The request was executed, even if the reply cannot be decoded.
         let in_doubt = opened.in_doubt || method.class != Class::Read;
         let first = decoded(&reply).map_err(|failure| Failed::Ended { failure, in_doubt })?;
-        Ok(Answered { first, bytes: reply.len(), talk: opened.talk, in_doubt: opened.in_doubt })
+        Ok(Answered { first, bytes: reply.len(), exchange: opened.exchange, in_doubt: opened.in_doubt })
     }
 
     /// Asks for the server version on the connection of another call. Empty if the member does not report a version.

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::{
     Error, Key, Settings,
-    decide::retry::Patience,
+    decide::retry::RetryLimits,
     engine::{Engine, Failed},
     identity::Identity,
     keys::join,
@@ -51,7 +51,7 @@ impl Client {
         };
         let pool = Pool::new(&pool_options).map_err(|error| Error::Settings(error.to_string()))?;
         let identity = Identity::new(settings.login);
-        let engine = Engine::new(pool, identity, Patience::ENDLESS);
+        let engine = Engine::new(pool, identity, RetryLimits::ENDLESS);
         let client = Client { inner: Arc::new(engine), namespace: Bytes::new(), timeout: settings.timeout };
         let mut all = client.inner.pool.all();
         let connected = timeout(client.timeout, client.inner.pool.connection(&mut all)).await;

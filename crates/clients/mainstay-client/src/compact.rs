@@ -56,7 +56,7 @@ impl Client {
                 if reply.canceled {
                     return Err(Error::Unavailable { reason: reply.cancel_reason });
                 }
-                match answered.talk.next().await {
+                match answered.exchange.next().await {
                     Ok(Some((next, _))) => reply = next,
                     Ok(None) => {
                         return Err(Error::Unavailable { reason: "the server ended the watch".to_owned() });

@@ -16,9 +16,9 @@ use tokio::{
 
 use crate::{
     Error,
-    decide::retry::{AUTH_IS_OFF, Asker, Class, Failure, Next, Patience, Pause, Tally, needs_token},
+    decide::retry::{AUTH_IS_OFF, Asker, Class, Failure, Next, Pause, RetryLimits, Tally, needs_token},
     identity::{Identity, Token},
-    net::{Connection, Head, Pool, Requests, Shape, Talk, framed},
+    net::{Connection, Exchange, Head, Pool, Requests, Shape, framed},
     wire,
 };
 
@@ -42,7 +42,7 @@ pub(crate) struct Engine {
     pub(crate) pool: Pool,
     pub(crate) identity: Identity,
     /// The default retry limits for calls.
-    pub(crate) patience: Patience,
+    pub(crate) retry_limits: RetryLimits,
     /// The last error, if no member has responded since.
     trouble: Mutex<Option<String>>,
 }
@@ -91,7 +91,7 @@ pub(crate) struct Opened {
     /// The first reply; `None` for a call that is only opened.
     pub(crate) first: Option<Bytes>,
     /// For further requests and replies.
-    pub(crate) talk: Talk,
+    pub(crate) exchange: Exchange,
     /// Whether an earlier attempt may also have been executed.
     pub(crate) in_doubt: bool,
 }
@@ -134,8 +134,8 @@ struct Notes {
 }
 
 impl Engine {
-    pub(crate) fn new(pool: Pool, identity: Identity, patience: Patience) -> Engine {
-        Engine { pool, identity, patience, trouble: Mutex::default() }
+    pub(crate) fn new(pool: Pool, identity: Identity, retry_limits: RetryLimits) -> Engine {
+        Engine { pool, identity, retry_limits, trouble: Mutex::default() }
     }
 
     /// The last error, if no member has responded since. Calls may be waiting because of it.
@@ -155,13 +155,13 @@ impl Engine {
         &'a self,
         method: Method<'a>,
         sent: Sent<'a>,
-        patience: Patience,
+        retry_limits: RetryLimits,
         limit: Duration,
     ) -> Boxed<'a, Result<Opened, Failed>> {
         Box::pin(async move {
             // Declared outside of `timeout`, because it is read after the time limit.
             let mut notes = Notes::default();
-            let opened = timeout(limit, self.ask_members(method, sent, patience, &mut notes)).await;
+            let opened = timeout(limit, self.ask_members(method, sent, retry_limits, &mut notes)).await;
             opened.unwrap_or_else(|_| {
                 // If the member did not respond at all, the next call starts with another one.
                 if let Some((at, connection)) = &notes.asked
@@ -180,7 +180,7 @@ impl Engine {
         &self,
         method: Method<'_>,
         sent: Sent<'_>,
-        patience: Patience,
+        retry_limits: RetryLimits,
         notes: &mut Notes,
     ) -> Result<Opened, Failed> {
         let (pool, begun) = (&self.pool, Instant::now());
@@ -204,18 +204,18 @@ impl Engine {
                 let token = if method.path == LOG_IN { Token::default() } else { self.identity.token() };
                 notes.asked = Some((at, connection.clone()));
                 let failure = match self.ask(method, &sent, &token, (at, &connection), notes).await {
-                    Ok((first, talk)) => {
+                    Ok((first, exchange)) => {
                         pool.prefer(at);
                         connection.load.reaches_member.store(true, Ordering::Relaxed);
                         self.set_trouble(None);
-                        return Ok(Opened { first, talk, in_doubt: notes.in_doubt });
+                        return Ok(Opened { first, exchange, in_doubt: notes.in_doubt });
                     }
                     Err(failure) => failure.of_class(method.class),
                 };
                 (notes.asked, notes.sent) = (None, false);
                 tally.add(&failure);
                 pool.note_failure(at, &failure);
-                match failure.next(method.class, self.asker(method, &token), patience.mode) {
+                match failure.next(method.class, self.asker(method, &token), retry_limits.mode) {
                     Next::LogIn if !logged_in => {
                         logged_in = true;
                         self.log_in(token.number).await.map_err(|failed| failed.after(notes.in_doubt))?;
@@ -242,7 +242,7 @@ impl Engine {
                 }
             }
             let pause = pause.next();
-            if tally.is_over(pool.len(), patience, begun.elapsed() + pause) {
+            if tally.is_over(pool.len(), retry_limits, begun.elapsed() + pause) {
                 return Err(Failed::Ended { failure: last, in_doubt: notes.in_doubt });
             }
             sleep(pause).await;
@@ -266,7 +266,7 @@ impl Engine {
         token: &Token,
         (at, connection): (usize, &Connection),
         notes: &mut Notes,
-    ) -> Result<(Option<Bytes>, Talk), Failure> {
+    ) -> Result<(Option<Bytes>, Exchange), Failure> {
         let head = |method: Method<'_>| {
             let url = self.pool.url(at, method.path);
             let url = url.map_err(|error| Failure::Refused { code: INTERNAL, message: error.to_string() })?;
@@ -281,7 +281,7 @@ impl Engine {
             self.pool.check_if_idle(at, connection).await?;
             self.pool.check_if_new(at, connection).await?;
         }
-        if method.class != Class::Read && method.foreign.is_none() && self.pool.is_shaken() {
+        if method.class != Class::Read && method.foreign.is_none() && self.pool.needs_check() {
             let look = Method { needs_leader: method.needs_leader, ..Method::new(MEMBERS, Class::Read) };
             self.find_leader(connection, head(look)?).await?;
         }
@@ -290,11 +290,11 @@ impl Engine {
             Sent::Frames(frames) => frames.clone(),
             Sent::Stream(_) => Bytes::new(),
         };
-        let mut talk = Talk::open(connection.clone(), head(method)?, first).await?;
+        let mut exchange = Exchange::open(connection.clone(), head(method)?, first).await?;
         if let Sent::Stream(send) = sent {
-            talk.hand_over(*send);
+            exchange.hand_over(*send);
         }
-        Ok((first_reply(&mut talk, method.shape).await?, talk))
+        Ok((first_reply(&mut exchange, method.shape).await?, exchange))
     }
 
     /// Checks that the member has a leader. A member that has not noticed the loss of its leader would forward a write
@@ -303,8 +303,9 @@ impl Engine {
     async fn find_leader(&self, connection: &Connection, head: Head) -> Result<(), Failure> {
         let question = framed(&wire::MemberList { linearizable: true });
         let shape = head.shape;
-        let answer =
-            async { first_reply(&mut Talk::open(connection.clone(), head, question).await?, shape).await };
+        let answer = async {
+            first_reply(&mut Exchange::open(connection.clone(), head, question).await?, shape).await
+        };
         match answer.await.map_err(|failure| failure.of_class(Class::Read)) {
             Err(failure @ (Failure::NotSent(_) | Failure::Broken(_))) => {
                 Err(Failure::NotSent(failure.reason()))
@@ -313,14 +314,14 @@ impl Engine {
             Err(refusal @ Failure::Refused { .. }) if refusal.may_pass() => Err(refusal.of_question()),
             // With any other reply, the member has either reached the leader or does not know the method.
             _ => {
-                self.pool.calm();
+                self.pool.mark_checked();
                 Ok(())
             }
         }
     }
 
     /// Sends a request to the member that handles another call, on the same connection. `place` comes from
-    /// [`Talk::place`].
+    /// [`Exchange::place`].
     pub(crate) fn ask_beside(
         &self,
         (connection, url): (Connection, Uri),
@@ -334,8 +335,8 @@ impl Engine {
             let url = Uri::from_parts(parts).map_err(|error| Failure::NotSent(error.to_string()))?;
             let headers = headers(method, &self.identity.token());
             let head = Head { url, headers, bytes_max: method.bytes_max, shape: method.shape };
-            let mut talk = Talk::open(connection, head, request).await?;
-            Ok(first_reply(&mut talk, method.shape).await?.unwrap_or_default())
+            let mut exchange = Exchange::open(connection, head, request).await?;
+            Ok(first_reply(&mut exchange, method.shape).await?.unwrap_or_default())
         })
     }
 
@@ -353,7 +354,7 @@ impl Engine {
             let request = wire::Authenticate { name: login.name.clone(), password: login.password.clone() };
             let sent = Sent::Frames(framed(&request));
             let (method, mut notes) = (Method::new(LOG_IN, Class::Read), Notes::default());
-            let opened = self.ask_members(method, sent, self.patience, &mut notes);
+            let opened = self.ask_members(method, sent, self.retry_limits, &mut notes);
             let token = match opened.await {
                 Ok(opened) => {
                     let answer = wire::Authenticated::decode(opened.first.unwrap_or_default());
@@ -414,19 +415,19 @@ fn headers(method: Method<'_>, token: &Token) -> HeaderMap {
 
 /// Reads the first reply. If the call has a single reply, this also reads its status, which may be an error.
 /// `None` for a call that is only opened.
-async fn first_reply(talk: &mut Talk, shape: Shape) -> Result<Option<Bytes>, Failure> {
+async fn first_reply(exchange: &mut Exchange, shape: Shape) -> Result<Option<Bytes>, Failure> {
     if shape == Shape::Open {
-        return talk.begun().await.map(|()| None);
+        return exchange.begun().await.map(|()| None);
     }
-    let Some(first) = talk.next_message().await? else {
+    let Some(first) = exchange.next_message().await? else {
         return Err(Failure::Broken("the server ended the call without a reply".to_owned()));
     };
     match shape {
-        Shape::Single => _ = talk.next_message().await?,
+        Shape::Single => _ = exchange.next_message().await?,
         Shape::Held => {
-            talk.finish();
+            exchange.finish();
             // The reply is complete, so an error after it does not matter.
-            let _ = talk.next_message().await;
+            let _ = exchange.next_message().await;
         }
         Shape::Replies | Shape::Both | Shape::Open => {}
     }

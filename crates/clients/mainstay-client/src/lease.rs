@@ -104,11 +104,12 @@ async fn grant(client: Client, request: wire::LeaseGrant) -> Result<(Revoker, Du
 pub(crate) async fn finish<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     tokio::spawn(async move {
-        let _ = tell.send(work.await);
+        let _ = sender.send(work.await);
     });
-    told.await
+    receiver
+        .await
         .unwrap_or_else(|_| Err(Error::Unavailable { reason: "the runtime is shutting down".to_owned() }))
 }
 

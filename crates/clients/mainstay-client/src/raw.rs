@@ -13,10 +13,10 @@ use tokio::{
 
 use crate::{
     Tls,
-    decide::retry::{Class, Failure, Patience, needs_token},
+    decide::retry::{Class, Failure, RetryLimits, needs_token},
     engine::{Boxed, Engine, Failed, Method, Sent},
     identity::Identity,
-    net::{PREFIX, Pool, PoolOptions, SILENT, Shape, Talk, dial, read_tls, reason_of},
+    net::{Exchange, PREFIX, Pool, PoolOptions, SILENT, Shape, dial, read_tls, reason_of},
     settings::Login,
 };
 pub use crate::{
@@ -26,7 +26,7 @@ pub use crate::{
         retry::Pause,
         together::{NO_WATCH, Reply, Together},
     },
-    net::{BadPlace, Endpoint, Io, Requests, Silence, frame, host_of, with_usual_port, without_login},
+    net::{BadEndpoint, Endpoint, Io, Requests, Silence, frame, host_of, with_usual_port, without_login},
     recipes::Standing,
 };
 
@@ -109,8 +109,8 @@ impl From<Failure> for Refusal {
                 Refusal::refused(code, message)
             }
             Failure::Overloaded => Refusal::refused(RESOURCE_EXHAUSTED, failure.reason()),
-            Failure::ReplyTooLarge { bytes, most } => {
-                let text = format!("grpc: received message larger than max ({bytes} vs. {most})");
+            Failure::ReplyTooLarge { bytes, max } => {
+                let text = format!("grpc: received message larger than max ({bytes} vs. {max})");
                 Refusal::refused(RESOURCE_EXHAUSTED, text)
             }
         }
@@ -157,20 +157,21 @@ impl Client {
     ///
     /// # Errors
     /// Fails if an endpoint, a file or the token is invalid.
-    pub fn new(options: Options) -> Result<Client, BadPlace> {
+    pub fn new(options: Options) -> Result<Client, BadEndpoint> {
         let Options { endpoints, secure, tls, login, token, silence, .. } = options;
         let pool = Pool::new(&PoolOptions { endpoints, secure, tls, silence })?;
         let identity = Identity::new(login.map(|(name, password)| Login { name, password }));
         if let Some(token) = token {
             let value = HeaderValue::from_str(&token).ok().filter(|value| value.to_str().is_ok());
-            identity.renewed(Some(value.ok_or_else(|| BadPlace::Tls("the token is not ASCII".to_owned()))?));
+            identity
+                .renewed(Some(value.ok_or_else(|| BadEndpoint::Tls("the token is not ASCII".to_owned()))?));
         }
-        let patience = match options.wait {
-            true => Patience { unreached: Duration::MAX, refusals: REFUSALS_MAX, ..Patience::NONE },
-            false => Patience::NONE,
+        let retry_limits = match options.wait {
+            true => RetryLimits { unreached: Duration::MAX, refusals: REFUSALS_MAX, ..RetryLimits::NONE },
+            false => RetryLimits::NONE,
         };
         Ok(Client {
-            engine: Arc::new(Engine::new(pool, identity, patience)),
+            engine: Arc::new(Engine::new(pool, identity, retry_limits)),
             limit: options.timeout.unwrap_or(Duration::MAX),
             request_bytes_max: options.request_bytes_max,
             reply_bytes_max: options.reply_bytes_max,
@@ -235,8 +236,8 @@ impl Client {
     /// Like [`Client::unary`].
     pub async fn replies(&self, path: &str, request: Bytes) -> Result<Stream, Refusal> {
         self.check_size(&request)?;
-        let (first, talk) = self.open(self.method(path, Kind::Read, Shape::Replies), request).await?;
-        Ok(Stream { first, talk })
+        let (first, exchange) = self.open(self.method(path, Kind::Read, Shape::Replies), request).await?;
+        Ok(Stream { first, exchange })
     }
 
     /// A bidirectional call. `first` contains the first frames.
@@ -246,8 +247,8 @@ impl Client {
     pub async fn stream(&self, path: &str, demands: Demands, first: Bytes) -> Result<Stream, Refusal> {
         let Demands { leader: needs_leader, gather } = demands;
         let method = Method { needs_leader, gather, ..self.method(path, Kind::Read, Shape::Open) };
-        let (first, talk) = self.open(method, first).await?;
-        Ok(Stream { first, talk })
+        let (first, exchange) = self.open(method, first).await?;
+        Ok(Stream { first, exchange })
     }
 
     /// Forwards a call with one request and one reply.
@@ -297,19 +298,19 @@ impl Client {
         }
     }
 
-    async fn open(&self, method: Method<'_>, request: Bytes) -> Result<(Option<Bytes>, Talk), Refusal> {
+    async fn open(&self, method: Method<'_>, request: Bytes) -> Result<(Option<Bytes>, Exchange), Refusal> {
         let (engine, sent) = (&self.engine, Sent::Frames(request));
-        let opened = engine.open(method, sent, engine.patience, self.limit).await?;
-        Ok((opened.first, opened.talk))
+        let opened = engine.open(method, sent, engine.retry_limits, self.limit).await?;
+        Ok((opened.first, opened.exchange))
     }
 
     async fn pass_on(&self, passed: Passed<'_>, shape: Shape, sent: Sent<'_>) -> Result<Stream, Refusal> {
         let kind = if passed.repeatable { Kind::Read } else { Kind::Write };
         let method = Method { foreign: Some(passed.headers), ..self.method(passed.path, kind, shape) };
-        self.engine.pool.take_turns();
-        let patience = Patience { unreached: REACH, ..Patience::NONE };
-        let opened = self.engine.open(method, sent, patience, Duration::MAX).await?;
-        Ok(Stream { first: opened.first, talk: opened.talk })
+        self.engine.pool.use_round_robin();
+        let retry_limits = RetryLimits { unreached: REACH, ..RetryLimits::NONE };
+        let opened = self.engine.open(method, sent, retry_limits, Duration::MAX).await?;
+        Ok(Stream { first: opened.first, exchange: opened.exchange })
     }
 
     fn method<'a>(&self, path: &'a str, kind: Kind, shape: Shape) -> Method<'a> {
@@ -324,11 +325,11 @@ impl Client {
     /// # Errors
     /// Returns the message of Go's library, which users know.
     fn check_size(&self, request: &Bytes) -> Result<(), Refusal> {
-        let (bytes, most) = (request.len().saturating_sub(PREFIX), self.request_bytes_max);
-        if bytes <= most {
+        let (bytes, max) = (request.len().saturating_sub(PREFIX), self.request_bytes_max);
+        if bytes <= max {
             return Ok(());
         }
-        let text = format!("trying to send message larger than max ({bytes} vs. {most})");
+        let text = format!("trying to send message larger than max ({bytes} vs. {max})");
         Err(Refusal::refused(RESOURCE_EXHAUSTED, text))
     }
 }
@@ -337,13 +338,13 @@ impl Client {
 #[derive(Debug)]
 pub struct Stream {
     first: Option<Bytes>,
-    talk: Talk,
+    exchange: Exchange,
 }
 
 impl Stream {
     /// Sends more frames. If the call has ended they are lost, and [`Stream::next`] returns the reason.
     pub fn send(&mut self, frames: Bytes) {
-        self.talk.send_frames(frames);
+        self.exchange.send_frames(frames);
     }
 
     /// The next reply; `None` after the last. Cancel-safe.
@@ -353,7 +354,7 @@ impl Stream {
     pub async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),
-            None => Ok(self.talk.next_message().await?),
+            None => Ok(self.exchange.next_message().await?),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Per-key mutexes that serialize the tasks of one session.
-type Turns = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;
+type LocalLocks = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;
 
 /// A lease that is renewed as long as the session exists. Clones share it. When the last clone is dropped,
 /// the lease is revoked in the background, which deletes its keys. Call [`Session::close`] before the program
@@ -43,7 +43,7 @@ struct Inner {
     revoker: Revoker,
     lost: watch::Receiver<bool>,
     task: AbortHandle,
-    turns: Turns,
+    local_locks: LocalLocks,
 }
 
 impl Client {
@@ -55,16 +55,21 @@ impl Client {
     pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
         let begun = Instant::now();
         let lease = self.lease(ttl).await?;
-        let (tell, lost) = watch::channel(false);
+        let (sender, lost) = watch::channel(false);
         let renewal = Renewal::new(Duration::ZERO, lease.ttl());
         let (client, id) = (self.clone(), lease.id());
         let task = tokio::spawn(async move {
             keep_alive(&client, id, renewal, begun).await;
             // An error means that the session was already dropped.
-            let _ = tell.send(true);
+            let _ = sender.send(true);
         });
         let revoker = Revoker::new(self.clone(), id);
-        Ok(Session(Arc::new(Inner { revoker, lost, task: task.abort_handle(), turns: Turns::default() })))
+        Ok(Session(Arc::new(Inner {
+            revoker,
+            lost,
+            task: task.abort_handle(),
+            local_locks: LocalLocks::default(),
+        })))
     }
 }
 
@@ -144,16 +149,16 @@ impl Session {
     }
 
     /// The mutex that serializes this session's tasks on a key.
-    pub(crate) fn turn(&self, key: &Key) -> Arc<Mutex<()>> {
-        let mut turns = self.0.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        if turns.len() == turns.capacity() {
+    pub(crate) fn local_lock(&self, key: &Key) -> Arc<Mutex<()>> {
+        let mut local_locks = self.0.local_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        if local_locks.len() == local_locks.capacity() {
             // Removes locks that no task uses. The map then has room for twice the remaining locks, so
             // cleanups are rare and a call takes amortized constant time.
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-            let kept = turns.len();
-            turns.reserve(kept + 1);
+            local_locks.retain(|_, local_lock| Arc::strong_count(local_lock) > 1);
+            let kept = local_locks.len();
+            local_locks.reserve(kept + 1);
         }
-        Arc::clone(turns.entry(key.clone()).or_default())
+        Arc::clone(local_locks.entry(key.clone()).or_default())
     }
 }
 

@@ -6,7 +6,7 @@ use crate::{
     Client, Error,
     call::Method,
     decide::retry::Class,
-    net::{Shape, Talk},
+    net::{Exchange, Shape},
     wire,
 };
 
@@ -29,7 +29,7 @@ use crate::{
 /// ```
 #[derive(Debug)]
 pub struct Snapshot {
-    talk: Talk,
+    exchange: Exchange,
     first: Option<Bytes>,
 }
 
@@ -45,7 +45,7 @@ impl Client {
             ..Method::new("/etcdserverpb.Maintenance/Snapshot", Class::Read)
         };
         let answered = self.open::<wire::SnapshotPart>(method, &wire::Nothing {}).await?;
-        Ok(Snapshot { talk: answered.talk, first: Some(answered.first.blob) })
+        Ok(Snapshot { exchange: answered.exchange, first: Some(answered.first.blob) })
     }
 }
 
@@ -59,7 +59,8 @@ impl Snapshot {
         if let Some(piece) = self.first.take() {
             return Ok(Some(piece));
         }
-        let part = self.talk.next::<wire::SnapshotPart>().await.map_err(|failure| failure.into_error())?;
+        let part =
+            self.exchange.next::<wire::SnapshotPart>().await.map_err(|failure| failure.into_error())?;
         Ok(part.map(|(part, _)| part.blob))
     }
 }

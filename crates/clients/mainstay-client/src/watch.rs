@@ -18,7 +18,7 @@ use crate::{
         follow::{Follow, Heard, Known, tells_progress},
         retry::{Class, Pause},
     },
-    net::{Shape, Talk},
+    net::{Exchange, Shape},
     stream::Unfold,
     wire::{self, WatchOrder},
 };
@@ -116,7 +116,7 @@ impl IntoFuture for WatchOptions {
                 follow,
                 wants_progress: self.progress,
                 tells_progress: false,
-                talk: None,
+                exchange: None,
                 connected: watch::Sender::new(false),
                 opening: JoinSet::new(),
                 pause: Pause::default(),
@@ -130,7 +130,7 @@ impl IntoFuture for WatchOptions {
                 if let Some(error) = watch.over.take() {
                     return Err(error);
                 }
-                if watch.talk.is_some() {
+                if watch.exchange.is_some() {
                     return Ok(watch);
                 }
                 // The watch was refused for a temporary reason, such as an expired token. A watch that starts
@@ -179,7 +179,7 @@ pub struct Watch {
     wants_progress: bool,
     /// Whether the member that serves the stream reports progress reliably.
     tells_progress: bool,
-    talk: Option<Talk>,
+    exchange: Option<Exchange>,
     /// Whether there is a stream, for [`Connectivity`].
     connected: watch::Sender<bool>,
     /// A task that opens a new stream. It continues even if the caller does not poll [`Watch::next`].
@@ -243,7 +243,7 @@ impl Watch {
             if let Some(error) = &self.over {
                 return Err(error.clone());
             }
-            let Some(talk) = &mut self.talk else {
+            let Some(exchange) = &mut self.exchange else {
                 match self.open(true).await {
                     Ok(()) | Err(Error::Unavailable { .. }) => continue,
                     Err(error) => {
@@ -252,12 +252,12 @@ impl Watch {
                     }
                 }
             };
-            match talk.next().await {
+            match exchange.next().await {
                 Ok(Some((reply, _))) => {
                     self.pause = Pause::default();
                     self.hear(reply);
                 }
-                Ok(None) | Err(_) => self.set_talk(None),
+                Ok(None) | Err(_) => self.set_exchange(None),
             }
         }
     }
@@ -269,8 +269,8 @@ impl Watch {
     /// so repeat the request after a while. A reply that does not advance [`Watch::position`] is not returned, so check
     /// the position first. Members with [unreliable progress](Watch::tells_progress) are not asked.
     pub fn ask_progress(&mut self) {
-        if let (true, Some(talk)) = (self.tells_progress, &mut self.talk) {
-            talk.send(&wire::WatchRequest { order: Some(WatchOrder::Progress(wire::Nothing {})) });
+        if let (true, Some(exchange)) = (self.tells_progress, &mut self.exchange) {
+            exchange.send(&wire::WatchRequest { order: Some(WatchOrder::Progress(wire::Nothing {})) });
         }
     }
 
@@ -332,7 +332,7 @@ impl Watch {
                 {
                     return Err(Error::Compacted { oldest: confirmed.min(known.revision) });
                 }
-                let place = answered.talk.place();
+                let place = answered.exchange.place();
                 let tells_progress = wants_progress && tells_progress(&client.version_beside(place).await);
                 Ok(Opened { answered, tells_progress })
             });
@@ -345,14 +345,14 @@ impl Watch {
         let Opened { answered, tells_progress } = opened?;
         self.tells_progress = tells_progress;
         self.logged_in |= self.old_token.take().is_some();
-        self.set_talk(Some(answered.talk));
+        self.set_exchange(Some(answered.exchange));
         self.hear(answered.first);
         Ok(())
     }
 
-    fn set_talk(&mut self, talk: Option<Talk>) {
-        self.connected.send_replace(talk.is_some());
-        self.talk = talk;
+    fn set_exchange(&mut self, exchange: Option<Exchange>) {
+        self.connected.send_replace(exchange.is_some());
+        self.exchange = exchange;
     }
 
     fn hear(&mut self, reply: wire::WatchResponse) {
@@ -365,11 +365,11 @@ impl Watch {
                 self.over = Some(Error::Unauthenticated { reason });
             }
             Heard::Reopen { log_in } => {
-                self.set_talk(None);
+                self.set_exchange(None);
                 self.old_token = log_in.then(|| self.client.token_number());
             }
             Heard::Over(error) => {
-                self.set_talk(None);
+                self.set_exchange(None);
                 self.over = Some(error);
             }
         }

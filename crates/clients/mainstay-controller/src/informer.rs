@@ -211,8 +211,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl<T> Shared<T> {
     fn change(&self, position: Position, change: impl FnOnce(&mut Store<T>) -> Vec<Change<T>>) {
         let handlers = lock(&self.handlers);
-        let told = change(&mut lock(&self.store));
-        for change in &told {
+        let changes = change(&mut lock(&self.store));
+        for change in &changes {
             handlers.values().for_each(|handle| handle.call(change));
         }
         self.seen.send_if_modified(|seen| {

@@ -256,9 +256,10 @@ impl<T> Store<T> {
 
     /// Applies the changes of the next revision, or a progress notification.
     pub(crate) fn apply(&mut self, changes: &Changes) -> Vec<Change<T>> {
-        let told = changes.events.iter().filter_map(|event| self.set(event.key(), event.entry())).collect();
+        let applied =
+            changes.events.iter().filter_map(|event| self.set(event.key(), event.entry())).collect();
         self.view.revision = self.view.revision.max(changes.revision);
-        told
+        applied
     }
 
     /// Replaces everything with the entries at a later revision, which are sorted by key. Returns the
@@ -289,19 +290,19 @@ impl<T> Store<T> {
     ) -> Vec<Change<T>> {
         // The old state is still needed to find deleted keys.
         let old = self.view.clone();
-        let (mut told, mut kept) = (Vec::new(), Map::<Key, ()>::new_sync());
+        let (mut changes, mut kept) = (Vec::new(), Map::<Key, ()>::new_sync());
         for entry in entries {
             kept.insert_mut(entry.key.clone(), ());
             if has_changed(&old, entry) {
-                told.extend(self.set(&entry.key, Some(entry)));
+                changes.extend(self.set(&entry.key, Some(entry)));
             }
         }
         let known = old.objects.keys().chain(old.undecodable.keys());
         for key in known.filter(|key| !kept.contains_key(*key)) {
-            told.extend(self.set(key, None));
+            changes.extend(self.set(key, None));
         }
         self.view.revision = revision;
-        told
+        changes
     }
 
     fn set(&mut self, key: &Key, entry: Option<&Entry>) -> Option<Change<T>> {

@@ -27,14 +27,14 @@ pub struct Endpoints(mpsc::Receiver<Result<Change<Key, Endpoint>, Error>>);
 impl Endpoints {
     pub(crate) async fn open(client: &Client, prefix: Key) -> Result<Endpoints, Error> {
         let cache = Cache::open(client, prefix).await?;
-        let (tell, told) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(WAITING);
         tokio::spawn(async move {
             tokio::select! {
-                error = follow(cache, &tell) => drop(tell.send(Err(error)).await),
-                () = tell.closed() => {}
+                error = follow(cache, &sender) => drop(sender.send(Err(error)).await),
+                () = sender.closed() => {}
             }
         });
-        Ok(Endpoints(told))
+        Ok(Endpoints(receiver))
     }
 
     /// The next change; `None` after an error. Cancel-safe.
@@ -96,19 +96,19 @@ impl<S, F: FnMut(&Endpoint) -> S + Unpin> Stream for Connected<F> {
 }
 
 /// Sends the changes. Returns the error that stopped the cache.
-async fn follow(cache: Cache, tell: &mpsc::Sender<Result<Change<Key, Endpoint>, Error>>) -> Error {
+async fn follow(cache: Cache, sender: &mpsc::Sender<Result<Change<Key, Endpoint>, Error>>) -> Error {
     let (mut known, mut all) = (Known::default(), cache.any());
     'anew: loop {
-        let mut told = known.replace(&all);
+        let mut receiver = known.replace(&all);
         let mut follower = cache.follow_from(&all);
         loop {
-            for change in told {
-                if tell.send(Ok(change)).await.is_err() {
+            for change in receiver {
+                if sender.send(Ok(change)).await.is_err() {
                     // The receiver was dropped. The caller detects this as well and drops this future.
                     std::future::pending::<()>().await;
                 }
             }
-            told = match follower.next().await {
+            receiver = match follower.next().await {
                 Ok(changes) => known.apply(&changes),
                 Err(Error::Compacted { .. }) => {
                     all = cache.any();
@@ -131,9 +131,9 @@ impl Known {
 
     fn replace(&mut self, all: &Snapshot) -> Vec<Change<Key, Endpoint>> {
         let gone: Vec<Key> = self.0.keys().filter(|key| all.get(key).is_none()).cloned().collect();
-        let mut told: Vec<_> = gone.iter().filter_map(|key| self.set(key, None)).collect();
-        told.extend(all.iter().filter_map(|entry| self.set(&entry.key, Some(entry))));
-        told
+        let mut receiver: Vec<_> = gone.iter().filter_map(|key| self.set(key, None)).collect();
+        receiver.extend(all.iter().filter_map(|entry| self.set(&entry.key, Some(entry))));
+        receiver
     }
 
     fn set(&mut self, key: &Key, entry: Option<&Entry>) -> Option<Change<Key, Endpoint>> {
@@ -170,8 +170,9 @@ mod tests {
                 version: 1,
                 lease: None,
             };
-            let told = known.apply(&Changes { revision, events: vec![Event::Put { entry, previous: None }] });
-            told.into_iter().next().map(|change| match change {
+            let receiver =
+                known.apply(&Changes { revision, events: vec![Event::Put { entry, previous: None }] });
+            receiver.into_iter().next().map(|change| match change {
                 Change::Insert(_, endpoint) => endpoint.address,
                 Change::Remove(_) => "removed".to_owned(),
             })
@@ -182,7 +183,7 @@ mod tests {
         assert_eq!(put("nonsense"), None);
         assert_eq!(put(r#"{"Addr":"a:2"}"#).as_deref(), Some("a:2"));
         let gone = Event::Delete { key: "s/a".into(), previous: None };
-        let told = known.apply(&Changes { revision: Revision(2), events: vec![gone.clone(), gone] });
-        assert!(matches!(told[..], [Change::Remove(_)]));
+        let receiver = known.apply(&Changes { revision: Revision(2), events: vec![gone.clone(), gone] });
+        assert!(matches!(receiver[..], [Change::Remove(_)]));
     }
 }

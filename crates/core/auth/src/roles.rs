@@ -72,8 +72,8 @@ impl Auth {
                 same.perm_type = permission.perm_type;
             }
             _ => {
-                let place = held.partition_point(|other| other.key <= permission.key);
-                held.insert(place, permission);
+                let index = held.partition_point(|other| other.key <= permission.key);
+                held.insert(index, permission);
             }
         }
         Ok(Applied::writes(self.put_role(&request.name, role)))

@@ -10,7 +10,7 @@ pub(crate) const INNER_CHILDREN_MAX: usize = if cfg!(test) { 32 } else { 256 };
 /// A node with fewer entries or children is merged with a neighbour if both fit into one.
 pub(crate) const NODE_ENTRIES_MIN: usize = 16;
 
-/// Maximum number of keys in one call of [`Store::expect`](crate::Store::expect). A CPU can have about this many memory
+/// Maximum number of keys in one call of [`Store::prefetch`](crate::Store::prefetch). A CPU can have about this many memory
 /// loads in flight.
 pub const EXPECTED_KEYS_MAX: usize = 16;
 /// An index with at most this many keys stays in the CPU cache and needs no prefetching.

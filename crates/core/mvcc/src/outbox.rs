@@ -144,8 +144,8 @@ impl Outbox {
         if let Some(found) = near.filter(|row| row.revision == revision) {
             return Some(&found.row);
         }
-        let place = self.rows.binary_search_by_key(&revision, |row| row.revision).ok()?;
-        self.rows.get(place).map(|row| &row.row)
+        let index = self.rows.binary_search_by_key(&revision, |row| row.revision).ok()?;
+        self.rows.get(index).map(|row| &row.row)
     }
 
     /// The pending rows from `from` up to the main revision `to`, both inclusive, in order.

@@ -81,7 +81,7 @@ impl Store {
 
     /// Hints that these keys will be changed next, so that their index entries can be prefetched. Only the first
     /// [`EXPECTED_KEYS_MAX`] count.
-    pub fn expect<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+    pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         if self.index.live() > CACHED_KEYS_MAX {
             let keys: SmallVec<[&[u8]; EXPECTED_KEYS_MAX]> = keys.take(EXPECTED_KEYS_MAX).collect();
             self.index.prefetch(&keys);

@@ -78,10 +78,10 @@ impl State {
 
     /// Hints which entries will be applied next, so that their data can be prefetched. Returns how many of them the
     /// hint covers; call it again after applying that many.
-    pub fn expect(&self, entries: &[Entry]) -> usize {
+    pub fn prefetch(&self, entries: &[Entry]) -> usize {
         let (next, later) = entries.split_at(entries.len().min(EXPECTED_KEYS_MAX));
         if next.len() > 1 {
-            self.store.expect(next.iter().filter_map(|entry| proto::likely_key(&entry.data)));
+            self.store.prefetch(next.iter().filter_map(|entry| proto::likely_key(&entry.data)));
         }
         later.iter().take(EXPECTED_KEYS_MAX).for_each(|entry| os::prefetch::value(&*entry.data));
         next.len()

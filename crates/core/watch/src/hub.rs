@@ -190,8 +190,8 @@ impl Hub {
             && next_rev < self.compacted
         {
             if mutant::is_on(Mutant::SkipCompacted) {
-                self.registry.take_turn(slot);
-                self.registry.owe(slot, self.compacted, Wait::ThisTurn);
+                self.registry.leave_queue(slot);
+                self.registry.owe(slot, self.compacted, Wait::ThisRound);
                 continue;
             }
             self.cancel_compacted(slot);
@@ -234,7 +234,7 @@ impl Hub {
             }
             State::Lagging(_) if watcher.next_rev > self.head => {
                 let next_rev = watcher.next_rev;
-                self.registry.take_turn(slot);
+                self.registry.leave_queue(slot);
                 self.registry.sync(slot, next_rev);
             }
             State::Lagging(_) | State::Compacted => {}
@@ -255,12 +255,12 @@ impl Hub {
         }
     }
 
-    /// Up to `most` watchers that are behind, starting with the one that is furthest behind.
-    pub fn furthest_behind(&self, most: usize) -> Vec<Behind> {
+    /// Up to `max` watchers that are behind, starting with the one that is furthest behind.
+    pub fn furthest_behind(&self, max: usize) -> Vec<Behind> {
         let lagging = self.registry.lagging.by_revision();
         let slow =
             lagging.filter(|(_, slot)| self.registry.watchers[*slot].state != State::Lagging(Lag::Gathers));
-        let behind = slow.take(most).map(|(next_rev, slot)| {
+        let behind = slow.take(max).map(|(next_rev, slot)| {
             let watcher = &self.registry.watchers[slot];
             Behind {
                 stream: self.outbox.streams[watcher.stream].id,
@@ -282,8 +282,8 @@ impl Hub {
             let watcher = &self.registry.watchers[slot];
             if watcher.state == State::Lagging(awaited) {
                 let next_rev = watcher.next_rev;
-                self.registry.take_turn(slot);
-                self.registry.owe(slot, next_rev, Wait::ThisTurn);
+                self.registry.leave_queue(slot);
+                self.registry.owe(slot, next_rev, Wait::ThisRound);
             }
         }
     }

@@ -13,14 +13,14 @@ pub(crate) struct Lagging {
     /// All of them, by the next revision that they need.
     by_revision: BTreeSet<(i64, Slot)>,
     /// The watchers that can be served, by turn and then by revision.
-    turns: BTreeSet<(u64, i64, Slot)>,
+    rounds: BTreeSet<(u64, i64, Slot)>,
     /// The watchers that wait for previous rows.
     needy: BTreeSet<Slot>,
     /// Number of watchers that gather events.
     gathers: usize,
     /// The current turn. A watcher that was served waits for the next one, so that each receives a slice
     /// before any receives a second slice.
-    turn: u64,
+    round: u64,
 }
 
 impl Lagging {
@@ -32,15 +32,15 @@ impl Lagging {
     /// Adds a watcher and marks it as lagging.
     pub(crate) fn insert(&mut self, slot: Slot, watcher: &mut Watcher, wait: Wait) {
         let lag = match wait {
-            Wait::ThisTurn => Lag::Turn(self.turn),
-            Wait::NextTurn => Lag::Turn(self.turn + 1),
+            Wait::ThisRound => Lag::Round(self.round),
+            Wait::NextRound => Lag::Round(self.round + 1),
             Wait::Stream => Lag::Stream,
             Wait::Release => Lag::Gathers,
             Wait::Rows => Lag::Rows,
         };
         self.by_revision.insert((watcher.next_rev, slot));
         match lag {
-            Lag::Turn(turn) => _ = self.turns.insert((turn, watcher.next_rev, slot)),
+            Lag::Round(round) => _ = self.rounds.insert((round, watcher.next_rev, slot)),
             Lag::Rows => _ = self.needy.insert(slot),
             Lag::Gathers => self.gathers += 1,
             Lag::Stream => {}
@@ -56,7 +56,7 @@ impl Lagging {
         let known = self.by_revision.remove(&(watcher.next_rev, slot));
         assert!(known, "a lagging watcher is listed under its revision");
         match lag {
-            Lag::Turn(turn) => _ = self.turns.remove(&(turn, watcher.next_rev, slot)),
+            Lag::Round(round) => _ = self.rounds.remove(&(round, watcher.next_rev, slot)),
             Lag::Rows => _ = self.needy.remove(&slot),
             Lag::Gathers => self.gathers -= 1,
             Lag::Stream => {}
@@ -65,16 +65,16 @@ impl Lagging {
 
     /// The next watcher to serve.
     pub(crate) fn first(&mut self) -> Option<Slot> {
-        let (turn, _, slot) = *self.turns.first()?;
-        self.turn = turn;
+        let (round, _, slot) = *self.rounds.first()?;
+        self.round = round;
         Some(slot)
     }
 
     /// The watcher that is furthest behind among those that can be served, regardless of their turns.
     pub(crate) fn furthest_ready(&self) -> Option<Slot> {
-        let (turn, next_rev, slot) = *self.turns.first()?;
-        // `turns` holds at most two distinct turn numbers.
-        let later = self.turns.range((turn + 1, i64::MIN, 0)..).next();
+        let (round, next_rev, slot) = *self.rounds.first()?;
+        // `rounds` holds at most two distinct turn numbers.
+        let later = self.rounds.range((round + 1, i64::MIN, 0)..).next();
         Some(later.filter(|(_, later_rev, _)| *later_rev < next_rev).map_or(slot, |(_, _, slot)| *slot))
     }
 
@@ -95,15 +95,15 @@ impl Lagging {
 
     /// Whether any watcher can be served.
     pub(crate) fn has_ready(&self) -> bool {
-        !self.turns.is_empty()
+        !self.rounds.is_empty()
     }
 
     /// Wakes all watchers that are waiting for previous rows.
     pub(crate) fn wake_needy(&mut self, watchers: &mut Slab<Watcher>) {
         for slot in std::mem::take(&mut self.needy) {
             let watcher = &mut watchers[slot];
-            self.turns.insert((self.turn, watcher.next_rev, slot));
-            watcher.state = State::Lagging(Lag::Turn(self.turn));
+            self.rounds.insert((self.round, watcher.next_rev, slot));
+            watcher.state = State::Lagging(Lag::Round(self.round));
         }
     }
 }
@@ -112,9 +112,9 @@ impl Lagging {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// Its turn, which is the current one.
-    ThisTurn,
+    ThisRound,
     /// The next turn, because it was just served.
-    NextTurn,
+    NextRound,
     /// Room in its stream.
     Stream,
     /// The release of its stream.

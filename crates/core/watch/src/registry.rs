@@ -42,7 +42,7 @@ impl Registry {
     }
 
     /// Removes a lagging watcher from the catch-up queue while it is served. `owe` or `sync` must follow.
-    pub(crate) fn take_turn(&mut self, slot: Slot) {
+    pub(crate) fn leave_queue(&mut self, slot: Slot) {
         self.lagging.remove(slot, &self.watchers[slot]);
     }
 

@@ -45,7 +45,7 @@ pub(crate) enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lag {
     /// Its turn. Lower numbers are served first.
-    Turn(u64),
+    Round(u64),
     /// Its stream, whose queue is too long.
     Stream,
     /// The release of its stream, which gathers events.

@@ -48,19 +48,19 @@ impl Part {
     /// The peak that a pod needs at any one time, without its overhead. Pod-level resources take precedence.
     pub(crate) fn total(self, spec: PodSpec<'_>) -> Amounts<'_> {
         // Init containers run one at a time before the other containers, alongside the sidecars that have started.
-        let (mut running, mut most) = (Amounts::new(), Amounts::new());
+        let (mut running, mut max) = (Amounts::new(), Amounts::new());
         let first = spec.init_containers().iter().map(|own| (own, own.restart_policy() == "Always"));
         for (container, stays) in first.chain(spec.containers().iter().map(|own| (own, true))) {
             for (name, amount) in amounts(self.of(container.resources())) {
                 let together = running.get(name).copied().unwrap_or_default() + amount;
-                most.entry(name).and_modify(|most| *most = together.max(*most)).or_insert(together);
+                max.entry(name).and_modify(|max| *max = together.max(*max)).or_insert(together);
                 if stays {
                     running.insert(name, together);
                 }
             }
         }
-        most.extend(amounts(self.of(spec.resources())));
-        most
+        max.extend(amounts(self.of(spec.resources())));
+        max
     }
 
     /// Like [`Part::total`], plus the runtime's overhead. A resource without a limit stays unlimited.

@@ -25,7 +25,7 @@ pub const PLUGIN: &str = "ResourceQuota";
 
 /// The resource names that a quota limits, each with its limit.
 pub fn hard(quota: &Value) -> impl Iterator<Item = (&str, &str)> {
-    ResourceQuota::of(quota).spec().hard().iter().map(|(name, most)| (name, most.text()))
+    ResourceQuota::of(quota).spec().hard().iter().map(|(name, max)| (name, max.text()))
 }
 
 /// Formats the usage of a quota resource.
@@ -80,16 +80,16 @@ pub fn check(quota: &Value, used: &Usage, requested: &Usage) -> Result<(), Strin
     let quota = ResourceQuota::of(quota);
     let of = |usage: &Usage, name: &str| usage.get(name).copied().unwrap_or_default();
     let is_exceeded =
-        |name: &str, most: i128| of(requested, name) > 0 && of(used, name) + of(requested, name) > most;
+        |name: &str, max: i128| of(requested, name) > 0 && of(used, name) + of(requested, name) > max;
     let exceeded: Vec<_> =
-        quota.spec().hard().iter().filter(|(name, most)| is_exceeded(name, most.get())).collect();
+        quota.spec().hard().iter().filter(|(name, max)| is_exceeded(name, max.get())).collect();
     if exceeded.is_empty() {
         return Ok(());
     }
     let [requested, used, limited] = [Some(requested), Some(used), None].map(|usage| {
-        let all = exceeded.iter().map(|(name, most)| match usage {
+        let all = exceeded.iter().map(|(name, max)| match usage {
             Some(usage) => format!("{name}={}", shown(name, of(usage, name))),
-            None => format!("{name}={}", most.text()),
+            None => format!("{name}={}", max.text()),
         });
         all.collect::<Vec<_>>().join(",")
     });

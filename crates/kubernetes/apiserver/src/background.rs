@@ -10,9 +10,9 @@ mod controllers;
 mod endpoints;
 mod flows;
 mod garbage;
+mod key_resolver;
 mod legacy_tokens;
 mod owners;
-mod places;
 mod protection;
 mod quotas;
 mod registration;
@@ -31,7 +31,7 @@ use serde_json::Value;
 use telemetry::log;
 
 use self::{
-    places::{BUSY, HEARTBEATS},
+    key_resolver::{BUSY, HEARTBEATS},
     rules::Rules,
 };
 use crate::{cluster::read, engine::Engine};

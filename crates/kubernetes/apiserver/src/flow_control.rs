@@ -102,23 +102,23 @@ impl FlowControl {
     /// Waits for the seats of a request that reads the given number of objects.
     ///
     /// # Errors
-    /// `TooManyRequests` if the request cannot be queued, or has waited for longer than `patience`.
+    /// `TooManyRequests` if the request cannot be queued, or has waited for longer than `timeout`.
     pub(crate) async fn enter<'a>(
         &'a self,
         class: &'a Class,
         (objects, is_watch): (usize, bool),
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Seat<'a>> {
         let (Class { schema, flow }, begun) = (class, Instant::now());
         let seats =
             u32::try_from(objects.div_ceil(OBJECTS_PER_SEAT)).unwrap_or(u32::MAX).clamp(1, schema.width_max);
-        let (granted, told) = oneshot::channel();
+        let (granted, receiver) = oneshot::channel();
         let mut waiting = schema.series.wait(&self.metrics.flows, seats, begun);
         let asked = self.seats().ask((&schema.level, Arc::clone(flow)), seats, granted);
         waiting.reason = match asked {
             Ok(ticket) => {
                 let mut seat = Seat { control: self, ticket, executing: None };
-                if let Ok(Ok(())) = timeout(patience, told).await {
+                if let Ok(Ok(())) = timeout(time_limit, receiver).await {
                     seat.executing = Some(waiting.execute(is_watch));
                     return Ok(seat);
                 }

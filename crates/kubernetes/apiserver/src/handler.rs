@@ -88,9 +88,9 @@ impl Api {
         work: (usize, bool),
     ) -> Result<Option<Seat<'a>>> {
         let (Some(control), Some(class)) = (&self.engine.flow_control, class) else { return Ok(None) };
-        let most = self.engine.settings.request_timeout;
-        let patience = time_of(query, most).unwrap_or(most) / 4;
-        let seat = control.enter(class, work, patience).await;
+        let max = self.engine.settings.request_timeout;
+        let timeout = time_of(query, max).unwrap_or(max) / 4;
+        let seat = control.enter(class, work, timeout).await;
         if let Some(measured) = measured {
             measured.is_terminated = seat.is_err();
         }
@@ -391,15 +391,15 @@ fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Quer
     }
 }
 
-/// The timeout of a request. Clients can ask for less than `most`. A `most` of zero means no limit.
-fn time_of(query: &Query, most: Duration) -> Result<Duration> {
-    let most = if most.is_zero() { Duration::MAX } else { most };
-    let Some(text) = query.get("timeout") else { return Ok(most) };
+/// The timeout of a request. Clients can ask for less than `max`. A `max` of zero means no limit.
+fn time_of(query: &Query, max: Duration) -> Result<Duration> {
+    let max = if max.is_zero() { Duration::MAX } else { max };
+    let Some(text) = query.get("timeout") else { return Ok(max) };
     let nanos = golang::duration::parse(text).map_err(|why| {
         Status::bad_request(format!("invalid timeout specified in the request URL - {why}"))
     })?;
     let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
-    Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))
+    Ok(wanted.map_or(max, |nanos| Duration::from_nanos(nanos).min(max)))
 }
 
 #[cfg(test)]

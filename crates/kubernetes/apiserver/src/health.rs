@@ -10,7 +10,7 @@ use crate::engine::Engine;
 use kube_model::query::Query;
 
 /// How long log output may block.
-const LOG_PATIENCE: Duration = Duration::from_secs(120);
+const LOG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Excluding this check also excludes its aliases in `START_HOOKS`.
 const START: &str = "poststarthook/start-system-objects";
@@ -146,7 +146,7 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
     let unless = |has_failed: bool, why: &str| if has_failed { Err(why.to_owned()) } else { Ok(()) };
     match check {
         Check::Ping => Ok(()),
-        Check::Log => unless(telemetry::log::blocked_for() > Some(LOG_PATIENCE), "logging blocked"),
+        Check::Log => unless(telemetry::log::blocked_for() > Some(LOG_TIMEOUT), "logging blocked"),
         Check::Store(number) => ask_store(engine, number, settings.health_timeout).await,
         Check::StoreReady(number) => ask_store(engine, number, settings.ready_timeout).await,
         Check::Plugins => engine.registry.plugins.check(),
@@ -162,9 +162,9 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
     }
 }
 
-async fn ask_store(engine: &Engine, number: usize, patience: Duration) -> Result<(), String> {
+async fn ask_store(engine: &Engine, number: usize, timeout: Duration) -> Result<(), String> {
     let asked = engine.store.all().nth(number).ok_or("there is no such store")?.answers();
     let answered =
-        tokio::time::timeout(patience, asked).await.map_err(|_| "the store did not answer in time")?;
+        tokio::time::timeout(timeout, asked).await.map_err(|_| "the store did not answer in time")?;
     answered.map_err(|error| error.to_string())
 }

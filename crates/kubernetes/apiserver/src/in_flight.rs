@@ -16,9 +16,9 @@ pub(crate) struct InFlight {
 
 impl InFlight {
     pub(crate) fn new(settings: &Settings) -> InFlight {
-        let slots = |most: u32| {
-            (most > 0 && !settings.has_flow_control)
-                .then(|| Semaphore::new((most as usize).min(Semaphore::MAX_PERMITS)))
+        let slots = |max: u32| {
+            (max > 0 && !settings.has_flow_control)
+                .then(|| Semaphore::new((max as usize).min(Semaphore::MAX_PERMITS)))
         };
         InFlight { reads: slots(settings.reads_in_flight_max), writes: slots(settings.writes_in_flight_max) }
     }

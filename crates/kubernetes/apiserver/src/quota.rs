@@ -28,13 +28,13 @@ use tokio::sync::{Mutex, MutexGuard};
 use self::ledger::{Ledger, Question, Total};
 use crate::cluster::ClusterView;
 
-const TURNS: usize = 32;
+const LOCKS: usize = 32;
 
 pub(crate) struct Quotas {
     cluster: ClusterView,
     ledger: Ledger,
     /// Locks for charged writes. Each namespace uses one of them, and several namespaces can share one.
-    turns: [Mutex<()>; TURNS],
+    locks: [Mutex<()>; LOCKS],
 }
 
 /// The quotas that a write is charged to. They must be written with the object, in a transaction that fails if they have changed.
@@ -43,12 +43,12 @@ pub(crate) struct Charge<'a> {
     pub(crate) quotas: Vec<(String, Revision, Bytes)>,
     /// Held until the write is done. Otherwise concurrent charged writes on this server would fail each other's
     /// transactions.
-    _turn: MutexGuard<'a, ()>,
+    _guard: MutexGuard<'a, ()>,
 }
 
 impl Quotas {
     pub(crate) fn new(cluster: ClusterView) -> Quotas {
-        Quotas { cluster, ledger: Ledger::default(), turns: Default::default() }
+        Quotas { cluster, ledger: Ledger::default(), locks: Default::default() }
     }
 
     /// Checks a write against the quotas. Other writes that have to be charged wait until the result is dropped.
@@ -77,7 +77,7 @@ impl Quotas {
         }
         let hash =
             namespace.bytes().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
-        let turn = self.turns[hash % TURNS].lock().await;
+        let lock = self.locks[hash % LOCKS].lock().await;
         let (state, prefix) = (store.state(At::Latest).await?, store.prefix_of(&resource.storage, ""));
         let is_elsewhere = store.is_elsewhere(&prefix);
         let objects = match is_elsewhere {
@@ -103,7 +103,7 @@ impl Quotas {
             let value = codec::store(quotas, &key, &current)?.into();
             charged.push((key, entry.mod_revision, value));
         }
-        Ok(Some(Charge { quotas: charged, _turn: turn }))
+        Ok(Some(Charge { quotas: charged, _guard: lock }))
     }
 
     /// The usage for the status of a quota. `quotas` is the `ResourceQuota` resource.

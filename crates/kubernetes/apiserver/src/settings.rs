@@ -163,7 +163,7 @@ pub enum Command {
 const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 /// Limits of `--service-account-max-token-expiration`.
 const TOKEN_TIME_LEAST: Duration = Duration::from_secs(3600);
-const TOKEN_TIME_MOST: Duration = Duration::from_secs(1 << 32);
+const TOKEN_TIME_MAX: Duration = Duration::from_secs(1 << 32);
 
 impl Settings {
     /// Parses the arguments of the program.
@@ -369,7 +369,7 @@ impl Given {
     /// The longest lifetime of a token, within the limits of Kubernetes.
     fn token_time_max(&mut self) -> Result<Duration, String> {
         let time = duration::parse_length(&self.text("service-account-max-token-expiration", "0"));
-        time.filter(|time| time.is_zero() || (TOKEN_TIME_LEAST..=TOKEN_TIME_MOST).contains(time)).ok_or_else(
+        time.filter(|time| time.is_zero() || (TOKEN_TIME_LEAST..=TOKEN_TIME_MAX).contains(time)).ok_or_else(
             || {
                 "--service-account-max-token-expiration must be a duration between 1h and 2^32 seconds"
                     .to_owned()

@@ -20,10 +20,10 @@ use crate::memory::{Memory, Trees};
 use kube_model::status::{Result, Status};
 
 /// Number of jobs that compute concurrently, per CPU. With more than one, a short job rarely waits for long jobs.
-const TURNS_PER_PROCESSOR: usize = 2;
+const PERMITS_PER_PROCESSOR: usize = 2;
 
-static TURNS: LazyLock<usize> =
-    LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) * TURNS_PER_PROCESSOR);
+static PERMITS: LazyLock<usize> =
+    LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) * PERMITS_PER_PROCESSOR);
 
 /// Limits how many of the jobs in a lane compete for a turn: at most as many as there are turns. However many jobs the
 /// lane holds, other jobs wait behind only a few.
@@ -32,7 +32,7 @@ pub(crate) struct Lane(Arc<Semaphore>);
 
 impl Default for Lane {
     fn default() -> Lane {
-        Lane(Arc::new(Semaphore::new(*TURNS)))
+        Lane(Arc::new(Semaphore::new(*PERMITS)))
     }
 }
 
@@ -41,7 +41,7 @@ impl Default for Lane {
 pub(crate) struct Workers {
     /// The runtime that runs the jobs on its blocking threads, and drives their sockets and timers.
     runtime: Handle,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     trees: Trees,
     /// Each job holds a read lock on this.
     running: Arc<RwLock<()>>,
@@ -49,11 +49,11 @@ pub(crate) struct Workers {
 
 impl Workers {
     pub(crate) fn new(runtime: Handle, memory: &Memory) -> Workers {
-        Workers::with_turns(runtime, memory.limits.computing.min(*TURNS), memory.trees.clone())
+        Workers::with_permits(runtime, memory.limits.computing.min(*PERMITS), memory.trees.clone())
     }
 
-    fn with_turns(runtime: Handle, turns: usize, trees: Trees) -> Workers {
-        Workers { runtime, turns: Arc::new(Semaphore::new(turns)), trees, running: Arc::default() }
+    fn with_permits(runtime: Handle, permits: usize, trees: Trees) -> Workers {
+        Workers { runtime, permits: Arc::new(Semaphore::new(permits)), trees, running: Arc::default() }
     }
 
     /// Runs a job on another thread. `bytes` is the memory of its trees, unless a request pays for them. If the caller
@@ -77,10 +77,10 @@ impl Workers {
         job: impl AsyncFnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let memory = self.trees.reserve(bytes).await?;
-        lanes.push(Lane(Arc::clone(&self.turns)));
+        lanes.push(Lane(Arc::clone(&self.permits)));
         let job = async move || {
             let _memory = memory;
-            in_turns(&lanes, job()).await
+            with_permit(&lanes, job()).await
         };
         self.run_beside(job).await
     }
@@ -114,8 +114,8 @@ impl Workers {
 }
 
 /// Polls a future only while it has a turn. Turns are given out in the order in which they were asked for.
-async fn in_turns<T>(lanes: &[Lane], work: impl Future<Output = T>) -> T {
-    let turn = async || {
+async fn with_permit<T>(lanes: &[Lane], work: impl Future<Output = T>) -> T {
+    let permit = async || {
         let mut permits = Vec::with_capacity(lanes.len());
         for Lane(lane) in lanes {
             permits.push(lane.acquire().await);
@@ -125,9 +125,10 @@ async fn in_turns<T>(lanes: &[Lane], work: impl Future<Output = T>) -> T {
     let (mut work, mut waiting) = (pin!(work), pin!(None));
     poll_fn(|context| {
         if waiting.is_none() {
-            waiting.set(Some(turn()));
+            waiting.set(Some(permit()));
         }
-        let Some(Poll::Ready(_turn)) = waiting.as_mut().as_pin_mut().map(|turn| turn.poll(context)) else {
+        let Some(Poll::Ready(_permit)) = waiting.as_mut().as_pin_mut().map(|permit| permit.poll(context))
+        else {
             return Poll::Pending;
         };
         waiting.set(None);
@@ -144,7 +145,7 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_that_wait_hold_no_turn() {
-        let workers = Workers::with_turns(Handle::current(), 1, Trees::new(0));
+        let workers = Workers::with_permits(Handle::current(), 1, Trees::new(0));
         let (tell, told) = oneshot::channel();
         let first = workers.run(0, async || told.await.map_err(Status::internal));
         let second = workers.run(0, async || Ok(tell.send(thread::current().id()).is_ok()));
@@ -154,8 +155,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_job_holds_its_part_of_the_budget_while_it_computes() {
-        let workers = Workers::with_turns(Handle::current(), 2, Trees::new(12 << 20));
-        let left = || (workers.turns.available_permits(), workers.trees.free_bytes());
+        let workers = Workers::with_permits(Handle::current(), 2, Trees::new(12 << 20));
+        let left = || (workers.permits.available_permits(), workers.trees.free_bytes());
         let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel());
         let job = workers.run(1 << 20, async move || Ok(begin.send(()).is_ok() && ended.recv().is_ok()));
         let (job, during) = tokio::join!(job, async {
@@ -168,13 +169,13 @@ mod tests {
     #[test]
     fn a_job_waits_behind_only_one_of_a_flood() {
         let lane = || Lane(Arc::new(Semaphore::new(1)));
-        let (turns, order) = (lane(), std::cell::RefCell::new(String::new()));
-        let [flood, other] = [(); 2].map(|()| [lane(), turns.clone()]);
-        let busy = turns.0.try_acquire().unwrap();
+        let (permits, order) = (lane(), std::cell::RefCell::new(String::new()));
+        let [flood, other] = [(); 2].map(|()| [lane(), permits.clone()]);
+        let busy = permits.0.try_acquire().unwrap();
         let order = &order;
         let job = |name| {
             let lanes = if name == 'o' { &other } else { &flood };
-            Box::pin(in_turns(lanes, async move { order.borrow_mut().push(name) }))
+            Box::pin(with_permit(lanes, async move { order.borrow_mut().push(name) }))
         };
         let mut jobs: Vec<_> = "ffffo".chars().map(job).collect();
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -187,7 +188,7 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_end_with_their_request_and_can_fail() {
-        let workers = Workers::with_turns(Handle::current(), 1, Trees::new(0));
+        let workers = Workers::with_permits(Handle::current(), 1, Trees::new(0));
         let ((begin, begun), (alive, dropped)) = (oneshot::channel(), oneshot::channel::<()>());
         let job = workers.run(0, async move || {
             let _held = (alive, begin.send(()));
@@ -199,6 +200,6 @@ mod tests {
         }
         assert!(dropped.await.is_err());
         assert_eq!(workers.run::<()>(0, async || panic!("a bug")).await.unwrap_err().code, 500);
-        assert_eq!(workers.turns.available_permits(), 1);
+        assert_eq!(workers.permits.available_permits(), 1);
     }
 }

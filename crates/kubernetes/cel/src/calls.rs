@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use super::{
-    authority, formats, links, lists,
+    authorizer, formats, lists,
     meter::{ELEMENT_LOOKS, Meter, Outcome, Trouble, entries},
     network, operators, quantities,
     shown::shown,
-    strings, times,
+    strings, times, urls,
     value::Val,
     versions,
 };
@@ -15,7 +15,7 @@ use golang::quote;
 
 /// `space` is the namespace of the function. The receiver of a method is its first argument.
 pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args: &[Val<'v>]) -> Outcome<'v> {
-    meter.pay(looks(name, args) + authority::looks(name))?;
+    meter.pay(looks(name, args) + authorizer::looks(name))?;
     let full = space.map_or_else(|| name.to_owned(), |space| format!("{space}.{name}"));
     if let Some(of_format) = space.filter(|space| *space == "format").and_then(|_| formats::named(name)) {
         return Ok(Val::Format(of_format));
@@ -25,11 +25,11 @@ pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args:
         .or_else(|| lists::call(&full, args))
         .or_else(|| times::call(&full, args))
         .or_else(|| network::call(&full, args))
-        .or_else(|| links::call(&full, args))
+        .or_else(|| urls::call(&full, args))
         .or_else(|| formats::call(&full, args))
         .or_else(|| quantities::call(&full, args))
         .or_else(|| versions::call(&full, args))
-        .or_else(|| authority::call(&full, args));
+        .or_else(|| authorizer::call(&full, args));
     let made = made.unwrap_or_else(|| Err(operators::no_overload(name)))?;
     match &made {
         _ if passes_value(name) => {}
@@ -70,7 +70,7 @@ fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         },
         ("string", [Val::Double(number)]) => Ok(Val::text(strings::general(*number))),
         ("string", [value @ (Val::Text(_) | Val::Bool(_) | Val::Int(_) | Val::Uint(_))])
-        | ("string", [value @ (Val::Time(_) | Val::Span(_) | Val::Address(_) | Val::Network(..))]) => {
+        | ("string", [value @ (Val::Time(_) | Val::Duration(_) | Val::Address(_) | Val::Network(..))]) => {
             Ok(Val::text(shown(value)))
         }
         ("bool", [Val::Bool(flag)]) => Ok(Val::Bool(*flag)),
@@ -112,7 +112,7 @@ fn number<'v>(name: &str, value: &Val<'v>) -> Outcome<'v> {
         Val::Double(number) if name == "uint" && *number < 0.0 => Some(-1),
         Val::Double(number) if number.abs() < 1e20 => Some(*number as i128),
         Val::Time(time) if name == "int" => Some(i128::from(time.seconds)),
-        Val::Span(nanos) if name == "int" => Some(i128::from(*nanos)),
+        Val::Duration(nanos) if name == "int" => Some(i128::from(*nanos)),
         Val::Text(text) if name != "double" => text.parse().ok(),
         _ => None,
     };

@@ -50,7 +50,7 @@ struct Known<'s> {
     size: Option<Size>,
     /// The sizes of the keys and values, if the expression has created the list or map.
     entries: Option<(Size, Size)>,
-    place: Origin<'s>,
+    origin: Origin<'s>,
 }
 
 impl Known<'_> {
@@ -66,7 +66,7 @@ impl Known<'_> {
 
 struct Local<'n, 's> {
     name: &'n str,
-    place: Origin<'s>,
+    origin: Origin<'s>,
     size: Option<Size>,
     entries: Option<(Size, Size)>,
 }
@@ -79,7 +79,7 @@ struct Estimate<'n, 's> {
 }
 
 /// The maximum cost of an expression. `kinds` are the types of its parts, and `root` is the schema of `self`.
-pub(super) fn most(node: &Node, kinds: &Kinds, root: &Value) -> u64 {
+pub(super) fn max(node: &Node, kinds: &Kinds, root: &Value) -> u64 {
     Estimate { root, kinds, locals: Vec::new() }.of(node).cost
 }
 
@@ -98,18 +98,18 @@ impl<'n, 's> Estimate<'n, 's> {
         let kind = self.kinds.get(&std::ptr::from_ref(node).addr()).copied().flatten();
         let is_long = matches!(kind, None | Some("string" | "bytes" | "list" | "map"));
         let size = size.or((!is_long).then_some(ONE));
-        Known { cost, kind, size, entries: None, place: Origin::Made }
+        Known { cost, kind, size, entries: None, origin: Origin::Made }
     }
 
     /// The estimate for a value in the object.
-    fn found(&self, node: &Node, cost: u64, place: Origin<'s>) -> Known<'s> {
-        let (kind, size) = match place {
-            Origin::At(schema) => (sizes::kind(schema), Some(Size::up_to(sizes::most(schema)))),
+    fn found(&self, node: &Node, cost: u64, origin: Origin<'s>) -> Known<'s> {
+        let (kind, size) = match origin {
+            Origin::At(schema) => (sizes::kind(schema), Some(Size::up_to(sizes::max(schema)))),
             Origin::Key => (Some("string"), Some(NONE)),
             Origin::Made | Origin::Lost => (None, None),
         };
         let made = self.made(node, cost, size);
-        Known { kind: kind.or(made.kind), place, ..made }
+        Known { kind: kind.or(made.kind), origin, ..made }
     }
 
     /// The schema location after a step. As in Kubernetes, steps from a value that the expression created begin at the
@@ -150,7 +150,7 @@ impl<'n, 's> Estimate<'n, 's> {
             Expr::Name(name) => match self.locals.iter().rev().find(|local| local.name == name) {
                 None => self.found(node, 1, Origin::At(self.root)),
                 Some(local) => {
-                    let found = self.found(node, 1, local.place);
+                    let found = self.found(node, 1, local.origin);
                     Known { size: found.size.or(local.size), entries: local.entries, ..found }
                 }
             },
@@ -161,8 +161,8 @@ impl<'n, 's> Estimate<'n, 's> {
                     Access::May => self.made(node, of.cost.saturating_add(1), None),
                     Access::Must => {
                         let own = u64::from(of.kind == Some("map"));
-                        let place = self.step(of.place, &Step::Field(field));
-                        self.found(node, of.cost.saturating_add(own), place)
+                        let origin = self.step(of.origin, &Step::Field(field));
+                        self.found(node, of.cost.saturating_add(own), origin)
                     }
                 }
             }
@@ -172,7 +172,7 @@ impl<'n, 's> Estimate<'n, 's> {
                 if *optional {
                     return self.made(node, cost, None);
                 }
-                let found = self.found(node, cost, self.step(of.place, &Step::Element));
+                let found = self.found(node, cost, self.step(of.origin, &Step::Element));
                 Known { size: of.entries.map(|(_, value)| value).or(found.size), ..found }
             }
             Expr::Call { name, target, args } => self.call(node, name, target.as_deref(), args),
@@ -220,9 +220,9 @@ impl<'n, 's> Estimate<'n, 's> {
     fn binary(&self, node: &Node, operator: Operator, left: &Known<'s>, right: &Known<'s>) -> Known<'s> {
         let args = left.cost.saturating_add(right.cost);
         let are_texts = left.is_text() && right.is_text();
-        let less = left.size().most.min(right.size().most);
+        let less = left.size().max.min(right.size().max);
         let (own, size) = match operator {
-            Operator::In if right.kind == Some("list") => (right.size().most, None),
+            Operator::In if right.kind == Some("list") => (right.size().max, None),
             Operator::Equal | Operator::Unequal => (scaled(less, LETTER), None),
             Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual
                 if are_texts =>
@@ -254,7 +254,7 @@ impl<'n, 's> Estimate<'n, 's> {
             return self.optional(node, &of, names, args, flat);
         }
         if let (Each::Bind, [name], [body]) = (kind, names, args) {
-            self.locals.push(Local { name, place: of.place, size: of.size, entries: of.entries });
+            self.locals.push(Local { name, origin: of.origin, size: of.size, entries: of.entries });
             let made = self.of(body);
             self.locals.pop();
             return Known { cost: made.cost.saturating_add(of.cost).saturating_add(LIST), ..made };
@@ -266,23 +266,23 @@ impl<'n, 's> Estimate<'n, 's> {
         match names {
             [one] => {
                 let (size, step) = if is_list { (value, &element) } else { (key, &at) };
-                let place = self.step(of.place, step);
-                self.locals.push(Local { name: one, place, size, entries: None });
+                let origin = self.step(of.origin, step);
+                self.locals.push(Local { name: one, origin, size, entries: None });
             }
             [first, second, ..] => {
-                let places = (self.step(of.place, &at), self.step(of.place, &element));
-                self.locals.push(Local { name: first, place: places.0, size: key, entries: None });
-                self.locals.push(Local { name: second, place: places.1, size: value, entries: None });
+                let origins = (self.step(of.origin, &at), self.step(of.origin, &element));
+                self.locals.push(Local { name: first, origin: origins.0, size: key, entries: None });
+                self.locals.push(Local { name: second, origin: origins.1, size: value, entries: None });
             }
             [] => {}
         }
         let inner = self.all(args.iter());
-        let one = self.locals.get(depth).map(|local| self.found(node, 0, local.place).size.or(local.size));
+        let one = self.locals.get(depth).map(|local| self.found(node, 0, local.origin).size.or(local.size));
         self.locals.truncate(depth);
         let (last, filter) =
             (inner.last().map_or(0, |last| last.cost), if inner.len() > 1 { inner[0].cost } else { 0 });
         // The additional cost of each iteration, and of the whole macro.
-        let (turn, around) = match kind {
+        let (step_cost, around) = match kind {
             Each::All => (3, 1),
             Each::Exists => (4, 1),
             Each::ExistsOne => (2, 2),
@@ -294,8 +294,8 @@ impl<'n, 's> Estimate<'n, 's> {
             Each::Optional { .. } | Each::Bind => (0, 0),
         };
         let count = of.size();
-        let turns = count.most.saturating_mul(last.saturating_add(filter).saturating_add(turn));
-        let cost = of.cost.saturating_add(turns).saturating_add(around);
+        let loop_cost = count.max.saturating_mul(last.saturating_add(filter).saturating_add(step_cost));
+        let cost = of.cost.saturating_add(loop_cost).saturating_add(around);
         let made = |cost, size| self.made(node, cost, Some(size));
         match kind {
             Each::Map => {
@@ -327,7 +327,7 @@ impl<'n, 's> Estimate<'n, 's> {
         let depth = self.locals.len();
         self.locals.extend(names.iter().map(|name| Local {
             name,
-            place: Origin::Lost,
+            origin: Origin::Lost,
             size: None,
             entries: None,
         }));

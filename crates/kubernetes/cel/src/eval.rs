@@ -231,8 +231,8 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
         }
         // A null of an unknown type, such as `object` in a delete request, has no fields.
         Val::Null => None,
-        Val::Authority(authority) => (key.as_text() == Some("requestResource"))
-            .then(|| Val::Authority(Rc::new(authority.of_request()))),
+        Val::Authorizer(authorizer) => (key.as_text() == Some("requestResource"))
+            .then(|| Val::Authorizer(Rc::new(authorizer.of_request()))),
         other => return Err(Trouble::NoOverload(format!("{} has no field {}", other.kind(), shown()))),
     };
     match (way, found) {

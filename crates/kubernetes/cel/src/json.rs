@@ -58,7 +58,7 @@ impl Writer {
             Val::Double(number) => double(*number)?,
             Val::Text(text) => text.as_ref().into(),
             Val::Bytes(bytes) => STANDARD.encode(&**bytes).into(),
-            Val::Time(_) | Val::Span(_) => shown(value).into(),
+            Val::Time(_) | Val::Duration(_) => shown(value).into(),
             Val::List(list) => {
                 let items = list.iter().map(|item| self.write(&item, place));
                 Value::Array(items.collect::<Result<_, _>>()?)

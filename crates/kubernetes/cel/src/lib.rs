@@ -5,7 +5,7 @@
 
 #![allow(missing_docs, reason = "the variants are named as the types of the language")]
 
-mod authority;
+mod authorizer;
 mod calls;
 mod check;
 mod cost;
@@ -13,7 +13,6 @@ mod eval;
 mod formats;
 mod json;
 mod lexer;
-mod links;
 mod lists;
 mod meter;
 mod names;
@@ -29,6 +28,7 @@ mod syntax;
 mod text;
 mod times;
 mod types;
+mod urls;
 mod value;
 mod versions;
 
@@ -37,7 +37,7 @@ pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
 pub use patterns::{Pattern, checked, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
-pub use value::{ANY, Authority, Judge, Val, Verdict, schema_duration};
+pub use value::{ANY, Authorizer, Judge, Val, Verdict, schema_duration};
 
 use lexer::Fault;
 use serde_json::Value;
@@ -94,7 +94,7 @@ impl Program {
 
     /// The maximum cost of the expression for a `self` that matches `schema`.
     pub fn cost_max(&self, names: &[(&str, Form<'_>)], schema: &Value) -> u64 {
-        check::check(&self.root, names).map_or(0, |(_, kinds)| cost::most(&self.root, &kinds, schema))
+        check::check(&self.root, names).map_or(0, |(_, kinds)| cost::max(&self.root, &kinds, schema))
     }
 
     /// Whether the expression uses a variable.

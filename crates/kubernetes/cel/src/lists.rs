@@ -44,7 +44,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             let mut items = items().into_iter();
             let Some(first) = items.next() else { return Some(Ok(Val::Int(0))) };
             // Only numbers and durations can be added: a text or a list would grow with each step.
-            if !matches!(first, Val::Int(_) | Val::Uint(_) | Val::Double(_) | Val::Span(_)) {
+            if !matches!(first, Val::Int(_) | Val::Uint(_) | Val::Double(_) | Val::Duration(_)) {
                 return None;
             }
             items.try_fold(first, |sum, item| binary(Operator::Add, &sum, &item))

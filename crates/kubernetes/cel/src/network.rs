@@ -18,9 +18,9 @@ fn address(text: &str) -> Option<IpAddr> {
 fn network(text: &str) -> Option<(IpAddr, u8)> {
     let (host, length) = text.split_once('/')?;
     let host = address(host)?;
-    let most = if host.is_ipv4() { 32 } else { 128 };
+    let max = if host.is_ipv4() { 32 } else { 128 };
     // Lengths such as `+8` or `08` are invalid.
-    let length = length.parse().ok().filter(|known: &u8| *known <= most && known.to_string() == length)?;
+    let length = length.parse().ok().filter(|known: &u8| *known <= max && known.to_string() == length)?;
     Some((host, length))
 }
 

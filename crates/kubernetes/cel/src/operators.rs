@@ -95,19 +95,19 @@ fn arithmetic<'v>(operator: Operator, left: &Val<'v>, right: &Val<'v>) -> Outcom
         (Add, Val::Text(a), Val::Text(b)) => Ok(Val::text(format!("{a}{b}"))),
         (Add, Val::Bytes(a), Val::Bytes(b)) => Ok(Val::Bytes(Rc::new([&a[..], &b[..]].concat()))),
         (Add, Val::List(a), Val::List(b)) => Ok(Val::list(a.join(b))),
-        (Add, Val::Time(time), Val::Span(span)) | (Add, Val::Span(span), Val::Time(time)) => {
+        (Add, Val::Time(time), Val::Duration(span)) | (Add, Val::Duration(span), Val::Time(time)) => {
             moved(*time, i128::from(*span))
         }
-        (Subtract, Val::Time(time), Val::Span(span)) => moved(*time, -i128::from(*span)),
+        (Subtract, Val::Time(time), Val::Duration(span)) => moved(*time, -i128::from(*span)),
         (Subtract, Val::Time(a), Val::Time(b)) => {
             let between = nanos(*a) - nanos(*b);
-            i64::try_from(between).map(Val::Span).map_err(|_| "duration overflow".into())
+            i64::try_from(between).map(Val::Duration).map_err(|_| "duration overflow".into())
         }
-        (Add, Val::Span(a), Val::Span(b)) => {
-            a.checked_add(*b).map(Val::Span).ok_or_else(|| "duration overflow".into())
+        (Add, Val::Duration(a), Val::Duration(b)) => {
+            a.checked_add(*b).map(Val::Duration).ok_or_else(|| "duration overflow".into())
         }
-        (Subtract, Val::Span(a), Val::Span(b)) => {
-            a.checked_sub(*b).map(Val::Span).ok_or_else(|| "duration overflow".into())
+        (Subtract, Val::Duration(a), Val::Duration(b)) => {
+            a.checked_sub(*b).map(Val::Duration).ok_or_else(|| "duration overflow".into())
         }
         _ => Err(no_overload(operator.name())),
     }

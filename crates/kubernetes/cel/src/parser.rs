@@ -138,10 +138,9 @@ impl Parser {
     }
 
     /// Parses binary operators with at least this precedence. Comparisons bind the loosest, then sums, then products.
-    fn binary(&mut self, least: u8) -> Parsed {
+    fn binary(&mut self, min: u8) -> Parsed {
         let mut left = self.unary()?;
-        while let Some((operator, strength)) =
-            operator(self.peek()).filter(|(_, strength)| *strength >= least)
+        while let Some((operator, strength)) = operator(self.peek()).filter(|(_, strength)| *strength >= min)
         {
             let at = self.at();
             self.take();

@@ -38,19 +38,19 @@ impl Pattern {
         }
     }
 
-    /// The first `most` matches.
-    pub(super) fn find<'t>(&self, text: &'t str, most: usize) -> Vec<&'t str> {
+    /// The first `max` matches.
+    pub(super) fn find<'t>(&self, text: &'t str, max: usize) -> Vec<&'t str> {
         let Some(alphabet) = &self.alphabet else {
-            return self.regex.find_iter(text).take(most).map(|found| found.as_str()).collect();
+            return self.regex.find_iter(text).take(max).map(|found| found.as_str()).collect();
         };
         // The original and the translated text have the same number of characters, but their byte lengths differ.
         let spelled = alphabet.spelled(text);
-        let mut places = spelled.char_indices().zip(text.char_indices()).peekable();
+        let mut indexes = spelled.char_indices().zip(text.char_indices()).peekable();
         let mut original = |at: usize| {
-            while places.next_if(|((own, _), _)| *own < at).is_some() {}
-            places.peek().map_or(text.len(), |(_, (original, _))| *original)
+            while indexes.next_if(|((own, _), _)| *own < at).is_some() {}
+            indexes.peek().map_or(text.len(), |(_, (original, _))| *original)
         };
-        let found = self.regex.find_iter(&spelled).take(most);
+        let found = self.regex.find_iter(&spelled).take(max);
         found.map(|found| &text[original(found.start())..original(found.end())]).collect()
     }
 }
@@ -292,8 +292,8 @@ fn is_repetition(behind: impl Iterator<Item = char>) -> bool {
     let text: String = behind.take("1000,1000}".len()).collect();
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     text.split_once('}').is_some_and(|(inner, _)| {
-        let (least, most) = inner.split_once(',').unwrap_or((inner, ""));
-        !least.is_empty() && is_number(least) && is_number(most)
+        let (min, max) = inner.split_once(',').unwrap_or((inner, ""));
+        !min.is_empty() && is_number(min) && is_number(max)
     })
 }
 

@@ -54,7 +54,7 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
             "}".to_owned()
         }
         Val::Time(time) => time_text(*time),
-        Val::Span(span) => span_text(*span),
+        Val::Duration(span) => span_text(*span),
         Val::Type(name) => (*name).to_owned(),
         Val::Optional(Some(value)) => {
             out.push_str("optional(");
@@ -65,10 +65,10 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
         Val::Quantity(amount) => amount.as_float().to_string(),
         Val::Address(address) => address.to_string(),
         Val::Network(address, length) => format!("{address}/{length}"),
-        Val::Link(link) => link.text.clone(),
+        Val::Url(link) => link.text.clone(),
         Val::Format(format) => format.name.to_owned(),
         Val::Version(version) => version.text.clone(),
-        Val::Authority(_) | Val::Decision(_) => value.kind().to_owned(),
+        Val::Authorizer(_) | Val::Decision(_) => value.kind().to_owned(),
     };
     out.push_str(&text);
 }

@@ -56,17 +56,17 @@ pub fn kind(schema: &Value) -> Option<&'static str> {
 }
 
 /// The maximum number of characters in a string, or of elements in a list or a map. Zero for other types.
-pub fn most(schema: &Value) -> u64 {
+pub fn max(schema: &Value) -> u64 {
     let length = limit(words(schema).max_length());
     match words(schema).r#type().get() {
         _ if is_either(schema) => length.map_or(REQUEST - 2, |length| length.saturating_mul(LETTER)),
         "array" => limit(words(schema).max_items()).unwrap_or_else(|| {
-            let item = words(schema).item_schema().map_or(0, |items| least(items.json()));
+            let item = words(schema).item_schema().map_or(0, |items| min(items.json()));
             (REQUEST - 2) / (item + 1)
         }),
         "object" => values(schema).map_or(0, |values| {
             // Each entry counts six bytes besides its value, for the quoted key, a colon and a comma.
-            limit(words(schema).max_properties()).unwrap_or_else(|| (REQUEST - 2) / (least(values) + 6))
+            limit(words(schema).max_properties()).unwrap_or_else(|| (REQUEST - 2) / (min(values) + 6))
         }),
         "string" => match (words(schema).format().get(), length) {
             ("duration", _) => SPAN,
@@ -89,7 +89,7 @@ pub fn most(schema: &Value) -> u64 {
 }
 
 /// The minimum size of a value in JSON, in bytes.
-fn least(schema: &Value) -> u64 {
+fn min(schema: &Value) -> u64 {
     match (words(schema).r#type().get(), words(schema).format().get()) {
         _ if is_either(schema) => 1,
         ("boolean", _) => 4,
@@ -101,7 +101,7 @@ fn least(schema: &Value) -> u64 {
             let required: BTreeSet<&str> = words(schema).required().texts().collect();
             let fields = words(schema).properties().iter();
             let fields = fields.filter(|(name, field)| required.contains(name) && !field.default().is_set());
-            2 + fields.map(|(name, field)| name.len() as u64 + least(field.json()) + 4).sum::<u64>()
+            2 + fields.map(|(name, field)| name.len() as u64 + min(field.json()) + 4).sum::<u64>()
         }
         _ => 2,
     }
@@ -109,7 +109,7 @@ fn least(schema: &Value) -> u64 {
 
 /// How many times a value can occur in an object, if the lists and maps around it have no limits.
 pub fn often(schema: &Value) -> u64 {
-    REQUEST / (least(schema) + 1)
+    REQUEST / (min(schema) + 1)
 }
 
 /// The maximum number of direct parts of a value with this schema; `None` for no limit.

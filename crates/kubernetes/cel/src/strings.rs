@@ -47,26 +47,26 @@ pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Optio
         ("charAt" | "substring", _) => Some(part(name, text, rest)),
         ("indexOf" | "lastIndexOf", [Val::Text(part), rest @ ..]) => Some(index(name, text, part, rest)),
         ("replace", [Val::Text(from), Val::Text(to), rest @ ..]) => {
-            let most = match rest {
+            let max = match rest {
                 [] => usize::MAX,
-                [Val::Int(most)] => usize::try_from(*most).unwrap_or(usize::MAX),
+                [Val::Int(max)] => usize::try_from(*max).unwrap_or(usize::MAX),
                 _ => return None,
             };
-            let times = text.matches(from.as_ref()).count().min(most);
+            let times = text.matches(from.as_ref()).count().min(max);
             if text.len().saturating_add(times.saturating_mul(to.len())) > LENGTH_MAX {
                 return Some(Err(too_long()));
             }
-            plain(text.replacen(from.as_ref(), to, most))
+            plain(text.replacen(from.as_ref(), to, max))
         }
         ("split", [Val::Text(by), rest @ ..]) => {
-            let most = match rest {
+            let max = match rest {
                 [] => usize::MAX,
-                [Val::Int(most)] => usize::try_from(*most).unwrap_or(usize::MAX),
+                [Val::Int(max)] => usize::try_from(*max).unwrap_or(usize::MAX),
                 _ => return None,
             };
             // The parts are paid for before they are made, since each takes much more memory than its text.
-            let parts = text.matches(by.as_ref()).take(most).count();
-            Some(meter.pay(parts * ELEMENT_LOOKS).map(|()| Val::list(split(text, by, most))))
+            let parts = text.matches(by.as_ref()).take(max).count();
+            Some(meter.pay(parts * ELEMENT_LOOKS).map(|()| Val::list(split(text, by, max))))
         }
         ("format", [Val::List(list)]) => Some(format(text, &list.iter().collect::<Vec<_>>())),
         _ => None,
@@ -100,28 +100,28 @@ fn search<'v>(meter: &mut Meter, name: &str, text: &str, pattern: &str, rest: &[
     // Each character may be compared with each part of the pattern.
     meter.pay((text.len() + 1) * pattern.len() / 4)?;
     let regex = meter.pattern(pattern)?;
-    let most = match rest {
-        [Val::Int(most)] => usize::try_from(*most).unwrap_or(usize::MAX),
+    let max = match rest {
+        [Val::Int(max)] => usize::try_from(*max).unwrap_or(usize::MAX),
         _ => usize::MAX,
     };
     Ok(match name {
         "matches" => Val::Bool(regex.is_match(text)),
         "find" => Val::text(regex.find(text, 1).concat()),
         _ => {
-            let found = regex.find(text, most.min(FOUND_MAX));
+            let found = regex.find(text, max.min(FOUND_MAX));
             meter.pay(found.len() * ELEMENT_LOOKS)?;
             Val::list(found.into_iter().map(|found| Val::text(found.to_owned())).collect())
         }
     })
 }
 
-fn split<'v>(text: &str, by: &str, most: usize) -> Vec<Val<'v>> {
+fn split<'v>(text: &str, by: &str, max: usize) -> Vec<Val<'v>> {
     let own = |text: &str| Val::text(text.to_owned());
-    match (most, by) {
+    match (max, by) {
         (0, _) => Vec::new(),
         (_, "") => {
             let letters: Vec<char> = text.chars().collect();
-            let alone = if most >= letters.len() { letters.len() } else { most - 1 };
+            let alone = if max >= letters.len() { letters.len() } else { max - 1 };
             let mut parts: Vec<Val<'v>> =
                 letters[..alone].iter().map(|letter| own(&letter.to_string())).collect();
             if alone < letters.len() {
@@ -129,26 +129,26 @@ fn split<'v>(text: &str, by: &str, most: usize) -> Vec<Val<'v>> {
             }
             parts
         }
-        _ => text.splitn(most, by).map(own).collect(),
+        _ => text.splitn(max, by).map(own).collect(),
     }
 }
 
-fn part<'v>(name: &str, text: &str, places: &[Val<'v>]) -> Outcome<'v> {
+fn part<'v>(name: &str, text: &str, indexes: &[Val<'v>]) -> Outcome<'v> {
     let letters = text.chars().count();
-    let place = |value: &Val<'v>| match value {
+    let index = |value: &Val<'v>| match value {
         Val::Int(at) => {
             let known = usize::try_from(*at).ok().filter(|at| *at <= letters);
             known.ok_or_else(|| Trouble::from(format!("index out of range: {at}")))
         }
         _ => Err(super::operators::no_overload(name)),
     };
-    let (from, to) = match (name, places) {
+    let (from, to) = match (name, indexes) {
         ("charAt", [at]) => {
-            let at = place(at)?;
+            let at = index(at)?;
             (at, (at + 1).min(letters))
         }
-        ("substring", [from]) => (place(from)?, letters),
-        ("substring", [from, to]) => (place(from)?, place(to)?),
+        ("substring", [from]) => (index(from)?, letters),
+        ("substring", [from, to]) => (index(from)?, index(to)?),
         _ => return Err(super::operators::no_overload(name)),
     };
     if from > to {

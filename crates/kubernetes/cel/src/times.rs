@@ -13,9 +13,9 @@ const DAY: i64 = 24 * 60 * 60;
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     Some(match (name, args) {
         ("duration", [Val::Text(text)]) => {
-            span(text).map(Val::Span).ok_or_else(|| format!("invalid duration {}", quote(text)).into())
+            span(text).map(Val::Duration).ok_or_else(|| format!("invalid duration {}", quote(text)).into())
         }
-        ("duration", [Val::Span(span)]) => Ok(Val::Span(*span)),
+        ("duration", [Val::Duration(span)]) => Ok(Val::Duration(*span)),
         ("timestamp", [Val::Text(text)]) => Moment::parse(text)
             .map(Val::Time)
             .ok_or_else(|| format!("invalid timestamp {}", quote(text)).into()),
@@ -29,7 +29,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             };
             zone.and_then(|zone| part(name, Moment { seconds: time.seconds + zone, nanos: time.nanos }))
         }
-        (_, [Val::Span(span)]) => {
+        (_, [Val::Duration(span)]) => {
             let unit = match name {
                 "getHours" => 3_600_000_000_000,
                 "getMinutes" => 60_000_000_000,
@@ -59,8 +59,8 @@ fn offset(zone: &str, time: Moment) -> Result<i64, Trouble> {
         None => (1, zone.strip_prefix('+').unwrap_or(zone)),
     };
     let (hours, minutes) = rest.split_once(':').ok_or_else(unknown)?;
-    let number = |text: &str, most: i64| {
-        text.parse::<i64>().ok().filter(|number| (0..most).contains(number)).ok_or_else(unknown)
+    let number = |text: &str, max: i64| {
+        text.parse::<i64>().ok().filter(|number| (0..max).contains(number)).ok_or_else(unknown)
     };
     Ok(sign * (number(hours, 24)? * 3600 + number(minutes, 60)? * 60))
 }

@@ -1,19 +1,19 @@
 //! Values in expressions. Objects are not copied: a field is converted to a value when it is accessed.
 
-mod authority;
+mod authorizer;
 mod format;
-mod link;
 mod span;
+mod url;
 mod version;
 
 pub use self::{
-    authority::{Authority, Judge, Verdict},
+    authorizer::{Authorizer, Judge, Verdict},
     span::schema_duration,
 };
 pub(crate) use self::{
     format::Format,
-    link::Link,
     span::{span, span_text},
+    url::Url,
     version::Version,
 };
 use std::{cell::Cell, cmp::Ordering, net::IpAddr, rc::Rc};
@@ -32,22 +32,22 @@ thread_local! {
 
 /// Adds the cost of comparing this many bytes. Returns whether the limit still allows it.
 pub(super) fn count(bytes: usize) -> bool {
-    let (done, most) = COMPARED.get();
+    let (done, max) = COMPARED.get();
     let done = done.saturating_add(1 + (bytes / 8) as u64);
-    COMPARED.set((done, most));
-    done <= most
+    COMPARED.set((done, max));
+    done <= max
 }
 
 /// Whether the limit for comparisons is exceeded. Comparisons then return wrong results, but the evaluation fails when
 /// the budget is next charged.
 pub(super) fn is_spent() -> bool {
-    let (done, most) = COMPARED.get();
-    done > most
+    let (done, max) = COMPARED.get();
+    done > max
 }
 
 /// Returns the cost of comparisons since the last call, and sets the limit for later comparisons.
-pub(super) fn compared(most: u64) -> u64 {
-    COMPARED.replace((0, most)).0
+pub(super) fn compared(max: u64) -> u64 {
+    COMPARED.replace((0, max)).0
 }
 
 /// A schema without any information.
@@ -66,16 +66,16 @@ pub enum Val<'v> {
     Map(Map<'v>),
     Time(Moment),
     /// A duration in nanoseconds.
-    Span(i64),
+    Duration(i64),
     Type(&'static str),
     Optional(Option<Rc<Val<'v>>>),
     Quantity(Rc<Exact>),
     Address(IpAddr),
     Network(IpAddr, u8),
-    Link(Rc<Link>),
+    Url(Rc<Url>),
     Format(&'static Format),
     Version(Rc<Version>),
-    Authority(Rc<Authority<'v>>),
+    Authorizer(Rc<Authorizer<'v>>),
     /// The reason why something is not allowed. `None` if it is allowed.
     Decision(Rc<Verdict>),
 }
@@ -132,7 +132,7 @@ impl<'v> Val<'v> {
             "byte" => STANDARD.decode(text).map_or_else(|_| plain(), |bytes| Val::Bytes(Rc::new(bytes))),
             "date" => Moment::parse(&format!("{text}T00:00:00Z")).map_or_else(plain, Val::Time),
             "date-time" | "datetime" => Moment::parse(text).map_or_else(plain, Val::Time),
-            "duration" => schema_duration(text).map_or_else(plain, Val::Span),
+            "duration" => schema_duration(text).map_or_else(plain, Val::Duration),
             _ => plain(),
         }
     }
@@ -166,16 +166,16 @@ impl<'v> Val<'v> {
             Val::List(_) => "list",
             Val::Map(_) => "map",
             Val::Time(_) => "google.protobuf.Timestamp",
-            Val::Span(_) => "google.protobuf.Duration",
+            Val::Duration(_) => "google.protobuf.Duration",
             Val::Type(_) => "type",
             Val::Optional(_) => "optional_type",
             Val::Quantity(_) => "kubernetes.Quantity",
             Val::Address(_) => "net.IP",
             Val::Network(..) => "net.CIDR",
-            Val::Link(_) => "kubernetes.URL",
+            Val::Url(_) => "kubernetes.URL",
             Val::Format(_) => "kubernetes.NamedFormat",
             Val::Version(_) => "kubernetes.Semver",
-            Val::Authority(_) => "kubernetes.authorization.Authorizer",
+            Val::Authorizer(_) => "kubernetes.authorization.Authorizer",
             Val::Decision(_) => "kubernetes.authorization.Decision",
         }
     }
@@ -185,7 +185,7 @@ impl<'v> Val<'v> {
         match self {
             Val::Null | Val::Optional(None) => true,
             Val::Bool(flag) => !flag,
-            Val::Int(number) | Val::Span(number) => *number == 0,
+            Val::Int(number) | Val::Duration(number) => *number == 0,
             Val::Uint(number) => *number == 0,
             Val::Double(number) => *number == 0.0,
             Val::Text(text) => text.is_empty(),
@@ -234,7 +234,7 @@ impl<'v> Val<'v> {
             (Val::Text(a), Val::Text(b)) => Some(a.as_ref().cmp(b.as_ref())),
             (Val::Bytes(a), Val::Bytes(b)) => Some(a.cmp(b)),
             (Val::Time(a), Val::Time(b)) => Some(a.cmp(b)),
-            (Val::Span(a), Val::Span(b)) => Some(a.cmp(b)),
+            (Val::Duration(a), Val::Duration(b)) => Some(a.cmp(b)),
             (Val::Quantity(a), Val::Quantity(b)) => Some(a.order(b)),
             _ => numbers(self, other),
         }
@@ -260,7 +260,7 @@ impl<'v> Val<'v> {
             },
             (Val::Address(a), Val::Address(b)) => a == b,
             (Val::Network(a, n), Val::Network(b, m)) => a == b && n == m,
-            (Val::Link(a), Val::Link(b)) => a == b,
+            (Val::Url(a), Val::Url(b)) => a == b,
             (Val::Format(a), Val::Format(b)) => a.name == b.name,
             (Val::Version(a), Val::Version(b)) => a.order(b) == Ordering::Equal,
             _ => self.order(other) == Some(Ordering::Equal),
@@ -283,13 +283,13 @@ fn numbers(a: &Val<'_>, b: &Val<'_>) -> Option<Ordering> {
         Val::Uint(number) => Some(i128::from(*number)),
         _ => None,
     };
-    let broken = |value: &Val<'_>| match value {
+    let as_float = |value: &Val<'_>| match value {
         Val::Double(number) => Some(*number),
         other => whole(other).map(|number| number as f64),
     };
     match (whole(a), whole(b)) {
         (Some(a), Some(b)) => Some(a.cmp(&b)),
-        _ => broken(a)?.partial_cmp(&broken(b)?),
+        _ => as_float(a)?.partial_cmp(&as_float(b)?),
     }
 }
 

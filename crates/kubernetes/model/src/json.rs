@@ -139,7 +139,7 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
         bytes.split_inclusive(|byte| *byte == b'\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     let found = error.column().checked_sub(1).map_or(Some(&b'\n'), |at| line.get(at));
     let (text, found) = (error.to_string(), found.map_or(' ', |byte| char::from(*byte)));
-    let place = match text.split(" at line ").next().unwrap_or_default() {
+    let location = match text.split(" at line ").next().unwrap_or_default() {
         "trailing comma" if found == '}' => "looking for beginning of object key string",
         "expected value" | "trailing comma" => "looking for beginning of value",
         "key must be a string" => "looking for beginning of object key string",
@@ -152,7 +152,7 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
         other if other.starts_with("control character") => "in string literal",
         _ => return text,
     };
-    format!("invalid character {} {place}", golang::value::quoted_char(found))
+    format!("invalid character {} {location}", golang::value::quoted_char(found))
 }
 
 #[derive(Clone, Default)]
@@ -171,7 +171,7 @@ impl Found {
     fn insert(&self, map: &mut Map<String, Value>, name: String, value: Value) {
         match (map.entry(name).or_insert(Value::Null), value) {
             (Value::Object(earlier), Value::Object(later)) if self.merges => earlier.extend(later),
-            (place, value) => *place = value,
+            (location, value) => *location = value,
         }
     }
 

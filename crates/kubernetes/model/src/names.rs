@@ -143,9 +143,9 @@ impl Problems<'_> {
         self
     }
 
-    fn at_most(&mut self, most: usize, unit: &str) -> &mut Self {
-        if self.text.len() > most {
-            self.all.push(format!("must be no more than {most} {unit}"));
+    fn at_most(&mut self, max: usize, unit: &str) -> &mut Self {
+        if self.text.len() > max {
+            self.all.push(format!("must be no more than {max} {unit}"));
         }
         self
     }

@@ -7,7 +7,7 @@ pub use self::exact::Exact;
 /// The number one, in billionths. Quantities are calculated in billionths; smaller fractions are rounded up.
 pub const ONE: i128 = 1_000_000_000;
 /// The largest amount. Larger quantities keep their text, but count as this amount.
-const MOST: i128 = i64::MAX as i128 * ONE;
+const MAX: i128 = i64::MAX as i128 * ONE;
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
 
@@ -34,7 +34,7 @@ pub fn canonical(text: &str) -> Option<String> {
     let parts = Parts::read(text)?;
     Some(match parts.billionths() {
         _ if parts.looks_canonical() => text.to_owned(),
-        amount if amount.abs() == MOST && parts.style != Style::Binary => {
+        amount if amount.abs() == MAX && parts.style != Style::Binary => {
             // Moving trailing zeros into the exponent can make it too large to parse again. The original text is kept
             // in that case.
             Some(parts.written_in_full())
@@ -128,8 +128,8 @@ impl Parts {
             low.bytes().rev().fold(0, |carry, digit| ceil(carry + i128::from(digit - b'0') * factor, 10));
         let power = |count: i64| 10i128.saturating_pow(count.clamp(0, 40) as u32);
         let carry = ceil(carry, power(-shift - low.len() as i64));
-        let high = if high.is_empty() { 0 } else { high.parse().unwrap_or(MOST) };
-        let total = high.saturating_mul(factor).saturating_mul(power(shift)).saturating_add(carry).min(MOST);
+        let high = if high.is_empty() { 0 } else { high.parse().unwrap_or(MAX) };
+        let total = high.saturating_mul(factor).saturating_mul(power(shift)).saturating_add(carry).min(MAX);
         if self.is_negative { -total } else { total }
     }
 
@@ -200,7 +200,7 @@ mod tests {
         );
         assert_eq!(
             ["1.500", "-0.01n", "1e2147483647", "0e99"].map(billionths),
-            [ONE * 3 / 2, -1, MOST, 0].map(Some)
+            [ONE * 3 / 2, -1, MAX, 0].map(Some)
         );
     }
 }

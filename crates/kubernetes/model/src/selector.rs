@@ -172,8 +172,8 @@ impl Requirement {
             Test::Absent => value.is_none(),
             Test::In(values) => is_in(values),
             Test::NotIn(values) => !is_in(values),
-            Test::Greater(least) => number().is_some_and(|number| number > *least),
-            Test::Less(most) => number().is_some_and(|number| number < *most),
+            Test::Greater(min) => number().is_some_and(|number| number > *min),
+            Test::Less(max) => number().is_some_and(|number| number < *max),
         }
     }
 }

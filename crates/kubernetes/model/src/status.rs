@@ -54,13 +54,13 @@ impl Cause {
         Cause::new("FieldValueNotFound", field, &["Not found", &shown(value)])
     }
 
-    pub fn too_long(field: impl Into<String>, most: usize) -> Cause {
-        let detail = format!("may not be more than {most} {}", if most == 1 { "byte" } else { "bytes" });
+    pub fn too_long(field: impl Into<String>, max: usize) -> Cause {
+        let detail = format!("may not be more than {max} {}", if max == 1 { "byte" } else { "bytes" });
         Cause::new("FieldValueTooLong", field, &["Too long", &detail])
     }
 
-    pub fn too_many(field: impl Into<String>, count: usize, most: usize) -> Cause {
-        let detail = format!("must have at most {most} {}", if most == 1 { "item" } else { "items" });
+    pub fn too_many(field: impl Into<String>, count: usize, max: usize) -> Cause {
+        let detail = format!("must have at most {max} {}", if max == 1 { "item" } else { "items" });
         Cause::new("FieldValueTooMany", field, &["Too many", &count.to_string(), &detail])
     }
 

@@ -137,7 +137,7 @@ impl Cache {
         let Source { backend, prefix, .. } = &self.source;
         let before = *self.shared().seen.borrow();
         if before < revision {
-            self.can_tell()?;
+            self.check_current()?;
         }
         match self.at_least(revision).await {
             Err(error @ Error::Unavailable { .. }) => {
@@ -145,7 +145,7 @@ impl Cache {
                 // error.
                 backend.revision(prefix).await?;
                 self.shared().silent.store(*self.shared().seen.borrow() == before, Ordering::Relaxed);
-                Err(self.can_tell().err().unwrap_or(error))
+                Err(self.check_current().err().unwrap_or(error))
             }
             latest => latest,
         }
@@ -173,7 +173,7 @@ impl Cache {
         listed.await.unwrap_or_else(|_| Err(Error::Unavailable { reason: reason.to_owned() }))
     }
 
-    fn can_tell(&self) -> Result<(), Error> {
+    fn check_current(&self) -> Result<(), Error> {
         let reason = if !self.shared().trusted.load(Ordering::Relaxed) {
             "etcd before 3.5.13 can report watch progress too early: upgrade the store"
         } else if self.shared().silent.load(Ordering::Relaxed) {

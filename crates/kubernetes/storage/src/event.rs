@@ -33,7 +33,7 @@ pub struct Event {
     /// `None` if the object was created.
     pub previous: Option<Arc<Object>>,
     /// Watchers hold this lock while they encode a large event, so that only the first watcher does the work.
-    pub turn: tokio::sync::Mutex<()>,
+    pub lock: tokio::sync::Mutex<()>,
     /// The hashes of its objects' node names, computed on first use. `None` if they cannot be determined.
     pub(crate) nodes: OnceLock<Option<[u64; 2]>>,
     /// The hash of the object's name.
@@ -56,7 +56,7 @@ impl Event {
             key,
             object,
             previous,
-            turn: tokio::sync::Mutex::default(),
+            lock: tokio::sync::Mutex::default(),
             nodes: OnceLock::new(),
             encodings,
         }

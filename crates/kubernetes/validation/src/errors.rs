@@ -122,12 +122,12 @@ impl Errors {
         self.push(Cause::not_found(at.location(), &value));
     }
 
-    pub(crate) fn too_long(&mut self, at: impl Located, most: usize) {
-        self.push(Cause::too_long(at.location(), most));
+    pub(crate) fn too_long(&mut self, at: impl Located, max: usize) {
+        self.push(Cause::too_long(at.location(), max));
     }
 
-    pub(crate) fn too_many(&mut self, at: impl Located, count: usize, most: usize) {
-        self.push(Cause::too_many(at.location(), count, most));
+    pub(crate) fn too_many(&mut self, at: impl Located, count: usize, max: usize) {
+        self.push(Cause::too_many(at.location(), count, max));
     }
 
     pub(crate) fn internal(&mut self, at: impl Located, detail: impl AsRef<str>) {

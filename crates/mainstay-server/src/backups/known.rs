@@ -104,7 +104,7 @@ impl Known {
     }
 
     /// The data of the page, as JSON. Times are in milliseconds since 1970.
-    pub(crate) fn tell(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let answer = self.answer().map(|answer| answer.summary);
         let state = self.state();
         let trouble = |one: &Trouble| json!({ "what": one.what, "first": one.first.0, "last": one.last.0, "times": one.times });

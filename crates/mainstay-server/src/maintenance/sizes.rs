@@ -11,7 +11,7 @@ use types::MemberId;
 use super::rules::Size;
 
 /// Timeout for each request.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The connections to other members.
 pub(super) struct Others {
@@ -40,15 +40,15 @@ impl Others {
     pub(super) fn new(questions: peer::Questions, tls: client::Tls) -> Others {
         let client = client::Settings {
             tls,
-            dial_timeout: PATIENCE,
-            request_timeout: Some(PATIENCE),
+            dial_timeout: TIMEOUT,
+            request_timeout: Some(TIMEOUT),
             ..client::Settings::default()
         };
         Others { questions, client }
     }
 
     pub(super) async fn ask(&self, member: &Member) -> Answer {
-        let page = match self.questions.page(MemberId(member.id), Route::Facts.path(), PATIENCE).await {
+        let page = match self.questions.page(MemberId(member.id), Route::Facts.path(), TIMEOUT).await {
             Ok(page) => page,
             Err(error) => return Answer::Silent(error.to_string()),
         };

@@ -62,9 +62,9 @@ async fn show(plan: &Plan) -> Result<()> {
     say(format_args!("see them at {}", cluster.pages().join(" ")))?;
     say(format_args!("then try `mainstay status` or etcdctl; Ctrl-C stops everything"))?;
 
-    let (told, mut puts) = mpsc::channel(1024);
+    let (receiver, mut puts) = mpsc::channel(1024);
     let writer = Client::open(&Settings { request_timeout: Some(TRY_TIME), ..settings.clone() }).await?;
-    let load = (plan.load > 0).then(|| tokio::spawn(put_all_the_time(writer, plan.load, told)));
+    let load = (plan.load > 0).then(|| tokio::spawn(put_all_the_time(writer, plan.load, receiver)));
     let mut reports = interval(REPORT_EVERY);
     let mut kills = interval(plan.kill_every.unwrap_or(Duration::MAX / 4));
     reports.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -172,23 +172,23 @@ struct Put {
     again: bool,
 }
 
-async fn put_all_the_time(client: Client, rate: u64, told: mpsc::Sender<Put>) {
+async fn put_all_the_time(client: Client, rate: u64, receiver: mpsc::Sender<Put>) {
     let mut ticks = interval(Duration::from_secs_f64(1.0 / rate as f64));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let places = std::sync::Arc::new(tokio::sync::Semaphore::new(IN_FLIGHT));
+    let permits = std::sync::Arc::new(tokio::sync::Semaphore::new(IN_FLIGHT));
     for number in 0_u64.. {
         // Puts that were missed during a long pause, such as a laptop's sleep, are not made up for.
         if ticks.tick().await.elapsed() > REPORT_EVERY {
             ticks.reset();
         }
-        let Ok(place) = std::sync::Arc::clone(&places).acquire_owned().await else { return };
-        let (client, told) = (client.clone(), told.clone());
+        let Ok(permit) = std::sync::Arc::clone(&permits).acquire_owned().await else { return };
+        let (client, receiver) = (client.clone(), receiver.clone());
         tokio::spawn(async move {
             let key = format!("demo/{:04}", number % 1000);
             let put = PutRequest { key: key.into(), value: number.to_string().into(), ..Default::default() };
             // The channel is closed when the demonstration ends.
-            let _ = told.send(put_until_done(&client, put).await).await;
-            drop(place);
+            let _ = receiver.send(put_until_done(&client, put).await).await;
+            drop(permit);
         });
     }
 }

@@ -11,7 +11,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 
 use crate::apiserver::{
-    Api, PATIENCE, assert_refused,
+    Api, TIMEOUT, assert_refused,
     rights::{CLUSTER, Caller, rule},
     until,
     webhook::self_signed,
@@ -84,7 +84,7 @@ impl Backend {
 
 /// Keeps the connection open after each response, as a real server does.
 fn serve(socket: TcpStream, config: Arc<ServerConfig>, heads: &Mutex<Vec<String>>) -> io::Result<()> {
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
     let port = socket.local_addr()?.port();
     let connection = ServerConnection::new(config).map_err(io::Error::other)?;
     let mut stream = BufReader::new(StreamOwned::new(connection, socket));

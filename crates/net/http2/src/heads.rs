@@ -180,7 +180,7 @@ struct Draft {
 impl Draft {
     fn take(&mut self, Field { name, value }: Field) {
         if name.starts_with(b":") {
-            let place = match &name[..] {
+            let slot = match &name[..] {
                 b":method" => &mut self.method,
                 b":scheme" => &mut self.scheme,
                 b":authority" => &mut self.authority,
@@ -189,7 +189,7 @@ impl Draft {
             };
             // Each pseudo-header may occur only once, and before all other fields.
             let is_late = !self.headers.is_empty() || self.timeout.is_some();
-            self.invalid |= place.replace(value).is_some() || is_late;
+            self.invalid |= slot.replace(value).is_some() || is_late;
             return;
         }
         let (Ok(name), Ok(value)) =
@@ -354,9 +354,9 @@ mod tests {
             for fields in blocks {
                 let mut block = b"\x83\x86\x84".to_vec();
                 for (kind, at, name, value) in fields {
-                    let place = at % entries.clamp(1, room);
+                    let slot = at % entries.clamp(1, room);
                     match kind {
-                        0 | 1 if entries > 0 => block.push(0xbe + place),
+                        0 | 1 if entries > 0 => block.push(0xbe + slot),
                         2 if entries > 0 => block.extend([0x7e, 1, value]),
                         _ => {
                             let name = ["token", "grpc-timeout", "a"][name];

@@ -150,14 +150,14 @@ impl Acceptor {
         self: &Arc<Self>,
         stream: S,
         remote: &str,
-        patience: Duration,
+        time_limit: Duration,
     ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
         let (config, reload_error) = self.current();
         let handshake = async {
             let stream = TlsAcceptor::from(config).accept(stream).await?;
             self.identify(stream, remote).await
         };
-        let result = timeout(patience, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
+        let result = timeout(time_limit, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
         (result, reload_error)
     }
 

@@ -55,7 +55,7 @@ pub enum Upgrade {
 pub struct Answer {
     /// Head and body.
     pub response: Response<Streamed>,
-    /// Whether reading the answer is subject to the timeout [`crate::Limits::reader_patience`], because the answer
+    /// Whether reading the answer is subject to the timeout [`crate::Limits::reader_timeout`], because the answer
     /// holds a shared resource.
     pub in_time: bool,
     /// Takes over the connection after the answer. Only used over HTTP/1.1.

@@ -27,16 +27,16 @@ const DUE_MAX: usize = 256;
 
 /// The calls of one connection. Each is polled when it starts, and again in the turn after each wake-up.
 ///
-/// Every call has a slot in `places`: a worker that serves one request after another, and its waker. Allocating these
+/// Every call has a slot in `slots`: a worker that serves one request after another, and its waker. Allocating these
 /// per call, or even moving a new future into the slot, would be a large part of the cost of a small call.
 pub(crate) struct Calls<R, F> {
-    places: Vec<Slot<F>>,
+    slots: Vec<Slot<F>>,
     /// Slots whose worker has no call.
     free: Vec<usize>,
     /// Slots without a worker.
     vacant: Vec<usize>,
     woken: Arc<Woken>,
-    seat: Rc<Seat<R>>,
+    hand_over: Rc<HandOver<R>>,
     /// The slots of the calls that the next turn polls.
     due: Vec<usize>,
     /// The next time to check for call deadlines, or to free unused slots.
@@ -55,13 +55,13 @@ struct Slot<F> {
 }
 
 /// The slot through which a connection hands requests to its workers. Only the worker that is being polled uses it.
-pub(crate) struct Seat<R> {
+pub(crate) struct HandOver<R> {
     request: Cell<Option<R>>,
     /// Whether that worker waits for its next request.
     is_free: Cell<bool>,
 }
 
-impl<R> Seat<R> {
+impl<R> HandOver<R> {
     /// The next request, and the verdict of `judge` on it. The worker is free until a request arrives. The
     /// worker should pass the request on without inspecting it, because a future reserves space for every
     /// value that it borrows.
@@ -83,11 +83,11 @@ impl<R> Seat<R> {
 impl<R, F: Future<Output = ()>> Calls<R, F> {
     pub(crate) fn new() -> Calls<R, F> {
         Calls {
-            places: Vec::new(),
+            slots: Vec::new(),
             free: Vec::new(),
             vacant: Vec::new(),
             woken: Arc::default(),
-            seat: Rc::new(Seat { request: Cell::new(None), is_free: Cell::new(false) }),
+            hand_over: Rc::new(HandOver { request: Cell::new(None), is_free: Cell::new(false) }),
             due: Vec::new(),
             alarm: None,
             timer: None,
@@ -97,59 +97,59 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
 
     /// Whether no call is in progress.
     pub(crate) fn is_empty(&self) -> bool {
-        self.free.len() + self.vacant.len() == self.places.len()
+        self.free.len() + self.vacant.len() == self.slots.len()
     }
 
     /// Serves a request until it must wait. If no worker is free, `hire` creates one. Workers never exit.
-    pub(crate) fn start(&mut self, request: R, clock: &Clock, hire: impl FnOnce(Rc<Seat<R>>) -> F) {
+    pub(crate) fn start(&mut self, request: R, clock: &Clock, hire: impl FnOnce(Rc<HandOver<R>>) -> F) {
         let unused = self.free.pop().or_else(|| self.vacant.pop());
-        let number = unused.unwrap_or_else(|| self.add_place());
-        let worker = &mut self.places[number].worker;
+        let number = unused.unwrap_or_else(|| self.add_slot());
+        let worker = &mut self.slots[number].worker;
         if worker.is_none() {
-            *worker = Some(Box::pin(hire(Rc::clone(&self.seat))));
+            *worker = Some(Box::pin(hire(Rc::clone(&self.hand_over))));
         }
-        self.seat.request.set(Some(request));
+        self.hand_over.request.set(Some(request));
         self.prefetch_worker(self.free.last());
         self.poll(number, clock);
     }
 
     /// Prefetches the data that a turn needs first into the CPU cache.
     pub(crate) fn prefetch(&self) {
-        os::prefetch::value(&*self.places);
+        os::prefetch::value(&*self.slots);
         os::prefetch::value(&*self.free);
         os::prefetch::value(&*self.woken);
-        os::prefetch::value(&*self.seat);
+        os::prefetch::value(&*self.hand_over);
     }
 
     /// Prefetches the next worker to run into the CPU cache.
     fn prefetch_worker(&self, number: Option<&usize>) {
-        if let Some(Slot { worker: Some(worker), .. }) = number.and_then(|number| self.places.get(*number)) {
+        if let Some(Slot { worker: Some(worker), .. }) = number.and_then(|number| self.slots.get(*number)) {
             os::prefetch::value::<F>(worker);
         }
     }
 
-    fn add_place(&mut self) -> usize {
-        let number = self.places.len();
+    fn add_slot(&mut self) -> usize {
+        let number = self.slots.len();
         let waker = Waker::from(Arc::new(SlotWaker { number, woken: Arc::clone(&self.woken) }));
-        self.places.push(Slot { worker: None, is_busy: false, waker, alarm: None });
+        self.slots.push(Slot { worker: None, is_busy: false, waker, alarm: None });
         number
     }
 
     /// Polls the worker in a slot.
     fn poll(&mut self, number: usize, clock: &Clock) {
-        let place = &mut self.places[number];
-        let Some(worker) = &mut place.worker else { return };
-        let _ = worker.as_mut().poll(&mut Context::from_waker(&place.waker));
-        place.is_busy = !self.seat.is_free.replace(false);
-        place.alarm = clock.take_alarm().filter(|_| place.is_busy);
-        if place.is_busy {
-            if let Some(time) = place.alarm {
+        let slot = &mut self.slots[number];
+        let Some(worker) = &mut slot.worker else { return };
+        let _ = worker.as_mut().poll(&mut Context::from_waker(&slot.waker));
+        slot.is_busy = !self.hand_over.is_free.replace(false);
+        slot.alarm = clock.take_alarm().filter(|_| slot.is_busy);
+        if slot.is_busy {
+            if let Some(time) = slot.alarm {
                 self.alarm = earlier(self.alarm, time);
             }
         } else if self.free.len() < IDLE_MAX {
             self.free.push(number);
         } else {
-            place.worker = None;
+            slot.worker = None;
             self.vacant.push(number);
         }
     }
@@ -163,14 +163,14 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
             self.prefetch_worker(due.get(position + 1));
             // A waker may be used after its call has ended, or even after its slot was freed. The slot is
             // then empty, or its new call gets a spurious poll.
-            if self.places.get(number).is_some_and(|place| place.is_busy) {
+            if self.slots.get(number).is_some_and(|slot| slot.is_busy) {
                 self.poll(number, clock);
             }
         }
         due.clear();
         due.shrink_to(DUE_MAX);
         self.due = due;
-        if self.is_empty() && !self.places.is_empty() {
+        if self.is_empty() && !self.slots.is_empty() {
             self.alarm = earlier(self.alarm, clock.now() + IDLE_TIME);
         }
         self.poll_alarm(cx, clock);
@@ -188,11 +188,11 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
                 return;
             }
             self.alarm = None;
-            for (number, place) in self.places.iter_mut().enumerate() {
-                match place.alarm {
+            for (number, slot) in self.slots.iter_mut().enumerate() {
+                match slot.alarm {
                     Some(later) if later > time => self.alarm = earlier(self.alarm, later),
                     Some(_) => {
-                        place.alarm = None;
+                        slot.alarm = None;
                         self.due.push(number);
                         cx.waker().wake_by_ref();
                     }
@@ -200,7 +200,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
                 }
             }
             if self.is_empty() {
-                (self.places, self.free, self.vacant, self.due) = Default::default();
+                (self.slots, self.free, self.vacant, self.due) = Default::default();
             }
         }
     }
@@ -230,8 +230,8 @@ struct Woken {
 
 #[derive(Default)]
 struct List {
-    places: Vec<usize>,
-    /// For each slot, whether it is in `places`.
+    slots: Vec<usize>,
+    /// For each slot, whether it is in `slots`.
     is_woken: Vec<bool>,
     /// Whether the next slot that is added must wake the connection.
     wakes: bool,
@@ -244,15 +244,15 @@ impl Woken {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, place: usize) {
+    fn add(&self, slot: usize) {
         let list = &mut *self.lock();
-        if list.is_woken.len() <= place {
-            list.is_woken.resize(place + 1, false);
+        if list.is_woken.len() <= slot {
+            list.is_woken.resize(slot + 1, false);
         }
-        if std::mem::replace(&mut list.is_woken[place], true) {
+        if std::mem::replace(&mut list.is_woken[slot], true) {
             return;
         }
-        list.places.push(place);
+        list.slots.push(slot);
         if std::mem::take(&mut list.wakes)
             && let Some(waker) = &list.waker
         {
@@ -263,10 +263,10 @@ impl Woken {
     /// Moves all woken slots to `into`. Adding the next slot wakes `waker`.
     fn collect(&self, into: &mut Vec<usize>, waker: &Waker) {
         let list = &mut *self.lock();
-        for place in &list.places {
-            list.is_woken[*place] = false;
+        for slot in &list.slots {
+            list.is_woken[*slot] = false;
         }
-        into.append(&mut list.places);
+        into.append(&mut list.slots);
         match &mut list.waker {
             Some(known) => known.clone_from(waker),
             none => *none = Some(waker.clone()),
@@ -293,11 +293,11 @@ mod tests {
     fn only_woken_calls_are_polled() {
         let (wakers, polls, goal) = (Cell::new(None), Cell::new(0), Cell::new(3));
         // Here, a request is a flag: whether the call keeps its waker.
-        let hire = |seat: Rc<Seat<bool>>| {
+        let hire = |hand_over: Rc<HandOver<bool>>| {
             let (wakers, polls, goal) = (&wakers, &polls, &goal);
             async move {
                 loop {
-                    let (keeps_waker, _) = seat.next(|_| true).await;
+                    let (keeps_waker, _) = hand_over.next(|_| true).await;
                     poll_fn(|cx| {
                         polls.set(polls.get() + 1);
                         if keeps_waker {
@@ -327,18 +327,18 @@ mod tests {
         waker_of_call.wake_by_ref();
         goal.set(5);
         calls.start(false, &clock, hire);
-        assert_eq!((turn(&mut calls), calls.places.len()), ((5, 2), 2));
+        assert_eq!((turn(&mut calls), calls.slots.len()), ((5, 2), 2));
         assert!(!calls.is_empty());
     }
 
     #[tokio::test]
     async fn calls_are_polled_at_their_deadlines() {
         let (clock, mut calls, begin) = (Clock::default(), Calls::new(), Instant::now());
-        let hire = |seat: Rc<Seat<Instant>>| {
+        let hire = |hand_over: Rc<HandOver<Instant>>| {
             let clock = &clock;
             async move {
                 loop {
-                    let (time, _) = seat.next(|_| true).await;
+                    let (time, _) = hand_over.next(|_| true).await;
                     poll_fn(|_| match clock.has_passed(time) {
                         Some(true) => Poll::Ready(()),
                         _ => Poll::Pending,
@@ -364,9 +364,9 @@ mod tests {
     async fn connections_keep_few_workers() {
         // Here, a request is just a flag that says whether the call is long-lived. Short calls yield once, so
         // that all of them are open together.
-        let hire = |seat: Rc<Seat<bool>>| async move {
+        let hire = |hand_over: Rc<HandOver<bool>>| async move {
             loop {
-                if seat.next(|_| true).await.0 {
+                if hand_over.next(|_| true).await.0 {
                     std::future::pending::<()>().await;
                 }
                 let mut has_waited = false;
@@ -388,7 +388,7 @@ mod tests {
                 calls.start(false, &clock, hire);
             }
             calls.turn(&mut Context::from_waker(Waker::noop()), &clock);
-            let workers = calls.places.iter().filter(|place| place.worker.is_some()).count();
+            let workers = calls.slots.iter().filter(|slot| slot.worker.is_some()).count();
             assert_eq!((calls.is_empty(), workers), (!lasts, IDLE_MAX + usize::from(lasts)));
             calls
         };
@@ -397,7 +397,7 @@ mod tests {
         calls.alarm = Some(Instant::now());
         poll_fn(|cx| {
             calls.turn(cx, &clock);
-            if calls.places.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+            if calls.slots.is_empty() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
         calls.start(false, &clock, hire);

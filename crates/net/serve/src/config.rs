@@ -160,11 +160,11 @@ pub struct Limits {
     pub bytes_in_flight_max: usize,
     /// Some answers hold a shared resource. If the client reads nothing of such an answer for this long, the answer is
     /// aborted.
-    pub reader_patience: Duration,
+    pub reader_timeout: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
     /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the
     /// wait for the first byte.
-    pub sender_patience: Duration,
+    pub sender_timeout: Duration,
     /// Write timeout for connections from other members ([`Traffic::Peer`]).
     pub peer_write_timeout: Duration,
 }
@@ -180,8 +180,8 @@ impl Default for Limits {
             buffer_bytes_max: None,
             message_bytes_max: 2 << 20,
             bytes_in_flight_max: 512 << 20,
-            reader_patience: Duration::from_secs(60),
-            sender_patience: Duration::from_secs(60),
+            reader_timeout: Duration::from_secs(60),
+            sender_timeout: Duration::from_secs(60),
             peer_write_timeout: Duration::from_secs(5),
         }
     }

@@ -12,7 +12,7 @@ use tokio::{
 use crate::{
     acceptor::{Acceptor, HANDSHAKE_TIMEOUT, Identity},
     app::App,
-    calls::Seat,
+    calls::HandOver,
     close,
     config::{Notice, Traffic},
     driver::Driver,
@@ -122,11 +122,11 @@ async fn handshake(
     let begun = Instant::now();
     // Errors are ignored here: the handshake below reports a client that is silent or gone.
     let _ = timeout(HANDSHAKE_TIMEOUT, socket.begins_tls()).await;
-    let patience = HANDSHAKE_TIMEOUT.saturating_sub(begun.elapsed());
-    thread.handshake_turn().await;
+    let time_limit = HANDSHAKE_TIMEOUT.saturating_sub(begun.elapsed());
+    thread.handshake_permit().await;
     macro_rules! accept {
         ($stream:expr, $secured:ident) => {{
-            let (result, reload_error) = acceptor.accept($stream, remote, patience).await;
+            let (result, reload_error) = acceptor.accept($stream, remote, time_limit).await;
             if let Some(error) = reload_error {
                 (thread.common.notify)(Notice::TlsReloadFailed { error: error.to_string() });
             }
@@ -141,9 +141,9 @@ async fn handshake(
     }
 }
 
-/// Whether the client's first bytes are the HTTP/2 preface; `None` if too few bytes arrive within `patience`.
-async fn sniff(mut socket: Socket, patience: Duration) -> Option<(Rewound, bool)> {
-    let deadline = Instant::now() + patience;
+/// Whether the client's first bytes are the HTTP/2 preface; `None` if too few bytes arrive within `timeout`.
+async fn sniff(mut socket: Socket, timeout: Duration) -> Option<(Rewound, bool)> {
+    let deadline = Instant::now() + timeout;
     let mut seen = BytesMut::with_capacity(PREFACE.len());
     while seen.len() < PREFACE.len() && PREFACE.starts_with(&seen) {
         let read = tokio::time::timeout_at(deadline, socket.read_buf(&mut seen)).await.ok()?.ok()?;
@@ -169,22 +169,22 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
         // | less`.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let (open_pages, patience) = (Rc::new(()), limits.reader_patience);
+    let (open_pages, timeout) = (Rc::new(()), limits.reader_timeout);
     let takes_calls = !matches!(peer.traffic, Traffic::Metrics | Traffic::Http);
     let is_call = |request: &http2::Request<A::Note>| {
         takes_calls && (grpc_only || head::wants_grpc(&request.head.parts.headers))
     };
     let (thread_of, app_of, peer_of, open_pages) = (&thread, &app, &peer, &open_pages);
-    let hire = |seat: Rc<Seat<http2::Request<A::Note>>>| async move {
+    let hire = |hand_over: Rc<HandOver<http2::Request<A::Note>>>| async move {
         loop {
-            let (request, is_call) = seat.next(is_call).await;
+            let (request, is_call) = hand_over.next(is_call).await;
             let (thread, app, peer) = (Rc::clone(thread_of), Rc::clone(app_of), Rc::clone(peer_of));
             if is_call {
                 app.call(thread, peer, request).await;
             } else {
                 let memory = http2_page::Memory::new(&thread.share, open_pages);
                 // Boxed, because the future for a page would otherwise enlarge the future of every gRPC call.
-                Box::pin(http2_page::serve(app, peer, request, patience, memory)).await;
+                Box::pin(http2_page::serve(app, peer, request, timeout, memory)).await;
             }
         }
     };
@@ -224,11 +224,11 @@ mod tests {
             (PREFACE, Duration::from_secs(60), Some(true)),
             (b"GET /", Duration::from_secs(60), Some(false)),
         ];
-        for (sent, patience, expected) in cases {
+        for (sent, timeout, expected) in cases {
             let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             client.write_all(sent).await.unwrap();
             let socket = Socket::Tcp(listener.accept().await.unwrap().0);
-            assert_eq!(sniff(socket, patience).await.map(|(_, is_http2)| is_http2), expected);
+            assert_eq!(sniff(socket, timeout).await.map(|(_, is_http2)| is_http2), expected);
         }
     }
 }

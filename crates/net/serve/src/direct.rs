@@ -32,9 +32,9 @@ const LINE_END: &[u8] = b"\r\n";
 /// The longest first line of a chunk: 16 hexadecimal digits and the line end.
 const SIZE_LINE_BYTES: usize = 18;
 
-/// Sends `body` in chunks until it ends, the client disconnects, or nothing can be written for `patience`. The
+/// Sends `body` in chunks until it ends, the client disconnects, or nothing can be written for `timeout`. The
 /// head of the response is already sent. Returns the socket if the body is complete.
-pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -> Option<Socket> {
+pub(crate) async fn send(socket: Socket, body: DirectBody, timeout: Duration) -> Option<Socket> {
     let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
     let writer =
         Writer { socket, body, unsent: chunk(None), has_ended: false, has_failed: false, written: 0 };
@@ -54,7 +54,7 @@ pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -
             Poll::Ready(result) => Poll::Ready(result.is_ok()),
             Poll::Pending => {
                 timer.take_if(|(written, _)| *written != writer.written);
-                let (_, timer) = timer.get_or_insert_with(|| (writer.written, Box::pin(sleep(patience))));
+                let (_, timer) = timer.get_or_insert_with(|| (writer.written, Box::pin(sleep(timeout))));
                 timer.as_mut().poll(cx).map(|()| false)
             }
         }
@@ -240,7 +240,7 @@ mod tests {
     }
 
     /// The task returns whether the body was complete.
-    async fn start(patience: Duration) -> (Pieces, TcpStream, JoinHandle<bool>) {
+    async fn start(timeout: Duration) -> (Pieces, TcpStream, JoinHandle<bool>) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         client.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -248,7 +248,7 @@ mod tests {
         socket.writable().await.unwrap();
         let pieces = Pieces::default();
         let body = Box::pin(pieces.clone());
-        let task = tokio::spawn(async move { send(Socket::Tcp(socket), body, patience).await.is_some() });
+        let task = tokio::spawn(async move { send(Socket::Tcp(socket), body, timeout).await.is_some() });
         tokio::task::yield_now().await;
         (pieces, client, task)
     }

@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use crate::{
     buffers::Buffered,
-    calls::{Calls, Seat},
+    calls::{Calls, HandOver},
     frame_police::FramePolice,
-    header_patience::HeaderPatience,
+    header_timeout::HeaderTimeout,
     heartbeat::{Beat, Heartbeat},
     link::{Ended, Link},
     pause::Pause,
@@ -59,7 +59,7 @@ pub(crate) struct Driver<T, S, F> {
     frame_police: FramePolice,
     heartbeat: Heartbeat,
     probe_timer: ProbeTimer,
-    header_patience: HeaderPatience,
+    header_timeout: HeaderTimeout,
     buffered: Option<Buffered>,
     phases: Phases,
     /// Set after a long read, to let other connections run.
@@ -68,10 +68,10 @@ pub(crate) struct Driver<T, S, F> {
 
 impl<T, S, F> Driver<T, S, F>
 where
-    S: Fn(Rc<Seat<http2::Request<T>>>) -> F,
+    S: Fn(Rc<HandOver<http2::Request<T>>>) -> F,
     F: Future<Output = ()>,
 {
-    /// `hire` creates a worker future, which serves the requests from a `Seat` one after the other. As in etcd, pings
+    /// `hire` creates a worker future, which serves the requests from a `HandOver` one after the other. As in etcd, pings
     /// are limited only on connections that carry nothing but gRPC (`counts_pings`).
     pub(crate) fn new(
         link: Link<T>,
@@ -91,7 +91,7 @@ where
             frame_police,
             heartbeat: Heartbeat::new(keepalive),
             probe_timer: ProbeTimer::default(),
-            header_patience: HeaderPatience::default(),
+            header_timeout: HeaderTimeout::default(),
             buffered: thread.buffered(),
             phases: Phases::new(thread.phase.clone()),
             thread,
@@ -210,7 +210,7 @@ where
                 Poll::Pending => break,
             }
         }
-        if self.header_patience.poll(cx, self.link.frames.unfinished_head()).is_ready() {
+        if self.header_timeout.poll(cx, self.link.frames.unfinished_head()).is_ready() {
             return Poll::Ready(Verdict::Closed);
         }
         while let Poll::Ready(beat) = self.heartbeat.poll(cx, self.link.last_read, self.thread.now()) {

@@ -22,9 +22,9 @@ const BYTES_PER_FRAME: u64 = 32;
 const CREDIT_TRUSTED: u32 = CREDIT_MAX - 128;
 /// How much is read from a trusted connection before other connections get their turn. The last read may exceed the
 /// frame limit.
-const TURN: Turn = Turn { frames: 512, bytes: usize::MAX };
+const BUDGET: ReadBudget = ReadBudget { frames: 512, bytes: usize::MAX };
 /// The same for connections with less credit.
-const TURN_SUSPECT: Turn = Turn { frames: 32, bytes: 1 << 10 };
+const BUDGET_SUSPECT: ReadBudget = ReadBudget { frames: 32, bytes: 1 << 10 };
 
 /// Credit is counted in this many parts per frame, so that each microsecond restores a whole number of parts.
 const PARTS: u64 = 1_000_000;
@@ -42,7 +42,7 @@ pub(crate) struct FramePolice {
 
 /// How much is read from a connection before other connections get their turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct ReadBudget {
     pub(crate) frames: u32,
     /// Maximum number of bytes in one read.
     pub(crate) bytes: usize,
@@ -83,9 +83,9 @@ impl FramePolice {
     }
 
     /// How much may be read in one turn.
-    pub(crate) fn turn(&self) -> Turn {
+    pub(crate) fn turn(&self) -> ReadBudget {
         let trusted = self.credit >= u64::from(CREDIT_TRUSTED) * PARTS;
-        if trusted { TURN } else { TURN_SUSPECT }
+        if trusted { BUDGET } else { BUDGET_SUSPECT }
     }
 }
 
@@ -143,11 +143,11 @@ mod tests {
     fn suspicious_connections_are_read_in_small_portions() {
         let start = Instant::now();
         let mut police = FramePolice::new(CREDIT_SUSPECT, start);
-        assert_eq!(police.turn(), TURN_SUSPECT);
+        assert_eq!(police.turn(), BUDGET_SUSPECT);
         assert!(!police.judge(Totals { idle: 1, sent: 0 }, || start + Duration::from_secs(5)));
-        assert_eq!(police.turn(), TURN);
+        assert_eq!(police.turn(), BUDGET);
         assert!(!police.judge(Totals { idle: 2_000, sent: 0 }, || start + Duration::from_secs(5)));
-        assert_eq!(police.turn(), TURN_SUSPECT);
+        assert_eq!(police.turn(), BUDGET_SUSPECT);
     }
 
     #[test]

@@ -48,17 +48,17 @@ const READ_BYTES_MAX: usize = 16 << 10;
 /// Serves requests until the client or the server ends the connection.
 pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, stream: Rewound) {
     let served = Rc::new(RequestCounts::default());
-    let write_patience = (peer.traffic == Traffic::Peer).then_some(thread.limits().peer_write_timeout);
-    let mut stream = TimedStream::new(stream, HEADER_TIMEOUT, write_patience, Rc::clone(&served));
+    let write_timeout = (peer.traffic == Traffic::Peer).then_some(thread.limits().peer_write_timeout);
+    let mut stream = TimedStream::new(stream, HEADER_TIMEOUT, write_timeout, Rc::clone(&served));
     let buffer_bytes = BUFFER_BYTES_MIN.max(thread.limits().header_bytes_max as usize);
     stream.has_short_reads = buffer_bytes > BUFFER_BYTES_MIN;
     let upgrade = Rc::new(Cell::new(None));
-    let patience = thread.limits().reader_patience;
+    let time_limit = thread.limits().reader_timeout;
     let service = service_fn(|request: Request<Incoming>| {
         let serving = served.begin();
         let (app, peer, upgrade) = (Rc::clone(&app), Rc::clone(&peer), Rc::clone(&upgrade));
         Box::pin(async move {
-            Ok::<_, Infallible>(respond(app, peer, request, serving, &upgrade, patience).await)
+            Ok::<_, Infallible>(respond(app, peer, request, serving, &upgrade, time_limit).await)
         })
     });
     let mut buffered = thread.buffered();
@@ -104,8 +104,8 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     match upgrade.take() {
         Some(Upgrade::Protocol(upgrade)) => upgrade(stream, parts.read_buf).await,
         Some(Upgrade::Direct(body)) => {
-            let patience = write_patience.unwrap_or(patience);
-            if let Some(mut socket) = direct::send(stream.into_socket(), body, patience).await {
+            let time_limit = write_timeout.unwrap_or(time_limit);
+            if let Some(mut socket) = direct::send(stream.into_socket(), body, time_limit).await {
                 drop(timeout(CLOSE_TIMEOUT, socket.shutdown()).await);
             }
         }
@@ -120,7 +120,7 @@ async fn respond<A: App>(
     request: Request<Incoming>,
     serving: ActiveRequest,
     upgrade: &Cell<Option<Upgrade>>,
-    reader_patience: Duration,
+    reader_timeout: Duration,
 ) -> Response<Streamed> {
     let answer = app.answer(peer, request.map(RequestBody::http1)).await;
     if matches!(answer.upgrade, Some(Upgrade::Direct(_))) {
@@ -131,7 +131,7 @@ async fn respond<A: App>(
     if is_whole && !answer.in_time {
         return answer.response;
     }
-    let hurry = answer.in_time.then(|| serving.hurry(reader_patience));
+    let hurry = answer.in_time.then(|| serving.hurry(reader_timeout));
     answer.response.map(|body| Box::pin(AnswerBody { body, _serving: serving, _hurry: hurry }) as Streamed)
 }
 
@@ -167,7 +167,7 @@ struct RequestCounts {
     count: Cell<u64>,
     under_way: Cell<u64>,
     /// The write timeout, while there is one ([`crate::Answer::in_time`]).
-    patience: Cell<Option<Duration>>,
+    timeout: Cell<Option<Duration>>,
     direct_head: Cell<DirectHead>,
     /// The most bytes that were read for the head of one request. The read buffer keeps that size.
     longest_head: Cell<usize>,
@@ -202,8 +202,8 @@ impl Drop for ActiveRequest {
 
 impl ActiveRequest {
     /// Sets the write timeout until the result is dropped.
-    fn hurry(&self, patience: Duration) -> WriteDeadline {
-        self.0.patience.set(Some(patience));
+    fn hurry(&self, timeout: Duration) -> WriteDeadline {
+        self.0.timeout.set(Some(timeout));
         WriteDeadline(Rc::clone(&self.0))
     }
 }
@@ -214,15 +214,15 @@ struct WriteDeadline(Rc<RequestCounts>);
 
 impl Drop for WriteDeadline {
     fn drop(&mut self) {
-        self.0.patience.set(None);
+        self.0.timeout.set(None);
     }
 }
 
 /// A stream with timeouts for incomplete request headers and for writes.
 struct TimedStream {
     stream: Rewound,
-    patience: Duration,
-    write_patience: Option<Duration>,
+    timeout: Duration,
+    write_timeout: Option<Duration>,
     /// Runs from the first byte of a request until its headers are complete.
     timer: Option<Pin<Box<Sleep>>>,
     /// Runs while nothing can be written.
@@ -239,14 +239,14 @@ struct TimedStream {
 impl TimedStream {
     fn new(
         stream: Rewound,
-        patience: Duration,
-        write_patience: Option<Duration>,
+        timeout: Duration,
+        write_timeout: Option<Duration>,
         served: Rc<RequestCounts>,
     ) -> TimedStream {
         TimedStream {
             stream,
-            patience,
-            write_patience,
+            timeout,
+            write_timeout,
             timer: None,
             write_timer: None,
             served,
@@ -273,9 +273,9 @@ impl TimedStream {
     fn timed<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.write_timer = None;
-        } else if let Some(patience) = self.write_patience.or(self.served.patience.get()) {
+        } else if let Some(timeout) = self.write_timeout.or(self.served.timeout.get()) {
             let timer =
-                self.write_timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + patience)));
+                self.write_timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + timeout)));
             return timer.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()));
         }
         written
@@ -300,8 +300,8 @@ impl AsyncRead for TimedStream {
             if !is_body {
                 self.head_bytes += *result.as_ref().unwrap_or(&0);
                 self.served.longest_head.set(self.served.longest_head.get().max(self.head_bytes));
-                let patience = self.patience;
-                self.timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + patience)));
+                let timeout = self.timeout;
+                self.timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + timeout)));
             }
             return Poll::Ready(result.map(drop));
         }
@@ -357,13 +357,13 @@ mod tests {
         let socket = Socket::Tcp(listener.accept().await.unwrap().0);
         let served = Rc::new(RequestCounts::default());
         let stream = Rewound::new("first".into(), socket);
-        let patience = Duration::from_millis(5);
-        let mut prompt = TimedStream::new(stream, patience, None, Rc::clone(&served));
+        let timeout = Duration::from_millis(5);
+        let mut prompt = TimedStream::new(stream, timeout, None, Rc::clone(&served));
         let mut buf = [0; 10];
         assert_eq!(prompt.read(&mut buf).await.unwrap(), 5);
         assert_eq!(prompt.read(&mut buf).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         drop(served.begin());
-        tokio::time::timeout(patience * 10, prompt.read(&mut buf))
+        tokio::time::timeout(timeout * 10, prompt.read(&mut buf))
             .await
             .expect_err("a client may pause between requests");
         client.write_all(b"next").await.unwrap();
@@ -377,15 +377,15 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let socket = Socket::Tcp(listener.accept().await.unwrap().0);
         let served = Rc::new(RequestCounts::default());
-        let patience = Duration::from_millis(5);
+        let timeout = Duration::from_millis(5);
         let mut prompt =
-            TimedStream::new(Rewound::new("head".into(), socket), patience, None, Rc::clone(&served));
+            TimedStream::new(Rewound::new("head".into(), socket), timeout, None, Rc::clone(&served));
         let mut buf = [0; 10];
         assert_eq!(prompt.read(&mut buf).await.unwrap(), 4);
         let serving = served.begin();
         client.write_all(b"body").await.unwrap();
         assert_eq!(prompt.read(&mut buf).await.unwrap(), 4);
-        tokio::time::timeout(patience * 10, prompt.read(&mut buf))
+        tokio::time::timeout(timeout * 10, prompt.read(&mut buf))
             .await
             .expect_err("the body has no timeout here");
         drop(serving);
@@ -399,9 +399,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let socket = Socket::Tcp(listener.accept().await.unwrap().0);
-        let patience = Duration::from_millis(50);
+        let timeout = Duration::from_millis(50);
         let stream = Rewound::new("".into(), socket);
-        let mut prompt = TimedStream::new(stream, patience, Some(patience), Rc::default());
+        let mut prompt = TimedStream::new(stream, timeout, Some(timeout), Rc::default());
         let piece = vec![0; 1 << 20];
         // This is more than the kernel buffers at both ends.
         for _ in 0..100 {

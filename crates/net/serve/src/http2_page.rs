@@ -57,12 +57,12 @@ impl Memory {
     }
 }
 
-/// Answers a request. If the answer must be read in time, `patience` is the timeout for each piece.
+/// Answers a request. If the answer must be read in time, `timeout` is the timeout for each piece.
 pub(crate) async fn serve<A: App>(
     app: Rc<A>,
     peer: Rc<Peer>,
     request: http2::Request<A::Note>,
-    patience: Duration,
+    time_limit: Duration,
     mut memory: Memory,
 ) {
     let http2::Request { head, timeout, body, mut reply } = request;
@@ -93,7 +93,7 @@ pub(crate) async fn serve<A: App>(
     if !memory.resize(asked_bytes + answer_bytes as usize) {
         return refuse(&mut reply);
     }
-    let patience = answer.in_time.then_some(patience);
+    let time_limit = answer.in_time.then_some(time_limit);
     let (answer, mut body) = answer.response.into_parts();
     let empty = is_head || body.is_end_stream();
     let begun = reply.fields(empty, |encoder, out| {
@@ -104,7 +104,7 @@ pub(crate) async fn serve<A: App>(
     });
     // An error means that the client is gone.
     if begun.is_ok() && !empty {
-        send_body(&mut reply, &mut body, patience).await;
+        send_body(&mut reply, &mut body, time_limit).await;
     }
 }
 
@@ -117,7 +117,7 @@ fn refuse(reply: &mut http2::Reply) {
 }
 
 /// Sends a body as fast as the client accepts it, with an optional timeout for each piece.
-async fn send_body(reply: &mut http2::Reply, body: &mut Streamed, patience: Option<Duration>) {
+async fn send_body(reply: &mut http2::Reply, body: &mut Streamed, time_limit: Option<Duration>) {
     loop {
         let next = poll_fn(|cx| match body.as_mut().poll_frame(cx) {
             Poll::Pending => reply.poll_reset(cx).map(|()| None),
@@ -127,7 +127,8 @@ async fn send_body(reply: &mut http2::Reply, body: &mut Streamed, patience: Opti
             Some(Some(Ok(frame))) => {
                 let data = frame.into_data().unwrap_or_default();
                 let sending = send_http2(reply, data);
-                if !timeout(patience.unwrap_or(Duration::MAX), sending).await.is_ok_and(|sent| sent.is_ok()) {
+                if !timeout(time_limit.unwrap_or(Duration::MAX), sending).await.is_ok_and(|sent| sent.is_ok())
+                {
                     return reply.reset(http2::Code::CANCEL);
                 }
             }

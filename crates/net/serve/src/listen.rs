@@ -222,7 +222,7 @@ pub(crate) struct Purpose {
 /// Accepts connections and assigns each to the thread that has the fewest connections.
 pub(crate) struct Dispatcher {
     pub(crate) queues: Vec<ThreadQueue>,
-    pub(crate) places: Arc<Semaphore>,
+    pub(crate) permits: Arc<Semaphore>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) notify: Arc<dyn Fn(Notice) + Send + Sync>,
 }
@@ -264,7 +264,7 @@ impl Dispatcher {
                     failures.pause = RETRY_PAUSE;
                     // At most one connection per listener waits here for a permit; the others wait in the
                     // kernel.
-                    let Ok(permit) = Arc::clone(&self.places).acquire_owned().await else {
+                    let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else {
                         return;
                     };
                     self.assign(Accepted { socket, remote, listener, permit });

@@ -8,7 +8,7 @@ use prost::Message;
 
 use crate::{
     budget::{Hold, Share},
-    patience::Patience,
+    stall_timeout::StallTimeout,
     status::{Code, Status},
 };
 
@@ -61,20 +61,20 @@ pub struct Framed {
     /// Memory reserved for the last message, or for the received part of the next one.
     hold: Option<Hold>,
     /// Timeout for the rest of `partial`.
-    patience: Patience,
+    timeout: StallTimeout,
     /// Whether the timeout also applies before the first message begins.
     is_due: bool,
 }
 
 impl Framed {
-    /// `patience` is the timeout from the first to the last byte of each message.
+    /// `timeout` is the timeout from the first to the last byte of each message.
     #[inline]
     pub fn new(
         body: http2::Body,
         encoding: Encoding,
         len_max: usize,
         share: Rc<Share>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Framed {
         Framed {
             body,
@@ -86,7 +86,7 @@ impl Framed {
             unreleased: 0,
             share,
             hold: None,
-            patience: Patience::new(patience),
+            timeout: StallTimeout::new(timeout),
             is_due: false,
         }
     }
@@ -114,9 +114,9 @@ impl Framed {
     fn accept(&mut self, chunk: Bytes) {
         if std::mem::take(&mut self.is_due) {
             // The first message has begun. Restart the timeout for the rest of it.
-            self.patience.renew();
+            self.timeout.renew();
         }
-        self.patience.came(chunk.len());
+        self.timeout.came(chunk.len());
         self.fresh_bytes = chunk.len();
         self.fresh = chunk;
     }
@@ -131,7 +131,7 @@ impl Framed {
             let more = if self.partial.is_empty() && !self.is_due {
                 self.body.data().await
             } else {
-                let more = self.patience.wait(pin!(self.body.data())).await;
+                let more = self.timeout.wait(pin!(self.body.data())).await;
                 more.ok_or_else(|| ReadError::Refused(Status::unfinished()))?
             };
             match more {
@@ -195,7 +195,7 @@ impl Framed {
                 let framed = whole.split_to(len).freeze();
                 self.fresh = Bytes::copy_from_slice(&whole);
                 self.fresh_bytes = whole.len();
-                self.patience.renew();
+                self.timeout.renew();
                 Ok(Some(framed))
             }
             _ => Ok(None),

@@ -16,7 +16,7 @@ use crate::status::Status;
 /// Holds the replies of a call, with gRPC framing, one part at a time.
 #[derive(Debug, Default)]
 pub struct ReplyBuffer {
-    place: RefCell<Slot>,
+    slot: RefCell<Slot>,
 }
 
 #[derive(Debug, Default)]
@@ -31,18 +31,18 @@ type Ending = Option<Status>;
 impl ReplyBuffer {
     /// Whether the buffer is empty, because the caller has taken the last part.
     pub fn is_free(&self) -> bool {
-        self.place.borrow().part.is_none()
+        self.slot.borrow().part.is_none()
     }
 
     /// Stores a part. The buffer must be free.
     pub fn put(&self, part: Bytes) {
-        let before = self.place.borrow_mut().part.replace(part);
+        let before = self.slot.borrow_mut().part.replace(part);
         debug_assert!(before.is_none(), "the previous part has not been taken yet");
     }
 
     /// Marks the end of the replies; `status` is `None` if the last reply is incomplete.
     pub fn end(&self, status: Option<Status>) {
-        self.place.borrow_mut().end = Some(status);
+        self.slot.borrow_mut().end = Some(status);
     }
 }
 
@@ -62,11 +62,11 @@ impl Running {
     /// The next part. After the last part, `Err` with the status.
     pub fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Ending>> {
         loop {
-            if let Some(part) = self.buffer.place.borrow_mut().part.take() {
+            if let Some(part) = self.buffer.slot.borrow_mut().part.take() {
                 return Poll::Ready(Ok(part));
             }
             let Some(call) = &mut self.call else {
-                let end = self.buffer.place.borrow().end.clone();
+                let end = self.buffer.slot.borrow().end.clone();
                 return Poll::Ready(Err(end.flatten()));
             };
             if call.as_mut().poll(cx).is_ready() {

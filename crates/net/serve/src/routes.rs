@@ -155,7 +155,7 @@ impl Routes {
             exchange.borrow_mut().finish(Err(Status::over_budget().into()));
             return;
         };
-        let framed = Framed::new(body, encoding, limits.message_bytes_max, share, limits.sender_patience);
+        let framed = Framed::new(body, encoding, limits.message_bytes_max, share, limits.sender_timeout);
         let call = Call {
             parts,
             peer,

@@ -77,7 +77,7 @@ pub fn start<A: App>(
     let loads = (0..config.threads).map(|_| Arc::default()).collect();
     let shared = Shared {
         budget: Budget::new(config.limits.bytes_in_flight_max),
-        places: Arc::new(Semaphore::new(config.limits.connections_max.min(Semaphore::MAX_PERMITS))),
+        permits: Arc::new(Semaphore::new(config.limits.connections_max.min(Semaphore::MAX_PERMITS))),
         purposes: purposes.into(),
         phase: phase_receiver,
         stack_bytes: config.stack_bytes,
@@ -99,7 +99,7 @@ struct Shared {
     common: Arc<Common>,
     purposes: Arc<[Purpose]>,
     budget: Arc<Budget>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     phase: watch::Receiver<Phase>,
     stack_bytes: usize,
 }
@@ -183,14 +183,14 @@ impl Server {
     }
 
     fn stop(&mut self, grace: Duration) {
-        for (phase, patience) in [(Phase::Draining, grace), (Phase::Closing, CLOSE_TIMEOUT)] {
+        for (phase, timeout) in [(Phase::Draining, grace), (Phase::Closing, CLOSE_TIMEOUT)] {
             // An error means that all threads have exited.
             let _ = self.phase.send(phase);
             let start = StdInstant::now();
             while let Err(std_mpsc::RecvTimeoutError::Timeout) =
-                self.ended.recv_timeout(patience.saturating_sub(start.elapsed()))
+                self.ended.recv_timeout(timeout.saturating_sub(start.elapsed()))
             {
-                if start.elapsed() >= patience {
+                if start.elapsed() >= timeout {
                     break;
                 }
             }
@@ -238,7 +238,7 @@ impl NetworkThread {
         helpers.spawn_local(Rc::clone(&app).run());
         let dispatcher = Rc::new(Dispatcher {
             queues,
-            places: Arc::clone(&shared.places),
+            permits: Arc::clone(&shared.permits),
             phase: shared.phase.clone(),
             notify: Arc::clone(&shared.common.notify),
         });

@@ -108,9 +108,9 @@ pub fn reserve(listen: &Listen) -> Result<Reserved, OpenError> {
             (Some(tls), true) => Some(Arc::clone(tls)),
             (None, true) => return Err(without_tls(listener)),
         };
-        let is_same_place =
+        let is_same_address =
             |other: &Listener| (&other.address, other.traffic) == (&listener.address, listener.traffic);
-        if let Some(socket) = opened.iter().position(|first| is_same_place(&listen.listeners[*first])) {
+        if let Some(socket) = opened.iter().position(|first| is_same_address(&listen.listeners[*first])) {
             let purpose = &mut sockets.purposes[socket];
             purpose.mixed |= purpose.tls.is_some() != listener.secure;
             purpose.tls = purpose.tls.take().or(tls);

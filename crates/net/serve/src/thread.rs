@@ -156,8 +156,8 @@ pub(crate) fn read_buffer() -> RefCell<Vec<u8>> {
 impl Thread {
     /// Waits until a handshake may begin. Thousands of clients can send their first message in the same
     /// moment. This never waits for a client, so a slow client cannot hold up others.
-    pub(crate) async fn handshake_turn(&self) {
-        let _turn = self.handshakes.acquire().await;
+    pub(crate) async fn handshake_permit(&self) {
+        let _permit = self.handshakes.acquire().await;
         Pause::take().await;
     }
 

@@ -97,8 +97,8 @@ mod tests {
         let file = encrypt(&[7; 70_000], &[key.recipient()]);
         let header = file.windows(4).position(|part| part == b"\n---").unwrap() + 60;
         // Every byte of the header, and some positions inside and between the pieces after it.
-        let places = (0..header).chain([header + 10, 65_536, 65_800, file.len() - 17, file.len() - 1]);
-        for at in places {
+        let indexes = (0..header).chain([header + 10, 65_536, 65_800, file.len() - 17, file.len() - 1]);
+        for at in indexes {
             assert!(decrypt(&file[..at], keys).is_err(), "cut at {at}");
             let mut changed = file.clone();
             changed[at] ^= 1;

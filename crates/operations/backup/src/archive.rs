@@ -175,7 +175,7 @@ impl Archive {
 
     /// Like [`Archive::delta`], but returns `None` if the delta has since been merged into a larger delta, which
     /// contains the same records.
-    pub(crate) fn told<T>(
+    pub(crate) fn read_records<T>(
         &self,
         name: DeltaName,
         work: impl FnOnce(&[Record<'_>]) -> Result<T>,
@@ -193,7 +193,7 @@ impl Archive {
     }
 
     /// Checksums of the last revisions of a lineage, up to `newest`.
-    pub(crate) fn last_told(&self, history: &History, newest: i64) -> Result<Vec<RevisionSum>> {
+    pub(crate) fn last_sums(&self, history: &History, newest: i64) -> Result<Vec<RevisionSum>> {
         let holds = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest);
         let Some(name) = holds else {
             let full = history.fulls.last().filter(|full| full.revision() == newest);

@@ -61,9 +61,9 @@ fn broken(error: MvccError) -> Error {
     Error::Damaged(format!("the keys of the database: {error}"))
 }
 
-/// Checksums of the last `most` revisions, in ascending order. Revisions that a compaction may have changed are left
+/// Checksums of the last `max` revisions, in ascending order. Revisions that a compaction may have changed are left
 /// out.
-pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, most: usize) -> Result<Vec<RevisionSum>> {
+pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, max: usize) -> Result<Vec<RevisionSum>> {
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(damaged(path))?;
     cursor.seek_last().map_err(damaged(path))?;
     // `found` and `rows` are both in descending order.
@@ -79,7 +79,7 @@ pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, most: usize) 
         let Some((revision, tombstone)) = Revision::decode(&key) else { break };
         if at != Some(revision.main) {
             found.extend(at.map(|at| told(at, &mut rows)));
-            at = Some(revision.main).filter(|main| *main > compacted && found.len() < most);
+            at = Some(revision.main).filter(|main| *main > compacted && found.len() < max);
             if at.is_none() {
                 break;
             }

@@ -54,7 +54,7 @@ pub(crate) fn take(
         .enable_all()
         .build()
         .map_err(file(Path::new("the event loop")))?;
-    let source = runtime.block_on(Source::patient(settings))?;
+    let source = runtime.block_on(Source::without_timeout(settings))?;
     let source = if without_quorum { source.without_quorum() } else { source };
     // A reply proves that this member is up to date. The following calls reuse the connection, because another member
     // may be partitioned and behind.
@@ -68,7 +68,7 @@ pub(crate) fn take(
         .block_on(source.snapshot(&draft.0, |bytes, left| report(Event::FullGrows { bytes, left })))?;
     let hash = async |revision| match source.hash(revision).await {
         // The connection was idle while the file was checked, and may be closed.
-        Err(_) => Source::patient(settings).await?.hash(revision).await,
+        Err(_) => Source::without_timeout(settings).await?.hash(revision).await,
         answer => answer,
     };
     let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;

@@ -76,18 +76,18 @@ const STAGING_DIR: &str = "backup.restore.tmp";
 /// Name of the database file in that directory.
 const DATABASE: &str = "db";
 
-/// Creates the data directory for a member of a new cluster. It only reads the backup. `tell` receives lines to print.
+/// Creates the data directory for a member of a new cluster. It only reads the backup. `report` receives lines to print.
 ///
 /// # Errors
 /// `Misused`, `Missing`, `Target` and `Damaged`.
-pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
+pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let misused = |failure: snapshots::Failure| Error::Misused(failure.text);
     let data_dir =
         std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
     let staging = StagingDir::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
-    let (mut chosen, built) = gather(restore, &database, tell)?;
+    let (mut chosen, built) = gather(restore, &database, report)?;
     let plan_id = chosen.finish(restore, built.users_time);
     let raised_by = match chosen.plan.raised_to {
         None => 0,
@@ -139,7 +139,7 @@ pub(crate) fn database(
 
 /// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
 /// object is damaged and other objects can restore the same state.
-fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
+fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let (mut tries, mut damaged) = (1, Vec::new());
     // The revision that was chosen before any damage was found, and the damage that was found last.
     let (mut wanted, mut last_damage) = (None, None::<String>);
@@ -156,7 +156,7 @@ fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Resul
                 Some(_) => {}
                 None => wanted = state,
             }
-            build(restore, &archive, chosen?, database, tell)
+            build(restore, &archive, chosen?, database, report)
         });
         match attempt {
             Err(Error::Target { .. } | Error::Gone { .. }) if tries < TRIES => tries += 1,
@@ -164,7 +164,7 @@ fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Resul
                 let text = format!("{name} in {url} is damaged: {reason}");
                 let known = Name::parse(&name).filter(|name| damaged.iter().all(|(other, _)| other != name));
                 damaged.push((known.ok_or_else(|| Error::Damaged(text.clone()))?, reason));
-                tell(&format!("Warning: {text}; trying without it"));
+                report(&format!("Warning: {text}; trying without it"));
                 last_damage = Some(text);
             }
             done => return done,
@@ -195,20 +195,23 @@ fn build(
     archive: &Archive,
     chosen: Chosen,
     database: &LocalFile,
-    tell: &dyn Fn(&str),
+    report: &dyn Fn(&str),
 ) -> Result<(Chosen, Built)> {
     let Choice { full, revision, .. } = &chosen.choice;
-    tell(&format!(
+    report(&format!(
         "restoring revision {revision}, from the full backup at {} and the changes after it",
         full.time()
     ));
     if restore.until == Until::Newest && restore.lineage.is_none() {
         for gap in Coverage::gaps_of(&archive.catalogue).iter().filter(|gap| gap.is_lost && gap.is_last) {
-            tell(&format!("Warning: the backup has later changes, which cannot be restored; {}", gap.text()));
+            report(&format!(
+                "Warning: the backup has later changes, which cannot be restored; {}",
+                gap.text()
+            ));
         }
         let catalogue = &archive.catalogue;
         if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
-            tell(&format!(
+            report(&format!(
                 "Warning: it is not certain which cluster this backup belongs to; restoring from lineage {}",
                 full.name.lineage
             ));
@@ -216,7 +219,7 @@ fn build(
     }
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
-    let mut built = build::build(archive, &chosen.choice, chosen.users, database, tell)?;
+    let mut built = build::build(archive, &chosen.choice, chosen.users, database, report)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());

@@ -37,8 +37,8 @@ pub use crate::{
 ///
 /// # Errors
 /// If the target cannot be read.
-pub fn last_told(archive: &Archive, history: &History) -> Result<Vec<RevisionSum>> {
-    history.newest().map_or(Ok(Vec::new()), |newest| archive.last_told(history, newest))
+pub fn last_sums(archive: &Archive, history: &History) -> Result<Vec<RevisionSum>> {
+    history.newest().map_or(Ok(Vec::new()), |newest| archive.last_sums(history, newest))
 }
 
 /// Reduces changes from before `until` to one state for every `every` milliseconds.

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Timeout for requests that make a member read all its keys.
-const HASH_PATIENCE: Duration = Duration::from_secs(600);
+const HASH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A client for the cluster.
 #[derive(Clone, Debug)]
@@ -62,8 +62,8 @@ impl Source {
 
     /// A client with a long timeout, for [`Source::hash`] and [`Source::snapshot`]: their duration grows with the number of
     /// keys. Keepalives detect members that have failed.
-    pub(crate) async fn patient(settings: &client::Settings) -> Result<Source> {
-        let settings = client::Settings { request_timeout: Some(HASH_PATIENCE), ..settings.clone() };
+    pub(crate) async fn without_timeout(settings: &client::Settings) -> Result<Source> {
+        let settings = client::Settings { request_timeout: Some(HASH_TIMEOUT), ..settings.clone() };
         Ok(Source::new(Client::open(&settings).await?))
     }
 
@@ -146,9 +146,13 @@ impl Source {
         Ok((UsersVersion { revision: status.auth_revision, is_enabled: status.enabled }, index))
     }
 
-    /// Writes a member's snapshot to a file. Calls `tell` with the bytes received and the bytes left. Returns the time
+    /// Writes a member's snapshot to a file. Calls `on_progress` with the bytes received and the bytes left. Returns the time
     /// at which the first chunk arrived.
-    pub(crate) async fn snapshot(&self, to: &LocalFile, mut tell: impl FnMut(u64, u64)) -> Result<Time> {
+    pub(crate) async fn snapshot(
+        &self,
+        to: &LocalFile,
+        mut on_progress: impl FnMut(u64, u64),
+    ) -> Result<Time> {
         let mut pieces: Replies<pb::SnapshotResponse> = self.client.snapshot().await?;
         let mut out = to.create().map_err(file(&to.path))?;
         let (mut begun, mut bytes) = (None, 0);
@@ -159,7 +163,7 @@ impl Source {
             // The last chunk is the digest of all previous chunks.
             hash.update(&std::mem::replace(&mut last, piece.blob.clone()));
             bytes += piece.blob.len() as u64;
-            tell(bytes, piece.remaining_bytes);
+            on_progress(bytes, piece.remaining_bytes);
         }
         // A connection that ends early can look like the end of the snapshot.
         if last[..] != *hash.finish().as_ref() {

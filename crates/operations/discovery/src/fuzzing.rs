@@ -15,6 +15,6 @@ pub fn registered(token: &str, size_row: &[u8], rows: &[KeyValue]) {
             break;
         }
     }
-    let _ = registry.has_place_for(&keys.member(types::MemberId(1)), size);
+    let _ = registry.has_room_for(&keys.member(types::MemberId(1)), size);
     let _ = registry.initial_cluster(size);
 }

@@ -85,7 +85,7 @@ impl Registry {
     }
 
     /// Whether `own` is among the first `size` members, or there is room for it.
-    pub(crate) fn has_place_for(&self, own: &str, size: usize) -> bool {
+    pub(crate) fn has_room_for(&self, own: &str, size: usize) -> bool {
         let before = self.members.iter().position(|member| member.key == own).unwrap_or(self.members.len());
         before < size
     }
@@ -141,9 +141,9 @@ mod tests {
         assert_eq!(registry.len(), 3);
         assert_eq!(registry.initial_cluster(2), "a=http://a:1,b=http://b:1");
         assert_eq!(registry.initial_cluster(9), "a=http://a:1,b=http://b:1,c=http://c:1");
-        assert!(registry.has_place_for("m/2", 2));
-        assert!(!registry.has_place_for("m/3", 2), "it came too late");
-        assert!(!registry.has_place_for("m/5", 3), "all places are taken");
-        assert!(registry.has_place_for("m/5", 4));
+        assert!(registry.has_room_for("m/2", 2));
+        assert!(!registry.has_room_for("m/3", 2), "it came too late");
+        assert!(!registry.has_room_for("m/5", 3), "all places are taken");
+        assert!(registry.has_room_for("m/5", 4));
     }
 }

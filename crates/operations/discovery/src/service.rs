@@ -105,7 +105,7 @@ impl Service<'_> {
         let mut pause = Pause::default();
         loop {
             match self.look_once().await? {
-                Ok(found) if found.registry.has_place_for(&self.keys.member(self.id), found.size) => {
+                Ok(found) if found.registry.has_room_for(&self.keys.member(self.id), found.size) => {
                     return Ok(found);
                 }
                 Ok(_) => return Err(DiscoveryError::Full),

@@ -26,12 +26,12 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
                     .into(),
         });
     }
-    if let (Some(used), Some(most)) = (page.value("process_open_fds"), page.value("process_max_fds"))
-        && used > most * 0.8
+    if let (Some(used), Some(max)) = (page.value("process_open_fds"), page.value("process_max_fds"))
+        && used > max * 0.8
     {
         found.push(Finding {
             weight: Weight::Warn,
-            what: format!("{used} of {most} file descriptors are in use"),
+            what: format!("{used} of {max} file descriptors are in use"),
             at: vec![place.to_owned()],
             why: "at the limit no connection is accepted",
             next: "raise the limit (`LimitNOFILE` in systemd)".into(),

@@ -17,7 +17,7 @@ use crate::{foreign, parse::INPUT_BYTES_MAX};
 /// Interval for polling whether the command has exited, after it has closed its output.
 const POLL: Duration = Duration::from_millis(5);
 /// How long to wait for the rest of the error messages of a command that has failed.
-const STDERR_PATIENCE: Duration = Duration::from_millis(200);
+const STDERR_TIMEOUT: Duration = Duration::from_millis(200);
 
 type Output = Zeroizing<Vec<u8>>;
 
@@ -52,7 +52,7 @@ pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
     if status.success() {
         return Ok(printed.unwrap_or_default());
     }
-    let stderr = stderr.recv_timeout(STDERR_PATIENCE).unwrap_or_default();
+    let stderr = stderr.recv_timeout(STDERR_TIMEOUT).unwrap_or_default();
     let stderr = String::from_utf8_lossy(&stderr);
     Err(match stderr.lines().rev().find(|line| !line.trim().is_empty()) {
         Some(last) => format!("has failed ({status}): {}", foreign::text(last)),

@@ -22,7 +22,7 @@ const LOCK_RETRY: Duration = Duration::from_millis(50);
 const CACHE_BYTES: usize = 64 << 20;
 
 /// How long to wait for a lock; `None` means no limit.
-pub type Patience = Option<Duration>;
+pub type LockTimeout = Option<Duration>;
 
 /// The purpose of opening a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,8 +81,8 @@ pub fn side_dir(db: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// With bbolt's message, if bbolt has one for this error.
-pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
-    open_raw(file, purpose, patience).map_err(|error| {
+pub fn open(file: &LocalFile, purpose: For, lock_timeout: LockTimeout) -> Result<Db, Failure> {
+    open_raw(file, purpose, lock_timeout).map_err(|error| {
         let text = text_of(&error);
         let is_none = matches!(&error, BoltError::Invalid { .. })
             || matches!(&error, BoltError::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof);
@@ -94,7 +94,7 @@ pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Fa
 ///
 /// # Errors
 /// The errors of `bolt`.
-pub fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, BoltError> {
+pub fn open_raw(file: &LocalFile, purpose: For, lock_timeout: LockTimeout) -> Result<Db, BoltError> {
     let begun = Instant::now();
     loop {
         let options = Options {
@@ -109,7 +109,7 @@ pub fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db
             ..Options::default()
         };
         match Db::open(Arc::clone(file.disk()), &file.path, options) {
-            Err(BoltError::Locked { .. }) if patience.is_none_or(|most| begun.elapsed() < most) => {
+            Err(BoltError::Locked { .. }) if lock_timeout.is_none_or(|max| begun.elapsed() < max) => {
                 thread::sleep(LOCK_RETRY);
             }
             opened => return opened,

@@ -45,8 +45,8 @@ impl Log {
         if self != Log::Stderr {
             return;
         }
-        let place = Location::caller();
-        let line = line(SystemTime::now(), level, &caller(place.file(), place.line()), message, fields);
+        let location = Location::caller();
+        let line = line(SystemTime::now(), level, &caller(location.file(), location.line()), message, fields);
         // Errors are ignored, because standard error may be closed.
         let _ = io::stderr().write_all(line.as_bytes());
     }

@@ -20,7 +20,7 @@ use crate::{
 const PREFIXES: [&str; 2] = ["MAINSTAY", "ETCDCTL"];
 
 /// Time after which a command without a time limit reports that no member is reachable.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The flags, the arguments and the output format.
 #[derive(Debug)]
@@ -146,7 +146,7 @@ impl Context {
             let what = bad.into_iter().next().unwrap_or_else(|| "--endpoints is empty".to_owned());
             return Err(Failed::misused(what).next("--endpoints HOST:PORT,..."));
         }
-        bad.iter().for_each(|error| output::tell(&format!("Warning: {error}\n")));
+        bad.iter().for_each(|error| output::eprint_text(&format!("Warning: {error}\n")));
         Ok(good)
     }
 
@@ -162,9 +162,9 @@ impl Context {
         let waiting = client.clone();
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(PATIENCE).await;
+                tokio::time::sleep(TIMEOUT).await;
                 if let Some(trouble) = waiting.trouble() {
-                    output::tell(&format!("waiting for a member: {trouble}\n"));
+                    output::eprint_text(&format!("waiting for a member: {trouble}\n"));
                     return;
                 }
             }

@@ -82,11 +82,11 @@ fn parse(words: &[String]) -> Result<Call<tree::Run>, ExitCode> {
     match tree::PROGRAM.parse(words) {
         Outcome::Run(call) => Ok(call),
         Outcome::Print { stdout, stderr } => {
-            output::tell(&stderr);
+            output::eprint_text(&stderr);
             Err(end(say(stdout)))
         }
         Outcome::Failed(failure) => {
-            output::tell(&failure.text());
+            output::eprint_text(&failure.text());
             Err(ExitCode::from(fail::MISUSED))
         }
     }
@@ -128,7 +128,7 @@ fn end(done: fail::Done) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
-            output::tell(&failed.text());
+            output::eprint_text(&failed.text());
             ExitCode::from(failed.code)
         }
     }

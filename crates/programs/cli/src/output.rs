@@ -136,7 +136,7 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 }
 
 /// Writes to standard error, and ignores errors.
-pub(crate) fn tell(text: &str) {
+pub(crate) fn eprint_text(text: &str) {
     let _ = io::stderr().write_all(&words::to_bytes(text));
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn confirm(yes: bool, plan: &str) -> Done {
     if !io::stdin().is_terminal() {
         return Err(Failed::misused(format!("not done: {plan}")).next("the same command with --yes"));
     }
-    tell(&format!("{plan}\nContinue? [y/N] "));
+    eprint_text(&format!("{plan}\nContinue? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     match (read, answer.trim()) {

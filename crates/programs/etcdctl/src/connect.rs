@@ -13,9 +13,9 @@ use telemetry::{
 
 use crate::{
     context::Context,
-    fail::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, ERROR, Failed, tell_reason},
+    fail::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, ERROR, Failed, print_reason},
     flag,
-    output::tell,
+    output::eprint_text,
     password,
     print::Printer,
     text,
@@ -25,7 +25,7 @@ const PREFIX: &str = "ETCDCTL";
 /// Minimum ping interval in Go's library, which raises shorter intervals to this value.
 const PING_MIN: Duration = Duration::from_secs(10);
 /// Time after which a command without a timeout reports why it is waiting.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// An interval for timers that should never fire.
 const NEVER: Duration = Duration::from_secs(u32::MAX as u64);
 
@@ -62,9 +62,9 @@ pub(crate) fn explain_waiting(client: &Client) {
     let client = client.clone();
     tokio::spawn(async move {
         loop {
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(TIMEOUT).await;
             if let Some(trouble) = client.trouble() {
-                tell_reason(Some(&format!("{trouble}; trying again")));
+                print_reason(Some(&format!("{trouble}; trying again")));
                 return;
             }
         }
@@ -82,7 +82,7 @@ fn usable(endpoints: &[String]) -> Result<Vec<String>, Failed> {
     }
     match bad.first() {
         Some(error) if good.is_empty() => return Err(Failed::new(BAD_CONNECTION, error)),
-        _ => bad.iter().for_each(|error| tell_reason(Some(&error.to_string()))),
+        _ => bad.iter().for_each(|error| print_reason(Some(&error.to_string()))),
     }
     Ok(good)
 }
@@ -148,7 +148,7 @@ impl Context {
         self.take_variables()?;
         if self.flags.get(flag::DEBUG) {
             for entry in self.flags.iter().filter(|entry| entry.inherited) {
-                tell(&format!("{}={}\n", variable_name(PREFIX, entry.flag.name), entry.value));
+                eprint_text(&format!("{}={}\n", variable_name(PREFIX, entry.flag.name), entry.value));
             }
         }
         let endpoints = usable(&self.endpoints().await?)?;
@@ -173,7 +173,7 @@ impl Context {
             token,
             dial_timeout: match text::wait(self.flags.get(flag::DIAL_TIMEOUT)) {
                 Duration::ZERO => NEVER,
-                patience => patience,
+                timeout => timeout,
             },
             request_timeout: None,
             wait: true,
@@ -229,7 +229,7 @@ impl Context {
                 found.retain(|endpoint| {
                     let secure = !endpoint.starts_with("http://");
                     if !secure {
-                        tell(&format!("ignoring discovered insecure endpoint \"{endpoint}\"\n"));
+                        eprint_text(&format!("ignoring discovered insecure endpoint \"{endpoint}\"\n"));
                     }
                     secure
                 });
@@ -285,7 +285,7 @@ impl Context {
             Ok(if is_login { Certificate::OfUser } else { Certificate::Chosen })
         });
         chosen.unwrap_or_else(|why| {
-            tell(&format!("Warning: MAINSTAY_CERTS_DIR: {why}\n"));
+            eprint_text(&format!("Warning: MAINSTAY_CERTS_DIR: {why}\n"));
             Certificate::Given
         })
     }

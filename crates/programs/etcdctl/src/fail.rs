@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use client::{Code, Error};
 
-use crate::output::tell;
+use crate::output::eprint_text;
 
 /// The request failed.
 pub(crate) const ERROR: u8 = 1;
@@ -76,9 +76,9 @@ pub(crate) fn reason(error: &Error) -> Option<&str> {
 }
 
 /// Prints the cause of an error, for commands that print the error message themselves. etcdctl logs such causes.
-pub(crate) fn tell_reason(reason: Option<&str>) {
+pub(crate) fn print_reason(reason: Option<&str>) {
     if let Some(reason) = reason {
-        tell(&format!("Warning: {reason}\n"));
+        eprint_text(&format!("Warning: {reason}\n"));
     }
 }
 

@@ -36,11 +36,11 @@ pub fn run(words: &[String], usual: Usual) -> ExitCode {
     let call = match tree::PROGRAM.parse(words.get(1..).unwrap_or_default()) {
         Outcome::Run(call) => call,
         Outcome::Print { stdout, stderr } => {
-            output::tell(&stderr);
+            output::eprint_text(&stderr);
             return end(say(stdout));
         }
         Outcome::Failed(failure) => {
-            output::tell(&failure.text());
+            output::eprint_text(&failure.text());
             return ExitCode::from(fail::ERROR);
         }
     };
@@ -59,7 +59,7 @@ pub fn run(words: &[String], usual: Usual) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            output::tell(&format!("Error: {error}\n"));
+            output::eprint_text(&format!("Error: {error}\n"));
             return ExitCode::from(fail::ERROR);
         }
     };
@@ -85,9 +85,9 @@ fn end(done: fail::Done) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
-            fail::tell_reason(failed.reason.as_deref());
+            fail::print_reason(failed.reason.as_deref());
             if let Some(text) = &failed.text {
-                output::tell(&format!("Error: {text}\n"));
+                output::eprint_text(&format!("Error: {text}\n"));
             }
             ExitCode::from(failed.code)
         }

@@ -23,6 +23,6 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 }
 
 /// Writes to standard error. Errors are ignored, since they cannot be reported.
-pub(crate) fn tell(text: &str) {
+pub(crate) fn eprint_text(text: &str) {
     let _ = io::stderr().write_all(&words::to_bytes(text));
 }

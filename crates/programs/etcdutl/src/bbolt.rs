@@ -13,7 +13,7 @@ use cmdline::{Action, Call, Command, Flag, Outcome, Positional, Program, typed};
 use golang::quote_bytes;
 use snapshots::{
     Failure,
-    dbfile::{self, For, Patience},
+    dbfile::{self, For, LockTimeout},
 };
 
 /// The function of a command.
@@ -167,8 +167,8 @@ fn check_source(path: &str) -> Result<&Path, Failure> {
 }
 
 /// Waits without a time limit while another process writes, as bbolt does.
-const PATIENCE: Patience = None;
+const TIMEOUT: LockTimeout = None;
 
 fn open(path: &str) -> Result<Snapshot, Failure> {
-    Ok(dbfile::open(&snapshots::LocalFile::clear(check_source(path)?), For::Reading, PATIENCE)?.snapshot())
+    Ok(dbfile::open(&snapshots::LocalFile::clear(check_source(path)?), For::Reading, TIMEOUT)?.snapshot())
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use cmdline::{Call, Flag, Flags, Outcome, Program, Shell, script, typed};
-use snapshots::{Failure, Key, dbfile::Patience, logs::Log, restore::Restore};
+use snapshots::{Failure, Key, dbfile::LockTimeout, logs::Log, restore::Restore};
 
 use self::commands::{PROGRAM, RESTORE_FLAGS};
 pub use self::{check::migrate_check, repair::repair};
@@ -120,7 +120,7 @@ fn complain(text: &str) {
 }
 
 /// Returns the value of `--timeout`. Zero or less means that there is no timeout.
-fn patience(flags: &Flags) -> Patience {
+fn lock_timeout(flags: &Flags) -> LockTimeout {
     match u64::try_from(flags.get(flag::TIMEOUT)) {
         Ok(0) | Err(_) => None,
         Ok(nanos) => Some(Duration::from_nanos(nanos)),
@@ -147,7 +147,7 @@ fn version(_: &Call<Run>) -> Result<String, Failure> {
 fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
     defrag::defrag(
         call.flags.get(flag::DATA_DIR),
-        patience(&call.flags),
+        lock_timeout(&call.flags),
         key(&call.flags)?.as_ref(),
         Log::Stderr,
     )?;
@@ -157,8 +157,12 @@ fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
 fn run_hash_kv(call: &Call<Run>) -> Result<String, Failure> {
     let format = format(&call.flags)?;
     let revision = call.flags.get(flag::REV);
-    let found =
-        hashkv::hash_kv(call.args[0].as_ref(), revision, patience(&call.flags), key(&call.flags)?.as_ref())?;
+    let found = hashkv::hash_kv(
+        call.args[0].as_ref(),
+        revision,
+        lock_timeout(&call.flags),
+        key(&call.flags)?.as_ref(),
+    )?;
     print::hash_kv(format, &found)
 }
 
@@ -167,7 +171,7 @@ fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {
         data_dir: call.flags.get(flag::DATA_DIR).to_owned(),
         target: parse_target(call.flags.get(flag::TARGET_VERSION))?,
         force: call.flags.get(flag::FORCE),
-        patience: patience(&call.flags),
+        lock_timeout: lock_timeout(&call.flags),
     };
     migrate.run(key(&call.flags)?.as_ref(), Log::Stderr)?;
     Ok(String::new())
@@ -176,7 +180,7 @@ fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {
 fn run_status(call: &Call<Run>) -> Result<String, Failure> {
     snapshot_status(
         call.flags.get(flag::WRITE_OUT),
-        patience(&call.flags),
+        lock_timeout(&call.flags),
         key(&call.flags)?.as_ref(),
         &call.args,
     )
@@ -184,7 +188,7 @@ fn run_status(call: &Call<Run>) -> Result<String, Failure> {
 
 fn snapshot_status(
     write_out: &str,
-    patience: Patience,
+    lock_timeout: LockTimeout,
     key: Key<'_>,
     args: &[String],
 ) -> Result<String, Failure> {
@@ -193,7 +197,7 @@ fn snapshot_status(
     };
     snapshots::dbfile::check_there(path.as_ref())?;
     let format = Format::from_name(write_out)?;
-    print::status(format, &status::status(path.as_ref(), patience, key)?)
+    print::status(format, &status::status(path.as_ref(), lock_timeout, key)?)
 }
 
 /// Runs `snapshot status` for another tool. Returns the text for standard output.

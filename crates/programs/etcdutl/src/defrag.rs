@@ -16,7 +16,7 @@ use golang::path_error;
 use rustix::fs::{Mode, OFlags};
 use snapshots::{
     Failure, Key, LocalFile,
-    dbfile::{self, For, Patience, text_of},
+    dbfile::{self, For, LockTimeout, text_of},
     logs::Log,
     progress::Progress,
 };
@@ -31,20 +31,25 @@ const COMMIT_BYTES: u64 = 16 << 20;
 ///
 /// # Errors
 /// With etcdutl's message. The file is then unchanged.
-pub(crate) fn defrag(data_dir: &str, patience: Patience, key: Key<'_>, log: Log) -> Result<(), Failure> {
+pub(crate) fn defrag(
+    data_dir: &str,
+    lock_timeout: LockTimeout,
+    key: Key<'_>,
+    log: Log,
+) -> Result<(), Failure> {
     let path = dbfile::db_path(data_dir);
     let done = dbfile::check_there(&path)
         .and_then(|()| crate::data_dir::for_writing(&crate::data_dir::member(data_dir.as_ref(), None), key))
-        .and_then(|disk| replace(disk, &path, patience, log));
+        .and_then(|disk| replace(disk, &path, lock_timeout, log));
     done.map_err(|error| Failure::new(format!("Failed to defragment etcd data[{data_dir}] ({error})")))
 }
 
-fn replace(disk: Arc<dyn Disk>, path: &Path, patience: Patience, log: Log) -> Result<(), Failure> {
+fn replace(disk: Arc<dyn Disk>, path: &Path, lock_timeout: LockTimeout, log: Log) -> Result<(), Failure> {
     let begun = Instant::now();
     let failed = |e: BoltError| Failure::new(text_of(&e));
-    let old = dbfile::open(&LocalFile::on(Arc::clone(&disk), path), For::Writing, patience)?;
+    let old = dbfile::open(&LocalFile::on(Arc::clone(&disk), path), For::Writing, lock_timeout)?;
     let (size, in_use) = (old.size(), old.size_in_use());
-    tell_begin(path, size, in_use, log);
+    log_begin(path, size, in_use, log);
     let dir = path.parent().unwrap_or(Path::new("."));
     let building = dir.join(BUILDING);
     let gone = |e: io::Error| Failure::new(path_error("remove", &building, &e));
@@ -86,7 +91,7 @@ fn replace(disk: Arc<dyn Disk>, path: &Path, patience: Patience, log: Log) -> Re
     Ok(())
 }
 
-fn tell_begin(path: &Path, size: u64, in_use: u64, log: Log) {
+fn log_begin(path: &Path, size: u64, in_use: u64, log: Log) {
     log.info(
         "defragmenting",
         &[

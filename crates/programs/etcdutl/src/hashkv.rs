@@ -5,7 +5,7 @@ use std::path::Path;
 use mvcc::{KvHash, MvccError, Store};
 use snapshots::{
     Failure, Key,
-    dbfile::{self, For, Patience},
+    dbfile::{self, For, LockTimeout},
     keys,
 };
 
@@ -17,11 +17,11 @@ use snapshots::{
 pub(crate) fn hash_kv(
     path: &Path,
     revision: i64,
-    patience: Patience,
+    lock_timeout: LockTimeout,
     key: Key<'_>,
 ) -> Result<KvHash, Failure> {
     dbfile::check_there(path)?;
-    let db = dbfile::open(&keys::file(path, key)?, For::Reading, patience)?;
+    let db = dbfile::open(&keys::file(path, key)?, For::Reading, lock_timeout)?;
     let failed = |error: MvccError| {
         Failure::new(match error {
             MvccError::Compacted { .. } => "mvcc: required revision has been compacted".to_owned(),

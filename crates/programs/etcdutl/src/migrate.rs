@@ -9,7 +9,7 @@ use golang::join;
 use proto::etcdserverpb::InternalRaftRequest;
 use snapshots::{
     Failure, Key, LocalFile,
-    dbfile::{self, For, Patience, text_of},
+    dbfile::{self, For, LockTimeout, text_of},
     logs::Log,
 };
 use types::{
@@ -30,7 +30,7 @@ pub(crate) struct Migrate {
     pub(crate) target: Version,
     /// Whether to migrate even if the log has entries that the target version cannot read.
     pub(crate) force: bool,
-    pub(crate) patience: Patience,
+    pub(crate) lock_timeout: LockTimeout,
 }
 
 /// Parses `--target-version`.
@@ -77,20 +77,20 @@ impl Migrate {
         dbfile::check_there(&path)?;
         let disk = crate::data_dir::for_writing(&crate::data_dir::member(self.data_dir.as_ref(), None), key)?;
         let database = LocalFile::on(disk, &path);
-        let mut db = dbfile::open(&database, For::Writing, self.patience)?;
+        let mut db = dbfile::open(&database, For::Writing, self.lock_timeout)?;
         let current = self.current(&db, log)?;
         if current == self.target {
             log.info("storage version up-to-date", &[("storage-version", current.cluster_text().into())]);
             return Ok(());
         }
-        let tell = |error: &Failure| {
+        let report = |error: &Failure| {
             log.error("Failed to finalize config", &[("error", error.text.as_str().into())]);
         };
-        let entries = entries(&**database.disk(), &self.data_dir).inspect_err(tell)?;
+        let entries = entries(&**database.disk(), &self.data_dir).inspect_err(report)?;
         // A newer version can read all entries, including those of etcd 3.5 that are no longer valid
         // requests.
         let needs = match self.target < current {
-            true => lowest_reader(&entries).inspect_err(tell)?,
+            true => lowest_reader(&entries).inspect_err(report)?,
             false => None,
         };
         if current.major != self.target.major {

@@ -8,7 +8,7 @@ use cluster::Version;
 use golang::quote_bytes;
 use snapshots::{
     Failure, Key,
-    dbfile::{self, For, Patience, text_of},
+    dbfile::{self, For, LockTimeout, text_of},
     digest::SnapshotFile,
     intact::check_pages,
     keys,
@@ -34,11 +34,11 @@ pub(crate) struct Status {
 /// Reads a file. If it ends with a digest, the digest must be correct, although etcdutl does not check it.
 ///
 /// # Errors
-/// When the file is damaged, or in use for longer than `patience`.
-pub(crate) fn status(path: &Path, patience: Patience, key: Key<'_>) -> Result<Status, Failure> {
+/// When the file is damaged, or in use for longer than `lock_timeout`.
+pub(crate) fn status(path: &Path, lock_timeout: LockTimeout, key: Key<'_>) -> Result<Status, Failure> {
     dbfile::check_there(path)?;
     let database = keys::file(path, key)?;
-    let db = dbfile::open(&database, For::Reading, patience)?;
+    let db = dbfile::open(&database, For::Reading, lock_timeout)?;
     let snapshot = db.snapshot();
     check_pages(&snapshot)?;
     let file = SnapshotFile::open(&database)?;

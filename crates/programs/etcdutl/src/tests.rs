@@ -250,7 +250,7 @@ fn storage_versions_migrate_down_and_up() {
     let migrate = |minor, force| {
         let target = Version::new(3, minor, 0);
         let data_dir = bench.text("r");
-        crate::migrate::Migrate { data_dir, target, force, patience: None }.run(None, Log::Silent)
+        crate::migrate::Migrate { data_dir, target, force, lock_timeout: None }.run(None, Log::Silent)
     };
     for (minor, version) in [(6, "3.6.0"), (5, ""), (7, "3.7.0"), (7, "3.7.0")] {
         migrate(minor, false).unwrap();

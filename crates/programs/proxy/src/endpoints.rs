@@ -14,7 +14,7 @@ use tokio_rustls::TlsConnector;
 use crate::{failure::Failure, flag};
 
 /// Timeout for checking whether a discovered endpoint answers.
-const CHECK_PATIENCE: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An endpoint to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl Target {
         let authority = match endpoint.split_once("//") {
             Some((scheme, rest)) if scheme.is_empty() || scheme.ends_with(':') => {
                 let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-                authority.rsplit_once('@').map_or(authority, |(_, place)| place)
+                authority.rsplit_once('@').map_or(authority, |(_, address)| address)
             }
             _ => endpoint,
         };
@@ -116,7 +116,7 @@ async fn validate(
             problems.push(format!("\"{endpoint}\" is insecure"));
             continue;
         }
-        match timeout(CHECK_PATIENCE, check(&endpoint, domain, tls.as_ref())).await {
+        match timeout(CHECK_TIMEOUT, check(&endpoint, domain, tls.as_ref())).await {
             Ok(Ok(())) => valid.push(endpoint),
             Ok(Err(error)) => problems.push(format!("\"{endpoint}\" failed to dial ({error})")),
             Err(_) => problems.push(format!("\"{endpoint}\" failed to dial (it did not answer in time)")),
@@ -135,12 +135,12 @@ fn connector(authorities: &Path) -> Result<TlsConnector, String> {
 /// Checks that an endpoint answers and, with `tls`, that its certificate is valid for the domain or for the endpoint's
 /// host name.
 async fn check(endpoint: &ClientEndpoint, domain: &str, tls: Option<&TlsConnector>) -> io::Result<()> {
-    let place = (endpoint.service.target.as_str(), endpoint.service.port);
-    let Some(tls) = tls else { return TcpStream::connect(place).await.map(drop) };
+    let address = (endpoint.service.target.as_str(), endpoint.service.port);
+    let Some(tls) = tls else { return TcpStream::connect(address).await.map(drop) };
     let mut checked = Ok(());
-    for name in [domain, place.0] {
+    for name in [domain, address.0] {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        checked = match tls.connect(name, TcpStream::connect(place).await?).await {
+        checked = match tls.connect(name, TcpStream::connect(address).await?).await {
             Err(error) if !wants_certificate(&error) => Err(error),
             _ => return Ok(()),
         };

@@ -20,7 +20,7 @@ impl Failure {
         Failure::Stderr(text.to_string())
     }
 
-    pub(crate) fn tell(&self) -> ExitCode {
+    pub(crate) fn report(&self) -> ExitCode {
         match self {
             Failure::Stdout(text) => crate::write(&mut io::stdout(), &format!("{text}\n")),
             Failure::Stderr(text) => crate::write(&mut io::stderr(), &format!("{text}\n")),

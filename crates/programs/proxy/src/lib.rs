@@ -52,7 +52,7 @@ pub fn run(words: &[String], process: Process) -> ExitCode {
             telemetry::log::flush();
             match ended {
                 Ok(()) => ExitCode::SUCCESS,
-                Err(failure) => failure.tell(),
+                Err(failure) => failure.report(),
             }
         }
         Outcome::Print { stdout, stderr } => {

@@ -10,6 +10,7 @@
 //! The effects of flags, the validation of certificates (`tls`) and logging (`telemetry`) are implemented in other
 //! crates.
 
+mod addresses;
 mod argv;
 pub mod certs_dir;
 mod env;
@@ -19,12 +20,12 @@ mod gates;
 mod help;
 mod load;
 mod notice;
-mod places;
 mod settings;
 mod table;
 pub mod url;
 mod values;
 
+pub use addresses::same_addresses;
 pub use argv::{command_line, without_passwords};
 pub use file::read_document;
 pub use flag::{Effect, Flag, Kind};
@@ -32,7 +33,6 @@ pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};
 pub use load::{Command, LoadError, Sources, default_host, load, source_address};
 pub use notice::{Notice, Severity};
-pub use places::same_places;
 pub use settings::{
     Audit, Auth, AutoCompaction, Backup, Checks, Cluster, ClusterState, Compaction, Discovery,
     DiscoveryService, Emulate, Encryption, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel, LogOutput,

@@ -131,16 +131,16 @@ fn finish(
     mut notices: Vec<Notice>,
     running: [Notice; 1],
 ) -> Result<Command, LoadError> {
-    let mut told = Vec::new();
+    let mut early_notices = Vec::new();
     if let Some(path) = file {
         let message = "loaded server configuration, other configuration command line flags and environment variables \
                        will be ignored if provided";
-        told.push(Notice::info(message).with("path", path));
+        early_notices.push(Notice::info(message).with("path", path));
     }
-    told.extend(running.clone());
+    early_notices.extend(running.clone());
     let context =
         Context { from_file: file.is_some(), read: sources.read, default_host: sources.default_host };
-    let mut settings = settings::build(values, &context, &told, &mut notices)
+    let mut settings = settings::build(values, &context, &early_notices, &mut notices)
         .map_err(|failure| rejected(failure, std::mem::take(&mut notices), &running))?;
     for name in settings.without_effect() {
         notices.push(Notice::warn("flag has no effect; docs/flags.md says why").with("flag-name", name));
@@ -180,10 +180,10 @@ fn conflict(variable: String, mut notices: Vec<Notice>) -> LoadError {
 /// Returns etcd's error text if there is no route.
 pub fn default_host() -> Result<String, String> {
     // Addresses reserved for documentation (RFC 5737, RFC 3849): routed normally, but never assigned.
-    let places = [IpAddr::from([192, 0, 2, 1]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1])];
-    places
+    let addresses = [IpAddr::from([192, 0, 2, 1]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1])];
+    addresses
         .into_iter()
-        .find_map(|place| source_address((place, 9).into()).ok())
+        .find_map(|address| source_address((address, 9).into()).ok())
         .map(|ip| ip.to_string())
         .ok_or_else(|| "could not find default route".to_string())
 }

@@ -75,7 +75,7 @@ pub(crate) struct BackendThread {
 impl JobHandler for BackendThread {
     type Job = BackendJob;
 
-    fn turn(&mut self, batch: &mut Vec<BackendJob>) -> bool {
+    fn handle(&mut self, batch: &mut Vec<BackendJob>) -> bool {
         for job in batch.drain(..) {
             let done = match job {
                 BackendJob::Commit { ops, batch } => self.commit(ops, batch),
@@ -148,7 +148,7 @@ impl BackendThread {
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
-        let mut turn = begun;
+        let mut handle = begun;
         let (mut ops, mut deletes, mut deleting_since) = (list.drain(..), Deletes::default(), None);
         while let Some(op) = ops.next() {
             if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
@@ -167,9 +167,9 @@ impl BackendThread {
                 continue;
             }
             let now = Instant::now();
-            if now - turn >= if now - begun < LATE { SHORT_TURN } else { LONG_TURN } {
+            if now - handle >= if now - begun < LATE { SHORT_TURN } else { LONG_TURN } {
                 std::thread::yield_now();
-                turn = Instant::now();
+                handle = Instant::now();
             }
         }
         drop(ops);

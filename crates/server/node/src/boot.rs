@@ -231,9 +231,9 @@ impl RunningMember {
     }
 
     /// Waits until the member has published its name and URLs; client listeners may open only then. Returns
-    /// `false` when that takes longer than `patience`, or the member has stopped.
-    pub fn wait_published(&self, patience: Duration) -> bool {
-        match self.published.recv_timeout(patience) {
+    /// `false` when that takes longer than `timeout`, or the member has stopped.
+    pub fn wait_published(&self, timeout: Duration) -> bool {
+        match self.published.recv_timeout(timeout) {
             Ok(()) => true,
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => false,
         }
@@ -379,7 +379,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     let state = open_state(config, &db)?;
     log!(Info, "restore consistentIndex", "index" => state.applied());
     log!(Info, "kvstore restored", "current-rev" => state.store().revision());
-    tell_quota(config);
+    report_quota(config);
     let unlisted = |error: snap::SnapError| BootError::Mismatch(error.to_string());
     snap::remove_leftovers(&**disk, &config.snap_dir()).map_err(unlisted)?;
     if has_log {
@@ -391,7 +391,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
         let start = newest.map_or(0, |name| name.index);
         let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start);
         let (wal, recovered) =
-            lock::open_when_free(config, (&config.wal_dir(), lock::LOG_PATIENCE), is_locked, open)?;
+            lock::open_when_free(config, (&config.wal_dir(), lock::LOG_TIMEOUT), is_locked, open)?;
         return resume(config, disk, has_peers, (wal, recovered), db, state);
     }
     if state.applied() > 0 {
@@ -416,7 +416,7 @@ fn wal_options(config: &Config) -> WalOptions {
     }
 }
 
-fn tell_quota(config: &Config) {
+fn report_quota(config: &Config) {
     let name = "v3-applier";
     let size = config.quota_reported;
     match config.quota_bytes {
@@ -571,7 +571,7 @@ fn resume(
     Ok(Opened { wal, db, state, metadata, start, hard_state, entries, joined: Vec::new() })
 }
 
-fn tell_starting(state: &State, release: Release, member_id: MemberId, cluster_id: ClusterId) {
+fn report_starting(state: &State, release: Release, member_id: MemberId, cluster_id: ClusterId) {
     let (member, release) = (member_id.to_string(), release.text());
     match state.cluster().version() {
         Some(version) => log!(Info, "starting etcd server",
@@ -617,7 +617,7 @@ fn assemble(
         seed: config.seed,
         ..consensus::Config::new(member_id.0)
     };
-    tell_starting(&state, config.release, member_id, cluster_id);
+    report_starting(&state, config.release, member_id, cluster_id);
     let raft = RawNode::new(raft_config, log).map_err(|e| BootError::Raft(e.to_string()))?;
     let inbox = Arc::new(Inbox::default());
     let install: Install = {

@@ -135,9 +135,9 @@ impl<T> Inbox<T> {
         }
     }
 
-    /// Moves all queued items into `into`. Waits up to `patience` for the first one; `None` waits forever.
-    pub(crate) fn receive(&self, into: &mut Vec<T>, patience: Option<Duration>) {
-        self.wait_and_take(into, patience, None);
+    /// Moves all queued items into `into`. Waits up to `timeout` for the first one; `None` waits forever.
+    pub(crate) fn receive(&self, into: &mut Vec<T>, timeout: Option<Duration>) {
+        self.wait_and_take(into, timeout, None);
     }
 
     /// Like [`Inbox::receive`], but waits until `due`. The receiver stays asleep while senders run its turns.
@@ -145,15 +145,15 @@ impl<T> Inbox<T> {
         self.wait_and_take(into, Some(due.saturating_duration_since(Instant::now())), Some(due));
     }
 
-    fn wait_and_take(&self, into: &mut Vec<T>, patience: Option<Duration>, due: Option<Instant>) {
-        if patience == Some(Duration::ZERO) && self.is_empty() {
+    fn wait_and_take(&self, into: &mut Vec<T>, timeout: Option<Duration>, due: Option<Instant>) {
+        if timeout == Some(Duration::ZERO) && self.is_empty() {
             return;
         }
         let mut queue = self.lock();
-        if queue.items.is_empty() && patience != Some(Duration::ZERO) && !queue.closed {
+        if queue.items.is_empty() && timeout != Some(Duration::ZERO) && !queue.closed {
             queue.asleep = true;
             queue.wakes_at = due;
-            queue = match patience {
+            queue = match timeout {
                 None => self.arrived.wait_while(queue, |q| q.asleep).unwrap_or_else(PoisonError::into_inner),
                 Some(limit) => {
                     self.arrived

@@ -34,7 +34,7 @@
 //!   batch with others (`core/persist.rs`): 100 to 150 ms after the last write, or every 500 ms while writes keep
 //!   arriving.
 //! - Entries are applied in groups. Before each group, the leaf nodes that it needs from the key index are
-//!   prefetched into the CPU cache (`State::expect`).
+//!   prefetched into the CPU cache (`State::prefetch`).
 //! - The rows of a range come from a pinned `bolt` snapshot, or from memory when they are not committed yet. A
 //!   large range is listed a slice at a time (`core/large_reads.rs`), and sorted on the reader thread
 //!   (`docs/large-requests.md`).
@@ -104,7 +104,7 @@ pub use database_facts::DbFacts;
 pub use donors::{Donors, EntryName, RepairRequest, find_entries};
 pub use lease::LeaseError;
 pub use mvcc::{KvHash, Totals};
-pub use peers::{Alone, PeerAddress, PeerInput, Peers, Turn};
+pub use peers::{Alone, BatchPermit, PeerAddress, PeerInput, Peers};
 pub use received::check_received;
 pub use release::Release;
 pub use state::{Limits as WorkLimits, Rejection, is_read_only};

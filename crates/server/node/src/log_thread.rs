@@ -87,7 +87,7 @@ impl JobHandler for LogThread {
     /// This thread may run turns of the core.
     const STACK_BYTES: usize = proto::STACK_BYTES;
 
-    fn turn(&mut self, batch: &mut Vec<LogJob>) -> bool {
+    fn handle(&mut self, batch: &mut Vec<LogJob>) -> bool {
         match self.handle(batch) {
             Ok(true) => return true,
             Ok(false) => {}

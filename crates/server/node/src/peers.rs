@@ -63,8 +63,8 @@ pub trait Peers: Send {
 pub enum PeerInput {
     /// Messages for this member, in the order of their arrival.
     Messages(Vec<Message>),
-    /// Like `Messages`, from a connection that waits for them to be processed. The `Turn` is dropped afterwards.
-    Batch(Vec<Message>, Turn),
+    /// Like `Messages`, from a connection that waits for them to be processed. The `BatchPermit` is dropped afterwards.
+    Batch(Vec<Message>, BatchPermit),
     /// A message for that member was dropped or could not be delivered.
     Unreachable(MemberId),
     /// That member's connections have closed, and new connections are refused. Its process has probably exited, but
@@ -82,14 +82,14 @@ pub enum PeerInput {
 /// Notifies its creator when the last clone is dropped. The queue to the core is unbounded, so a transport passes
 /// on the next batch of a connection only after the previous batch's turn was dropped.
 #[derive(Clone)]
-pub struct Turn(Arc<OnDrop<dyn Fn() + Send + Sync>>);
+pub struct BatchPermit(Arc<OnDrop<dyn Fn() + Send + Sync>>);
 
 struct OnDrop<F: Fn() + ?Sized>(F);
 
-impl Turn {
+impl BatchPermit {
     /// A turn that calls `come` when it is dropped. `come` must not block.
-    pub fn new(come: impl Fn() + Send + Sync + 'static) -> Turn {
-        Turn(Arc::new(OnDrop(come)))
+    pub fn new(come: impl Fn() + Send + Sync + 'static) -> BatchPermit {
+        BatchPermit(Arc::new(OnDrop(come)))
     }
 }
 
@@ -99,14 +99,14 @@ impl<F: Fn() + ?Sized> Drop for OnDrop<F> {
     }
 }
 
-impl fmt::Debug for Turn {
+impl fmt::Debug for BatchPermit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Turn")
     }
 }
 
-impl PartialEq for Turn {
-    fn eq(&self, other: &Turn) -> bool {
+impl PartialEq for BatchPermit {
+    fn eq(&self, other: &BatchPermit) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }

@@ -78,7 +78,7 @@ pub(crate) struct Reader {
 impl JobHandler for Reader {
     type Job = ReadJob;
 
-    fn turn(&mut self, batch: &mut Vec<ReadJob>) -> bool {
+    fn handle(&mut self, batch: &mut Vec<ReadJob>) -> bool {
         for job in batch.drain(..) {
             match job {
                 ReadJob::Stop => return false,
@@ -277,10 +277,10 @@ mod tests {
         let mut done = Vec::new();
         let mut batch = vec![hash, history];
         while done.len() < 2 {
-            assert!(reader.turn(&mut batch));
+            assert!(reader.handle(&mut batch));
             core.receive(&mut done, Some(Duration::ZERO));
         }
-        assert!(!reader.has_more() && !reader.turn(&mut vec![ReadJob::Stop]));
+        assert!(!reader.has_more() && !reader.handle(&mut vec![ReadJob::Stop]));
         assert!(matches!(done[0], Input::Read(ReadDone::History { result: Ok(_), .. })), "{:?}", done[0]);
         assert!(
             matches!(done[1], Input::Read(ReadDone::CompactionHash { of: 0, result: Ok(_) })),

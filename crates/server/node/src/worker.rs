@@ -15,7 +15,7 @@ pub(crate) trait JobHandler {
     /// Runs all jobs in `batch` and leaves it empty. Returns `false` when the worker has exited, because of a
     /// stop job or a failure that it has reported. While [`JobHandler::has_more`] is true, this is also
     /// called without jobs.
-    fn turn(&mut self, batch: &mut Vec<Self::Job>) -> bool;
+    fn handle(&mut self, batch: &mut Vec<Self::Job>) -> bool;
 
     /// Whether there is work to do without new jobs.
     fn has_more(&self) -> bool {
@@ -73,7 +73,7 @@ fn run<H: JobHandler>(jobs: &Inbox<H::Job>, mut handler: H) {
     let mut batch = Vec::new();
     loop {
         jobs.receive(&mut batch, if handler.has_more() { Some(Duration::ZERO) } else { None });
-        if !handler.turn(&mut batch) {
+        if !handler.handle(&mut batch) {
             return;
         }
     }

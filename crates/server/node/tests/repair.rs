@@ -75,7 +75,7 @@ impl Hurt {
             self.victim.disk = sound;
             return Err(error.to_string());
         }
-        if !self.victim.running().wait_published(crate::members::PATIENCE) {
+        if !self.victim.running().wait_published(crate::members::TIMEOUT) {
             return Err(self.victim.running.take().unwrap().stop().unwrap_err());
         }
         caught_up(&self.victim, &self.pairs);

@@ -19,7 +19,7 @@ use crate::{compat::FILE_SUM, config::SnapshotCheck, server::Posted, shared::Sha
 /// Maximum number of pieces that wait to be written.
 const PIECES_AHEAD: usize = 4;
 /// A sender that sends nothing for this long is considered dead.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Writes `first` and the rest of `body` as the file of the snapshot at `index`. Returns its size in bytes.
 pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Posted) -> io::Result<u64> {
@@ -38,7 +38,7 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
         let (mut len, mut sum) = (first.len() as u64, crc32c::crc32c(&first));
         sender.send(first).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
         loop {
-            let frame = match timeout(PATIENCE, body.frame()).await {
+            let frame = match timeout(TIMEOUT, body.frame()).await {
                 Ok(Some(frame)) => frame.map_err(io::Error::other)?,
                 Ok(None) => return Ok::<u64, io::Error>(len),
                 Err(_) => return Err(io::ErrorKind::TimedOut.into()),

@@ -54,12 +54,12 @@ impl Presence {
     }
 }
 
-/// Asks all URLs at the same time, with the timeout `patience`. The answers are in the order of the URLs.
+/// Asks all URLs at the same time, with the timeout `timeout`. The answers are in the order of the URLs.
 ///
 /// # Errors
 /// Fails if no request can be made at all.
-pub fn survey(urls: &[String], way: DialOptions, patience: Duration) -> io::Result<Vec<Presence>> {
-    let answers = ask_each(urls, way, patience, |dialer, url| async move { presence(&dialer, &url).await })?;
+pub fn survey(urls: &[String], way: DialOptions, timeout: Duration) -> io::Result<Vec<Presence>> {
+    let answers = ask_each(urls, way, timeout, |dialer, url| async move { presence(&dialer, &url).await })?;
     let silent = |error: io::Error| Presence::Silent(error.to_string());
     Ok(answers.into_iter().map(|answer| answer.unwrap_or_else(silent)).collect())
 }
@@ -68,7 +68,7 @@ pub fn survey(urls: &[String], way: DialOptions, patience: Duration) -> io::Resu
 pub(crate) fn ask_each<T, F>(
     urls: &[String],
     way: DialOptions,
-    patience: Duration,
+    time_limit: Duration,
     ask: impl Fn(Dialer, Url) -> F,
 ) -> io::Result<Vec<io::Result<T>>>
 where
@@ -76,12 +76,12 @@ where
     F: Future<Output = io::Result<T>> + Send + 'static,
 {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let dialer = Dialer { way, timeout: patience, lookups: Lookups::default() };
+    let dialer = Dialer { way, timeout: time_limit, lookups: Lookups::default() };
     let spawn = |text: &String| {
         let asked = Url::parse(text).map(|url| ask(dialer.clone(), url));
         runtime.spawn(async move {
             let asked = asked.ok_or_else(|| io::Error::other("not a peer URL"))?;
-            timeout(patience, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+            timeout(time_limit, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         })
     };
     let tasks: Vec<_> = urls.iter().map(spawn).collect();
@@ -110,10 +110,10 @@ pub fn running_cluster(
     urls: &[String],
     own: &[String],
     way: DialOptions,
-    patience: Duration,
+    timeout: Duration,
 ) -> io::Result<Listing> {
     let mut listings = Vec::new();
-    for (url, presence) in urls.iter().zip(survey(urls, way, patience)?) {
+    for (url, presence) in urls.iter().zip(survey(urls, way, timeout)?) {
         match presence {
             Presence::Member(listing) => listings.push(listing),
             Presence::Waiting => {}

@@ -23,7 +23,7 @@ const ANSWER_BYTES_MAX: usize = 4 << 10;
 /// Major and minor version number.
 type Minor = (u64, u64);
 
-/// Asks the members of a cluster for its version, each with the timeout `patience`. Members that listen at
+/// Asks the members of a cluster for its version, each with the timeout `timeout`. Members that listen at
 /// one of the URLs in `own` are skipped.
 ///
 /// # Errors
@@ -34,18 +34,18 @@ pub fn check_joinable(
     own: &[String],
     release: Release,
     way: DialOptions,
-    patience: Duration,
+    time_limit: Duration,
 ) -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let dialer = Dialer { way, timeout: patience, lookups: Lookups::default() };
+    let dialer = Dialer { way, timeout: time_limit, lookups: Lookups::default() };
     let is_own = |member: &&PeerAddress| member.urls.iter().any(|url| own.contains(url));
     let others: Vec<&PeerAddress> = cluster.members.iter().filter(|member| !is_own(member)).collect();
     runtime.block_on(async {
-        let downgrading = is_downgrading(&dialer, &others, patience).await;
+        let downgrading = is_downgrading(&dialer, &others, time_limit).await;
         let (lowest, highest) = range(release, downgrading);
         let mut known = false;
         for member in others {
-            let Some(version) = cluster_version(&dialer, member, patience).await else { continue };
+            let Some(version) = cluster_version(&dialer, member, time_limit).await else { continue };
             let verdict = if version < lowest {
                 "cluster version of remote member is not compatible; too low"
             } else if version > highest {
@@ -80,10 +80,10 @@ fn range(release: Release, downgrading: bool) -> (Minor, Minor) {
 }
 
 /// Whether the cluster is being downgraded. This is a fact about the cluster, so the first answer counts.
-async fn is_downgrading(dialer: &Dialer, others: &[&PeerAddress], patience: Duration) -> bool {
+async fn is_downgrading(dialer: &Dialer, others: &[&PeerAddress], timeout: Duration) -> bool {
     for member in others {
         let asked = any_url(member, |url| async move {
-            let body = get(dialer, &url, "/downgrade/enabled", patience).await?;
+            let body = get(dialer, &url, "/downgrade/enabled", timeout).await?;
             match &body[..] {
                 b"true" => Ok(true),
                 b"false" => Ok(false),
@@ -100,9 +100,9 @@ async fn is_downgrading(dialer: &Dialer, others: &[&PeerAddress], patience: Dura
 }
 
 /// The cluster version that a member reports.
-async fn cluster_version(dialer: &Dialer, member: &PeerAddress, patience: Duration) -> Option<Minor> {
+async fn cluster_version(dialer: &Dialer, member: &PeerAddress, timeout: Duration) -> Option<Minor> {
     let asked = any_url(member, |url| async move {
-        let body = get(dialer, &url, "/version", patience).await?;
+        let body = get(dialer, &url, "/version", timeout).await?;
         let value: serde_json::Value = serde_json::from_slice(&body)?;
         let version = value["etcdcluster"].as_str().and_then(major_minor);
         version.ok_or_else(|| io::Error::other("the answer has no cluster version"))
@@ -131,7 +131,7 @@ where
     Err(last)
 }
 
-async fn get(dialer: &Dialer, url: &Url, path: &str, patience: Duration) -> io::Result<Bytes> {
+async fn get(dialer: &Dialer, url: &Url, path: &str, time_limit: Duration) -> io::Result<Bytes> {
     let asked = async {
         let request = Request::get(path).body(body_of("")).map_err(io::Error::other)?;
         // Kept until the body is read, because dropping it closes the connection.
@@ -143,7 +143,7 @@ async fn get(dialer: &Dialer, url: &Url, path: &str, patience: Duration) -> io::
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
         Ok(body.map_err(io::Error::other)?.to_bytes())
     };
-    timeout(patience, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    timeout(time_limit, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@
 //! whose streams have ended, and whose addresses all refuse new connections, is reported once as refusing.
 //!
 //! Everything is bounded: the messages and bytes in a queue; the encoded and decoded size of a message; the total size
-//! of posted bodies in progress; and the messages that the core has not taken yet, through [`node::Turn`]. Snapshot
+//! of posted bodies in progress; and the messages that the core has not taken yet, through [`node::BatchPermit`]. Snapshot
 //! files are transferred in pieces.
 //!
 //! [`Questions`] are the other requests between members: lease and promotion requests to the leader, and hash requests
@@ -50,6 +50,7 @@ mod joinable;
 mod lookup;
 mod outgoing;
 mod peer;
+mod permits;
 mod pipeline;
 mod prober;
 mod questions;
@@ -63,7 +64,6 @@ mod status;
 mod stranger;
 mod tasks;
 mod transport;
-mod turns;
 mod urls;
 mod versions;
 mod wire;

@@ -20,11 +20,11 @@ use tokio::net::lookup_host;
 const FRESH: Duration = Duration::from_secs(2);
 
 /// Locked while the host is being looked up. Holds the last result.
-type Turn = tokio::sync::Mutex<Option<Found>>;
+type Lookup = tokio::sync::Mutex<Option<Found>>;
 
 /// Lookups in progress and their results, by host. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lookups(Arc<Mutex<BTreeMap<String, Arc<Turn>>>>);
+pub(crate) struct Lookups(Arc<Mutex<BTreeMap<String, Arc<Lookup>>>>);
 
 #[derive(Debug)]
 struct Found {
@@ -39,8 +39,8 @@ impl Lookups {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(vec![(address, port).into()]);
         }
-        let place = (host.to_owned(), port);
-        let lookup = async move { lookup_host(place).await.map(Iterator::collect) };
+        let target = (host.to_owned(), port);
+        let lookup = async move { lookup_host(target).await.map(Iterator::collect) };
         let mut addresses = self.share(host, lookup).await?;
         // The cached addresses may have the port of another caller.
         for address in &mut addresses {
@@ -56,7 +56,7 @@ impl Lookups {
         lookup: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
     ) -> io::Result<Vec<SocketAddr>> {
         let came = Instant::now();
-        let mut last = self.turn(host).lock_owned().await;
+        let mut last = self.lookup_of(host).lock_owned().await;
         if let Some(found) = last.as_ref().filter(|found| came < found.at + FRESH) {
             return Ok(found.addresses.clone());
         }
@@ -71,9 +71,9 @@ impl Lookups {
         lookup.await.map_err(io::Error::other)?
     }
 
-    fn turn(&self, host: &str) -> Arc<Turn> {
-        let mut turns = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(turns.entry(host.to_owned()).or_default())
+    fn lookup_of(&self, host: &str) -> Arc<Lookup> {
+        let mut lookups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(lookups.entry(host.to_owned()).or_default())
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
     #[tokio::test]
     async fn a_slow_lookup_delays_only_callers_of_the_same_name() {
         let lookups = Lookups::default();
-        let held = lookups.turn("localhost").lock_owned().await;
+        let held = lookups.lookup_of("localhost").lock_owned().await;
         let found = lookups.find("127.0.0.1", 1).await.unwrap();
         assert_eq!(found, ["127.0.0.1:1".parse().unwrap()]);
         assert!(timeout(Duration::from_millis(1), lookups.find("localhost", 1)).await.is_err());

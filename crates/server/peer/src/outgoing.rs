@@ -37,9 +37,9 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Number of pieces that are read ahead of the connection.
 const PIECES_AHEAD: usize = 2;
 /// A receiver that accepts no further piece for this long is considered dead.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the answer. It is long because the receiver syncs the file first.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(600);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A file to be sent, unchanged since the moment it was opened.
 pub trait Image: Send + 'static {
@@ -204,7 +204,7 @@ async fn post(
         let response = shared.dialer.request(&mut link, url, request).await?;
         pipeline::judge(&shared.config, peer.id, response).await
     });
-    let mut deadline = Instant::now() + shared.dialer.timeout + PATIENCE;
+    let mut deadline = Instant::now() + shared.dialer.timeout + TIMEOUT;
     let mut sending = true;
     loop {
         tokio::select! {
@@ -212,7 +212,7 @@ async fn post(
             change = moved.changed(), if sending => {
                 // The progress sender is dropped with the body, after the last piece.
                 sending = change.is_ok();
-                deadline = Instant::now() + if sending { PATIENCE } else { ANSWER_PATIENCE };
+                deadline = Instant::now() + if sending { TIMEOUT } else { ANSWER_TIMEOUT };
             }
         }
     }

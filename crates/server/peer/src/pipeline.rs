@@ -76,14 +76,14 @@ async fn post(
     encode_message(message, &mut bytes);
     let request = request(&shared.config, "/raft", "application/protobuf", body_of(bytes.freeze()))?;
     let url = peer.picker.pick();
-    let patience = shared.dialer.timeout
+    let time_limit = shared.dialer.timeout
         + shared.config.read_timeout
         + Duration::from_secs((len / BYTES_PER_SECOND_MIN) as u64);
     let work = async {
         let response = shared.dialer.request(link, &url, request).await?;
         judge(&shared.config, peer.id, response).await
     };
-    let result = match timeout(patience, work).await {
+    let result = match timeout(time_limit, work).await {
         Ok(result) => result,
         Err(_) => Err(PostError::TimedOut),
     };

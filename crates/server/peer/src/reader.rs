@@ -19,9 +19,9 @@ use crate::{
     compat::{self, CLUSTER_ID, Mismatch, RAFT_TO},
     download::Download,
     peer::Peer,
+    permits::BatchPermits,
     shared::{Received, Shared},
     stranger::Stranger,
-    turns::Turns,
     urls::Url,
     wire::{CodecError, Decoded, Framed, MESSAGE_BYTES_MAX, MsgAppDecoder},
 };
@@ -215,7 +215,7 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) 
         Stream::MsgApp => Decoder::MsgApp(MsgAppDecoder::new(shared.config.id.0, peer.id.0)),
         Stream::Message => Decoder::Message(Framed::new(MESSAGE_BYTES_MAX)),
     };
-    let turns = Turns::new();
+    let permits = BatchPermits::new();
     let mut received = Received::default();
     // The timer is only reset when it expires, which is cheaper than a timer for each message.
     let mut silence = pin!(sleep(shared.config.read_timeout));
@@ -267,8 +267,8 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) 
             }
         };
         if !batch.is_empty() {
-            turns.come().await;
-            if !shared.hand_over(batch, turns.next()) {
+            permits.come().await;
+            if !shared.hand_over(batch, permits.next()) {
                 return Ended::Stopped;
             }
         }

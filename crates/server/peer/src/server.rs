@@ -19,10 +19,10 @@ use crate::{
     compat::{self, CLUSTER_ID, RAFT_TO, SERVER_VERSION},
     confirm::{self, Confirmation},
     peer::Peer,
+    permits::BatchPermits,
     refusal::{self, Refusal, refuse},
     repair,
     shared::Shared,
-    turns::Turns,
     wire::{Decoded, MESSAGE_BYTES_MAX, decode_message},
     writer::Writing,
 };
@@ -249,13 +249,13 @@ impl Server {
 
     /// Passes a message to raft, and waits until raft has taken it.
     async fn hand_over(&self, message: Message) -> Result<(), Refusal> {
-        let turns = Turns::new();
-        turns.come().await;
-        if !self.shared.hand_over(vec![message], turns.next()) {
+        let permits = BatchPermits::new();
+        permits.come().await;
+        if !self.shared.hand_over(vec![message], permits.next()) {
             let text = "error processing raft message";
             return Err(refuse(StatusCode::INTERNAL_SERVER_ERROR, text));
         }
-        turns.come().await;
+        permits.come().await;
         Ok(())
     }
 

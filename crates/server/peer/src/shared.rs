@@ -6,7 +6,7 @@ use std::{
 };
 
 use consensus::Message;
-use node::{PeerAddress, PeerInput, Turn};
+use node::{BatchPermit, PeerAddress, PeerInput};
 use telemetry::{log, metrics};
 use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
 use types::MemberId;
@@ -319,8 +319,8 @@ impl Shared {
     }
 
     /// Passes a batch to the core. Returns `false` if the core has stopped.
-    pub(crate) fn hand_over(&self, messages: Vec<Message>, turn: Turn) -> bool {
-        (self.config.deliver)(PeerInput::Batch(messages, turn))
+    pub(crate) fn hand_over(&self, messages: Vec<Message>, permit: BatchPermit) -> bool {
+        (self.config.deliver)(PeerInput::Batch(messages, permit))
     }
 
     pub(crate) fn report_unreachable(&self, id: MemberId) {

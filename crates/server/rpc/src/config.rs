@@ -66,11 +66,11 @@ pub struct Limits {
     pub bytes_in_flight_max: usize,
     /// Timeout for a client that has stopped reading a range, a snapshot or the reply to a unary call. The call is then
     /// aborted, because the reply occupies memory, and a large range or a snapshot also pins deleted data.
-    pub reader_patience: Duration,
+    pub reader_timeout: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
     /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the
     /// wait for the first byte.
-    pub sender_patience: Duration,
+    pub sender_timeout: Duration,
     /// `--raft-write-timeout`: write timeout for connections from other members.
     pub peer_write_timeout: Duration,
 }
@@ -94,8 +94,8 @@ impl Default for Limits {
             connections_max: network.connections_max,
             header_bytes_max: network.header_bytes_max,
             bytes_in_flight_max: network.bytes_in_flight_max,
-            reader_patience: network.reader_patience,
-            sender_patience: network.sender_patience,
+            reader_timeout: network.reader_timeout,
+            sender_timeout: network.sender_timeout,
             peer_write_timeout: network.peer_write_timeout,
         }
     }
@@ -179,8 +179,8 @@ impl Config {
                 header_bytes_max: limits.header_bytes_max,
                 message_bytes_max: limits.message_bytes_max(),
                 bytes_in_flight_max: limits.bytes_in_flight_max,
-                reader_patience: limits.reader_patience,
-                sender_patience: limits.sender_patience,
+                reader_timeout: limits.reader_timeout,
+                sender_timeout: limits.sender_timeout,
                 peer_write_timeout: limits.peer_write_timeout,
                 ..serve::Limits::default()
             },

@@ -14,7 +14,7 @@ use serve::{
     Gone, RequestBody,
     budget::{Hold, Share},
     message::ReadError,
-    patience::Patience,
+    stall_timeout::StallTimeout,
 };
 
 /// Maximum ratio of a message's JSON length to its protobuf length: base64 turns three bytes into four characters, and
@@ -58,7 +58,7 @@ pub(crate) struct Documents {
     /// Memory reserved for the last message.
     hold: Option<Hold>,
     /// Timeout for the rest of a message, or of a body that must be complete.
-    patience: Patience,
+    timeout: StallTimeout,
 }
 
 impl Documents {
@@ -72,7 +72,7 @@ impl Documents {
             share: Rc::clone(&thread.net.share),
             body_hold: None,
             hold: None,
-            patience: Patience::new(thread.common.limits.sender_patience),
+            timeout: StallTimeout::new(thread.common.limits.sender_timeout),
         }
     }
 
@@ -135,7 +135,7 @@ impl Documents {
         if may_rest && self.values.held() <= RESTING_BYTES_MAX {
             return Ok(body.next().await);
         }
-        self.patience.wait(pin!(body.next())).await.ok_or_else(Status::unfinished)
+        self.timeout.wait(pin!(body.next())).await.ok_or_else(Status::unfinished)
     }
 
     /// Reads and discards data for a while. A client that is still sending would otherwise not see the
@@ -147,7 +147,7 @@ impl Documents {
             return;
         };
         let mut left = self.len_max.saturating_mul(JSON_FACTOR);
-        while let Some(Ok(Some(piece))) = self.patience.wait(pin!(body.next())).await {
+        while let Some(Ok(Some(piece))) = self.timeout.wait(pin!(body.next())).await {
             match left.checked_sub(piece.len()) {
                 Some(rest) => left = rest,
                 None => return,
@@ -167,7 +167,7 @@ impl Documents {
             }
             let value = match self.values.next_value() {
                 Ok(Some(value)) => {
-                    self.patience.renew();
+                    self.timeout.renew();
                     Ok(Some(value))
                 }
                 Ok(None) => {
@@ -216,7 +216,7 @@ impl Documents {
         if len > len_max {
             return Err(Status::message_too_large(len, len_max));
         }
-        self.patience.came(piece.len());
+        self.timeout.came(piece.len());
         self.values.push(piece.chunk());
         self.hold_body()
     }

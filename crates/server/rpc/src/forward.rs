@@ -40,7 +40,7 @@ pub trait AskLeader: Send + Sync {
 pub(crate) struct Forward {
     pub(crate) ask: Arc<dyn AskLeader>,
     /// Timeout for all attempts together.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     /// This member.
     pub(crate) member_id: MemberId,
 }
@@ -99,7 +99,7 @@ impl Forward {
                 sleep(PAUSE).await;
             }
         };
-        let answer = match timeout(self.patience, attempts).await {
+        let answer = match timeout(self.timeout, attempts).await {
             Ok(answer) => answer,
             Err(_) if summary.leader().is_none() => Err(Reason::NoLeader),
             Err(_) => Err(Reason::Timeout),
@@ -138,7 +138,7 @@ mod tests {
 
     #[tokio::test]
     async fn without_a_leader_forwarding_fails_with_no_leader() {
-        let forward = Forward { ask: Arc::new(Silent), patience: 2 * PAUSE, member_id: MemberId(1) };
+        let forward = Forward { ask: Arc::new(Silent), timeout: 2 * PAUSE, member_id: MemberId(1) };
         let own = async || Err(Error::NotPrimary);
         let summary = Summary::Member(Arc::default());
         let answer = forward.run(&summary, Repeat::Harmless, own, |ask, leader| ask.renew(leader, 1));

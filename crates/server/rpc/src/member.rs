@@ -29,10 +29,10 @@ impl MemberClient {
         MemberClient::of(port, summary)
     }
 
-    /// Like [`MemberClient::new`], but forwards leader-only requests to the leader, with the timeout `patience`.
-    pub fn forwarding(handle: &NodeHandle, ask: Arc<dyn AskLeader>, patience: Duration) -> MemberClient {
+    /// Like [`MemberClient::new`], but forwards leader-only requests to the leader, with the timeout `timeout`.
+    pub fn forwarding(handle: &NodeHandle, ask: Arc<dyn AskLeader>, timeout: Duration) -> MemberClient {
         let member_id = handle.summary().member_id;
-        MemberClient { forward: Some(Forward { ask, patience, member_id }), ..MemberClient::new(handle) }
+        MemberClient { forward: Some(Forward { ask, timeout, member_id }), ..MemberClient::new(handle) }
     }
 
     pub(crate) fn of(port: Port, summary: Summary) -> MemberClient {

@@ -159,8 +159,8 @@ fn span(finished: &Finished) -> Span {
         Parent::Local(id) => (id.to_vec(), 0),
     };
     Span {
-        trace_id: finished.place.trace.to_vec(),
-        span_id: finished.place.span.to_vec(),
+        trace_id: finished.ids.trace.to_vec(),
+        span_id: finished.ids.span.to_vec(),
         parent_span_id,
         name: finished.name.clone(),
         kind: match finished.scope {

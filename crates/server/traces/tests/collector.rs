@@ -50,11 +50,11 @@ fn collector() -> (String, impl FnOnce() -> (String, Bytes)) {
     (address, move || received.recv_timeout(Duration::from_secs(20)).unwrap())
 }
 
-fn span(scope: Scope, place: SpanIds, parent: Parent, name: &str) -> Span {
+fn span(scope: Scope, ids: SpanIds, parent: Parent, name: &str) -> Span {
     let now = SystemTime::now();
     Span {
         scope,
-        place,
+        ids,
         parent,
         name: name.into(),
         start: now,
@@ -72,10 +72,10 @@ fn spans_are_sent_to_the_collector() {
     let tracer = Arc::new(tracer);
     let identity = Identity { service_name: "etcd".into(), instance_id: Some("m1".into()) };
     let exporter = Exporter::start(&address, identity, Arc::clone(&tracer), finished).unwrap();
-    let (place, parent) = tracer.follow(None).unwrap();
-    let (inner, outer) = within(place);
+    let (ids, parent) = tracer.follow(None).unwrap();
+    let (inner, outer) = within(ids);
     tracer.finish(span(Scope::Member, inner, outer, "put"));
-    tracer.finish(span(Scope::Calls, place, parent, "etcdserverpb.KV/Put"));
+    tracer.finish(span(Scope::Calls, ids, parent, "etcdserverpb.KV/Put"));
     exporter.close();
     let (path, message) = request();
     assert_eq!(path, "/opentelemetry.proto.collector.trace.v1.TraceService/Export");
@@ -84,7 +84,7 @@ fn spans_are_sent_to_the_collector() {
         assert!(contains(text.as_bytes()), "{text}");
     }
     // Field 4 with eight bytes is the parent of the inner span.
-    assert!(contains(&[&[0x22, 8][..], &place.span].concat()));
+    assert!(contains(&[&[0x22, 8][..], &ids.span].concat()));
 }
 
 #[test]
@@ -95,9 +95,9 @@ fn a_silent_collector_does_not_hold_up_the_end() {
     let identity = Identity { service_name: "etcd".into(), instance_id: None };
     let address = listener.local_addr().unwrap().to_string();
     let exporter = Exporter::start(&address, identity, Arc::clone(&tracer), finished).unwrap();
-    let (place, parent) = tracer.follow(None).unwrap();
+    let (ids, parent) = tracer.follow(None).unwrap();
     // More than a batch, so that the first request is sent immediately.
-    (0..600).for_each(|_| tracer.finish(span(Scope::Calls, place, parent, "etcdserverpb.KV/Put")));
+    (0..600).for_each(|_| tracer.finish(span(Scope::Calls, ids, parent, "etcdserverpb.KV/Put")));
     let _connection = listener.accept().unwrap();
     let begun = Instant::now();
     exporter.close();

@@ -88,7 +88,7 @@ impl Busy {
     }
 
     /// Ends the current step. `methods` are the totals at this moment.
-    pub(crate) fn turn(&self, methods: Vec<MethodTotals>) {
+    pub(crate) fn sample(&self, methods: Vec<MethodTotals>) {
         let mut state = self.state();
         state.last = mem::take(&mut state.now);
         state.methods_before = mem::replace(&mut state.methods, methods);
@@ -220,7 +220,7 @@ mod tests {
         busy.add(&sample("Put", &put.encode_to_vec().into()));
         busy.add(&sample("Txn", &txn.encode_to_vec().into()));
         busy.add(&sample("Range", &Bytes::from_static(b"\xff")));
-        busy.turn(vec![]);
+        busy.sample(vec![]);
         let slow = SlowWatcher {
             range: KeyRange::new("a/", "a0"),
             behind: 7,
@@ -251,8 +251,8 @@ mod tests {
             seconds: n as f64 * 0.5,
             calls: (vec![(0.005, 100 * n)], 100 * n),
         };
-        busy.turn(vec![totals(1)]);
-        busy.turn(vec![totals(3)]);
+        busy.sample(vec![totals(1)]);
+        busy.sample(vec![totals(3)]);
         let told = busy.json(Duration::from_secs(5), &[], false);
         let put = &told["methods"][0];
         assert_eq!((&put["per_second"], &put["mean_seconds"]), (&json!(40.0), &json!(0.005)));

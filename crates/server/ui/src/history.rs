@@ -135,11 +135,11 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Starts the thread, which calls `turn` after each step.
+    /// Starts the thread, which calls `sample` after each step.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub(crate) fn start(turn: impl Fn() + Send + 'static) -> io::Result<History> {
+    pub(crate) fn start(sample: impl Fn() + Send + 'static) -> io::Result<History> {
         let ring = Arc::new(Mutex::new(Ring { before: Totals::now(), ..Ring::default() }));
         let over = Arc::new(AtomicBool::new(false));
         let (own, ends) = (Arc::clone(&ring), Arc::clone(&over));
@@ -151,7 +151,7 @@ impl History {
                     return;
                 }
                 own.lock().unwrap_or_else(PoisonError::into_inner).push(Totals::now());
-                turn();
+                sample();
             }
         };
         let thread = thread::Builder::new().name("history".into()).spawn(telemetry::scope::inherit(work))?;

@@ -89,7 +89,7 @@ impl Site {
     pub fn start(summary: Arc<Summary>, names: Names, sources: Sources) -> io::Result<Site> {
         let Sources { others, doctor, methods, backups, encryption } = sources;
         let busy = Arc::new(Busy::default());
-        let turning = Arc::clone(&busy);
+        let sampled = Arc::clone(&busy);
         Ok(Site(Arc::new(Inner {
             summary,
             others,
@@ -99,7 +99,7 @@ impl Site {
             encryption,
             busy,
             begun: Instant::now(),
-            history: History::start(move || turning.turn(methods()))?,
+            history: History::start(move || sampled.sample(methods()))?,
             gatherer: Gatherer::default(),
             assets: Assets::default(),
         })))

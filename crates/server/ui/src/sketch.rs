@@ -30,11 +30,11 @@ impl Sketch {
         if !self.names.contains_key(name) {
             let mut tally = Tally::default();
             if self.names.len() == NAMES_MAX
-                && let Some((least, least_tally)) = self.names.iter().min_by_key(|(_, tally)| tally.count)
+                && let Some((min, least_tally)) = self.names.iter().min_by_key(|(_, tally)| tally.count)
             {
                 tally.count = least_tally.count;
-                let least = least.clone();
-                self.names.remove(&least);
+                let min = min.clone();
+                self.names.remove(&min);
             }
             self.names.insert(name.to_vec(), tally);
         }
@@ -44,11 +44,11 @@ impl Sketch {
         }
     }
 
-    /// Up to `most` names, the most frequent first.
-    pub(crate) fn top(&self, most: usize) -> Vec<(&[u8], Tally)> {
+    /// Up to `max` names, the most frequent first.
+    pub(crate) fn top(&self, max: usize) -> Vec<(&[u8], Tally)> {
         let mut all: Vec<_> = self.names.iter().map(|(name, tally)| (name.as_slice(), *tally)).collect();
         all.sort_by_key(|(_, tally)| std::cmp::Reverse(tally.count));
-        all.truncate(most);
+        all.truncate(max);
         all
     }
 }

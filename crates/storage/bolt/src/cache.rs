@@ -58,7 +58,7 @@ struct Cached {
     /// `None` only in unused parts of the index.
     page: Option<Arc<Page>>,
     /// Its slot in the clock.
-    place: usize,
+    index: usize,
     /// Set by a hit, and cleared when the hand passes.
     used: bool,
 }
@@ -129,29 +129,29 @@ impl Shard {
         let smallest = self.bytes_max / SMALLEST_FRACTION;
         self.size = self.size.saturating_sub(dropped / SHRINK_FRACTION).max(smallest);
         self.bytes += len;
-        let place = self.vacant.pop().unwrap_or_else(|| {
+        let index = self.vacant.pop().unwrap_or_else(|| {
             self.clock.push(VACANT);
             self.clock.len() - 1
         });
         let id = page.id();
-        self.clock[place] = id;
-        self.pages.insert(id, Cached { page: Some(page), place, used: false });
+        self.clock[index] = id;
+        self.pages.insert(id, Cached { page: Some(page), index, used: false });
     }
 
     fn remove(&mut self, id: PageId) {
-        let Some(Cached { page: Some(page), place, .. }) = self.pages.remove(id) else { return };
+        let Some(Cached { page: Some(page), index, .. }) = self.pages.remove(id) else { return };
         self.bytes -= page.bytes().len();
-        self.clock[place] = VACANT;
-        self.vacant.push(place);
+        self.clock[index] = VACANT;
+        self.vacant.push(index);
     }
 
     /// Drops the next page that was not used since the hand last passed it. This takes at most two rounds.
     /// There is at least one page, because `bytes` is greater than 0.
     fn evict_one(&mut self) {
         loop {
-            let place = self.hand % self.clock.len();
-            self.hand = place + 1;
-            let id = self.clock[place];
+            let index = self.hand % self.clock.len();
+            self.hand = index + 1;
+            let id = self.clock[index];
             // A vacant slot has no page in the index.
             if let Some(cached) = self.pages.find(id)
                 && !std::mem::take(&mut cached.used)

@@ -160,13 +160,13 @@ impl Cursor {
     /// less than [`seek`](Cursor::seek).
     pub fn value_near(&mut self, distance: i64, key: &[u8]) -> Option<&[u8]> {
         let Step { page, index } = self.path.last_mut()?;
-        let place = (*index as i64 - 1).checked_add(distance)?;
-        let place = usize::try_from(place).ok().filter(|place| *place < page.count())?;
-        let entry = page.leaf_entry(place);
+        let position = (*index as i64 - 1).checked_add(distance)?;
+        let position = usize::try_from(position).ok().filter(|position| *position < page.count())?;
+        let entry = page.leaf_entry(position);
         if entry.key != key || entry.is_bucket() {
             return None;
         }
-        *index = place + 1;
+        *index = position + 1;
         Some(entry.value)
     }
 

@@ -20,7 +20,7 @@ pub struct Group {
     /// `None` for a key that seems to be on the same leaf as the previous key.
     leaves: [Option<Arc<Page>>; GROUP_KEYS_MAX],
     /// For each key, the position of its leaf, and its probable position within that leaf.
-    places: [Option<(usize, usize)>; GROUP_KEYS_MAX],
+    locations: [Option<(usize, usize)>; GROUP_KEYS_MAX],
 }
 
 impl Snapshot {
@@ -53,10 +53,10 @@ impl Snapshot {
                 && let Some(index) = leaf.guess(part)
             {
                 leaf.prefetch_element(index);
-                group.places[position] = Some((at, index));
+                group.locations[position] = Some((at, index));
             }
         }
-        for (leaf, index) in (0..GROUP_KEYS_MAX).filter_map(|position| group.place(position)) {
+        for (leaf, index) in (0..GROUP_KEYS_MAX).filter_map(|position| group.location(position)) {
             os::prefetch::line(leaf.leaf_entry(index).key.as_ptr());
         }
         Ok(group)
@@ -68,18 +68,18 @@ impl Group {
     /// not have been in memory, or was guessed wrong.
     #[inline]
     pub fn value(&self, position: usize, key: &[u8]) -> Option<&[u8]> {
-        let (leaf, index) = self.place(position)?;
+        let (leaf, index) = self.location(position)?;
         let value = leaf.value_near(key, Some(index))?;
         // The next value is prefetched while the caller copies this one.
-        if let Some((leaf, index)) = self.place(position + 1) {
+        if let Some((leaf, index)) = self.location(position + 1) {
             os::prefetch::value(leaf.leaf_entry(index).value);
         }
         Some(value)
     }
 
     #[inline]
-    fn place(&self, position: usize) -> Option<(&Page, usize)> {
-        let (at, index) = (*self.places.get(position)?)?;
+    fn location(&self, position: usize) -> Option<(&Page, usize)> {
+        let (at, index) = (*self.locations.get(position)?)?;
         Some((self.leaves[at].as_deref()?, index))
     }
 }

@@ -259,8 +259,8 @@ fn check_whole(store: &Store, newest: &Newest) -> Result<(), BoltError> {
     let used_before = in_order(&before)?;
     let mut sums = Vec::new();
     for id in FIRST_DATA_PAGE..meta.high_water {
-        let place = id as usize;
-        if used[place] && !used_before.get(place).is_some_and(|used| *used) {
+        let index = id as usize;
+        if used[index] && !used_before.get(index).is_some_and(|used| *used) {
             sums.push((id, store.file.stored_sum(id, store.page_size)?.ok_or_else(|| damaged(id))?));
         }
     }

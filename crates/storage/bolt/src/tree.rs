@@ -265,10 +265,10 @@ impl Edit<'_> {
 
     fn insert_into_leaf(&mut self, node: &mut Node, item: Item) -> Result<Vec<Edge>, BoltError> {
         let Body::Leaf(items) = &mut node.body else { unreachable!("the caller matched a leaf") };
-        let place = search(items, &item.key);
+        let position = search(items, &item.key);
         let last = items.len();
-        self.rightmost &= place == Err(last) || place == Ok(last.wrapping_sub(1));
-        match place {
+        self.rightmost &= position == Err(last) || position == Ok(last.wrapping_sub(1));
+        match position {
             Ok(index) => {
                 let old = &mut items[index];
                 if old.is_bucket() != item.is_bucket() {

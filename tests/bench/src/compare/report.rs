@@ -110,23 +110,23 @@ impl Row {
 /// The median and the extremes of a figure.
 pub(crate) struct Spread {
     pub(crate) median: f64,
-    least: f64,
-    most: f64,
+    min: f64,
+    max: f64,
 }
 
 impl Spread {
     pub(crate) fn of(mut values: Vec<f64>) -> Spread {
         values.sort_by(f64::total_cmp);
-        let at = |place: usize| values.get(place).copied().unwrap_or(f64::NAN);
-        Spread { median: at(values.len() / 2), least: at(0), most: at(values.len().saturating_sub(1)) }
+        let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
+        Spread { median: at(values.len() / 2), min: at(0), max: at(values.len().saturating_sub(1)) }
     }
 
     fn text(&self) -> String {
-        format!("{} ({}–{})", short(self.median), short(self.least), short(self.most))
+        format!("{} ({}–{})", short(self.median), short(self.min), short(self.max))
     }
 
     pub(crate) fn json(&self) -> Value {
-        json!({ "median": self.median, "min": self.least, "max": self.most })
+        json!({ "median": self.median, "min": self.min, "max": self.max })
     }
 }
 
@@ -187,8 +187,8 @@ impl Report {
     fn void(&self) -> Vec<String> {
         let void =
             self.rows.iter().filter(|row| row.name.starts_with("generator's processor")).filter_map(|row| {
-                let most = row.spread(Side::Mainstay).median.max(row.spread(Side::Etcd).median);
-                (most > OWN_SHARE_MAX).then(|| format!("{}, {}: {most:.0}", row.work.what, row.name))
+                let max = row.spread(Side::Mainstay).median.max(row.spread(Side::Etcd).median);
+                (max > OWN_SHARE_MAX).then(|| format!("{}, {}: {max:.0}", row.work.what, row.name))
             });
         void.collect()
     }

@@ -191,12 +191,12 @@ fn puts(bench: &Bench<'_>, value_bytes: usize, share: u64) -> Result<Vec<Figure>
 }
 
 fn latencies(bench: &Bench<'_>) -> Result<Vec<Figure>> {
-    let most = bench.etcd_rate()?;
+    let max = bench.etcd_rate()?;
     let cluster = bench.start()?;
     load::run(&cluster.targets, &Load { requests: bench.requests(10), ..Load::new(Kind::Put) })?;
     let mut figures = Vec::new();
     for level in LEVELS {
-        let rate = most * f64::from(level) / 100.0;
+        let rate = max * f64::from(level) / 100.0;
         let load = Load { rate: Some(rate), requests: bench.requests(5), ..Load::new(Kind::Put) };
         // etcd sometimes refuses requests at a rate that it has reached before.
         let outcome = load::blocking(load::drive_while(&cluster.targets, load, &|| false))?;

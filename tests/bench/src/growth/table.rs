@@ -27,13 +27,13 @@ impl Table {
     /// Describes the growth of a column. Decreasing figures count as constant, because the decrease comes
     /// from fixed costs that are divided by a larger number.
     fn verdict(&self, column: usize) -> String {
-        let mut least = f64::INFINITY;
+        let mut min = f64::INFINITY;
         let mut flat_to = None;
         let mut growth: f64 = 1.0;
         for (count, figures) in &self.rows {
             let value = figures[column];
-            growth = growth.max(value / least);
-            least = least.min(value);
+            growth = growth.max(value / min);
+            min = min.min(value);
             if growth <= SAME {
                 flat_to = Some(*count);
             }

@@ -73,11 +73,11 @@ fn whole(minutes: &[Minute]) -> Minute {
         updates: minutes.iter().flat_map(|minute| &minute.updates).copied().collect(),
         syncs: minutes.iter().flat_map(|minute| &minute.syncs).copied().collect(),
         refusals: minutes.iter().map(|minute| minute.refusals).sum(),
-        resident_mib: most_resident(minutes),
+        resident_mib: resident_max(minutes),
     }
 }
 
-fn most_resident(minutes: &[Minute]) -> u64 {
+fn resident_max(minutes: &[Minute]) -> u64 {
     minutes.iter().map(|minute| minute.resident_mib).max().unwrap_or(0)
 }
 
@@ -91,8 +91,8 @@ fn missed(minutes: &[Minute]) -> Vec<&'static str> {
     let bars = [
         (is_slow(minutes), "p99"),
         (is_slow(last), "p99 in the last third"),
-        (most_resident(minutes) > RESIDENT_MIB_MAX, "resident memory"),
-        (most_resident(last) as f64 > GROWTH_MAX * most_resident(earlier) as f64, "flat memory"),
+        (resident_max(minutes) > RESIDENT_MIB_MAX, "resident memory"),
+        (resident_max(last) as f64 > GROWTH_MAX * resident_max(earlier) as f64, "flat memory"),
     ];
     bars.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, bar)| bar).collect()
 }

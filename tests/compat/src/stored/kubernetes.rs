@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use e2e::{PATIENCE, binary, server::poll};
+use e2e::{TIMEOUT, binary, server::poll};
 use rustls::{ClientConnection, StreamOwned, pki_types::ServerName};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -198,7 +198,7 @@ impl Api {
         let name = ServerName::try_from("localhost").expect("it is a name");
         let connection = ClientConnection::new(Arc::new(config), name).expect("the settings are valid");
         let socket = TcpStream::connect(&self.address).expect("the server listens");
-        socket.set_read_timeout(Some(PATIENCE)).expect("the timeout is not zero");
+        socket.set_read_timeout(Some(TIMEOUT)).expect("the timeout is not zero");
         let mut stream = StreamOwned::new(connection, socket);
         let head = format!(
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n\

@@ -9,7 +9,7 @@ use std::{
 };
 
 use e2e::{
-    PATIENCE, binary,
+    TIMEOUT, binary,
     cluster::hold,
     http1::{self, Answer},
     server::{Exit, Server, poll, run_command},
@@ -213,7 +213,7 @@ impl Setup {
             Port::Peer => (member.peer, self.security != Security::Plain),
         };
         let socket = TcpStream::connect(address)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         if !is_secure {
             return request.exchange(socket, address);
         }

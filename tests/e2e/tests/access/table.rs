@@ -71,7 +71,7 @@ fn request(route: Route) -> Request {
 
 /// The status for a caller at the client port.
 fn at_client_port(route: Route, caller: Caller) -> u16 {
-    let from = |least: Caller, status: u16| if caller >= least { status } else { caller.refusal() };
+    let from = |min: Caller, status: u16| if caller >= min { status } else { caller.refusal() };
     match route {
         Route::Gateway | Route::GatewayBeta | Route::UiCalls | Route::Space | Route::UiBackups => {
             from(Caller::ReaderOfAll, 200)

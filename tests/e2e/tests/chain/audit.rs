@@ -135,7 +135,7 @@ impl Audit {
         let begun = Instant::now();
         while self.position.load(Ordering::Relaxed) < last.0 {
             assert!(
-                begun.elapsed() < e2e::PATIENCE && !self.task.is_finished(),
+                begun.elapsed() < e2e::TIMEOUT && !self.task.is_finished(),
                 "the last write was not read"
             );
             sleep(Duration::from_millis(10)).await;
@@ -151,7 +151,7 @@ async fn latest<T: Send + Sync + 'static>(informer: &Informer<T>) -> View<T> {
     loop {
         match informer.latest().await {
             Ok(view) => return view,
-            Err(error) => assert!(begun.elapsed() < e2e::PATIENCE, "{error}"),
+            Err(error) => assert!(begun.elapsed() < e2e::TIMEOUT, "{error}"),
         }
         sleep(Duration::from_millis(20)).await;
     }
@@ -174,7 +174,7 @@ pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
             println!("{} specs fulfilled after {:?}", specs.len(), begun.elapsed());
             break;
         }
-        assert!(begun.elapsed() < 2 * e2e::PATIENCE, "specs: {specs:?}, results: {done:?}");
+        assert!(begun.elapsed() < 2 * e2e::TIMEOUT, "specs: {specs:?}, results: {done:?}");
         sleep(Duration::from_millis(20)).await;
     }
     for controller in controllers {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use e2e::{
-    PATIENCE,
+    TIMEOUT,
     http1::{self, Answer},
     server::Server,
 };
@@ -128,7 +128,7 @@ fn errors() {
 /// Sends a request. Returns the lines of the response as they arrive.
 fn lines(server: &Server, path: &str, body: &str) -> impl Iterator<Item = Value> {
     let mut socket = TcpStream::connect(server.address()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let len = body.len();
     write!(socket, "POST {path} HTTP/1.1\r\nHost: h\r\nContent-Length: {len}\r\n\r\n{body}").unwrap();
     let lines = BufReader::new(socket).lines().map(Result::unwrap);
@@ -232,7 +232,7 @@ struct Socket(TcpStream);
 impl Socket {
     fn open(server: &Server, path: &str) -> Socket {
         let mut socket = TcpStream::connect(server.address()).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(
             socket,
             "GET {path} HTTP/1.1\r\nHost: h\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n\

@@ -4,7 +4,7 @@ use std::{fs, net::TcpListener, sync::mpsc::channel, time::Duration};
 
 use bytes::Bytes;
 use e2e::{
-    PATIENCE,
+    TIMEOUT,
     server::{Server, poll, run},
 };
 use serde_json::Value;
@@ -131,7 +131,7 @@ fn calls_are_traced_on_request() {
     let header = format!("00-{}-{}-01", "0a".repeat(16), "b7".repeat(8));
     server.client().with("traceparent", header.as_bytes()).ok(put("traced", "v"));
     // Batches are sent every five seconds.
-    let message = messages.recv_timeout(PATIENCE.max(Duration::from_secs(10))).unwrap();
+    let message = messages.recv_timeout(TIMEOUT.max(Duration::from_secs(10))).unwrap();
     let has = |part: &[u8]| message.windows(part.len()).any(|window| window == part);
     assert!(has(&trace) && has(&parent) && has(b"traced"));
     assert!(has(b"etcdserverpb.KV/Put") && has(b"rpc.response.status_code"));

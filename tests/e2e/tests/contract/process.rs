@@ -54,7 +54,7 @@ fn systemd_is_notified() {
     let dir = tempfile::TempDir::new().unwrap();
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(e2e::PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(e2e::TIMEOUT)).unwrap();
     let server = Server::start_with(&[], &[("NOTIFY_SOCKET", path.to_str().unwrap())]);
     let mut told = [0; 64];
     let length = socket.recv(&mut told).unwrap();

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use e2e::{PATIENCE, server::Server};
+use e2e::{TIMEOUT, server::Server};
 use http::Response;
 use mainstay_client::{Client, Error, Settings};
 use tokio::net::TcpListener;
@@ -55,7 +55,7 @@ async fn proxy(answer: Answer) -> (String, Arc<AtomicUsize>) {
 
 async fn connect(proxy: &str, server: &Server) -> Client {
     let endpoints = [proxy.to_owned(), server.address().to_string()];
-    Client::connect(Settings::new(endpoints).timeout(PATIENCE)).await.unwrap()
+    Client::connect(Settings::new(endpoints).timeout(TIMEOUT)).await.unwrap()
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use e2e::{PATIENCE, server::Server};
+use e2e::{TIMEOUT, server::Server};
 use mainstay_client::{Client, Error, Settings, Tls};
 use mainstay_server::{Config, Member, TestCluster};
 use rcgen::{BasicConstraints, IsCa};
@@ -73,7 +73,7 @@ fn the_next_connection_reads_the_files_again() {
         let relay = Relay::to(&server.address().to_string()).await;
         let tls =
             Tls::new().ca(files.path("ca.pem")).identity(files.path("own.pem"), files.path("own-key.pem"));
-        let settings = Settings::new([relay.address()]).tls(tls).timeout(PATIENCE);
+        let settings = Settings::new([relay.address()]).tls(tls).timeout(TIMEOUT);
         let client = Client::connect(settings).await.unwrap();
         client.put("a", "1").await.unwrap();
         // While the files are invalid, the client uses the last valid certificate.
@@ -118,7 +118,7 @@ fn a_members_certificate_is_root_only_with_a_directory_of_certificates() {
     let put = |config: Config| {
         let (member, mut result) = (Member::start(config).unwrap(), None);
         run(async {
-            let client = Client::connect(member.client_settings().timeout(PATIENCE)).await.unwrap();
+            let client = Client::connect(member.client_settings().timeout(TIMEOUT)).await.unwrap();
             result = Some(client.put("a", "1").await);
         });
         result.unwrap()

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use e2e::PATIENCE;
+use e2e::TIMEOUT;
 use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme, StreamOwned,
     SupportedProtocolVersion,
@@ -144,8 +144,8 @@ pub(crate) fn config(
 }
 
 pub(crate) fn connect(listener: &SecureListener) -> TcpStream {
-    let socket = TcpStream::connect_timeout(&listener.address, PATIENCE).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    let socket = TcpStream::connect_timeout(&listener.address, TIMEOUT).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.set_nodelay(true).unwrap();
     socket
 }

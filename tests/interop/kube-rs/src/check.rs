@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Outcome, PATIENCE,
+    Outcome, TIMEOUT,
     operator::LABEL,
     registry::Registry,
     site::Site,
@@ -36,7 +36,7 @@ pub struct Everything {
 impl Everything {
     /// Waits until each site is reconciled, and nothing is left of the deleted sites.
     pub async fn settles(&self, expected: &Expected, deleted: &BTreeSet<String>) -> Outcome {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while let Some(difference) = self.difference(expected, deleted).await? {
             if Instant::now() > end {
                 return Err(difference.into());

@@ -35,7 +35,7 @@ use crate::{
 type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Maximum time to wait for any condition.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const ROUNDS: usize = 4;
 
 #[tokio::main]
@@ -75,6 +75,6 @@ async fn define(client: &Client) -> Outcome {
     let definition = Site::crd();
     let name = definition.name_any();
     definitions.patch(&name, &PatchParams::apply("install"), &Patch::Apply(&definition)).await?;
-    timeout(PATIENCE, await_condition(definitions, &name, conditions::is_crd_established())).await??;
+    timeout(TIMEOUT, await_condition(definitions, &name, conditions::is_crd_established())).await??;
     Ok(())
 }

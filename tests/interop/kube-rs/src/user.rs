@@ -21,7 +21,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    Outcome, PATIENCE,
+    Outcome, TIMEOUT,
     site::{Site, SiteSpec},
 };
 
@@ -45,7 +45,7 @@ pub struct User {
 
 /// Retries a request while the server is down.
 pub async fn insist<T, F: Future<Output = kube::Result<T>>>(mut ask: impl FnMut() -> F) -> Outcome<T> {
-    let asked = timeout(PATIENCE, async {
+    let asked = timeout(TIMEOUT, async {
         loop {
             match ask().await {
                 Err(kube::Error::Api(status)) if status.code < 500 && status.code != 429 => {
@@ -148,7 +148,7 @@ impl User {
     }
 
     async fn vanishes(&self, name: &str, uid: &str) -> Outcome {
-        let gone = timeout(PATIENCE, async {
+        let gone = timeout(TIMEOUT, async {
             while await_condition(self.sites.clone(), name, is_deleted(uid)).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }

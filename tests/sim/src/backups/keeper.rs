@@ -41,12 +41,12 @@ const PACE: u64 = SECOND;
 /// Interval at which the keeper inspects its target.
 const LOOK: u64 = 10 * SECOND;
 /// Time after which a keeper gives up on a member that has not proved that its history continues the backup.
-const PATIENCE: u64 = 10 * SECOND;
+const TIMEOUT: u64 = 10 * SECOND;
 
 type Snapshot = Pin<Box<dyn Future<Output = Result<SnapshotImage, node::Error>>>>;
 
 struct Stream {
-    place: usize,
+    machine_index: usize,
     life: u64,
     /// Kept because dropping it would end the stream.
     _input: WatchInput,
@@ -98,7 +98,7 @@ impl Keeper {
         let last = archive.catalogue.lineages.last();
         let number = last.map_or(0, |last| last.lineage.number);
         let told = match last {
-            Some(history) if !ended => match simulated::last_told(&archive, history) {
+            Some(history) if !ended => match simulated::last_sums(&archive, history) {
                 Err(backup::Error::Object { .. }) => Vec::new(),
                 told => told?,
             },
@@ -164,7 +164,7 @@ impl Keeper {
         }
     }
 
-    pub(super) fn told(&mut self, ask: &Ask, outcome: &Outcome, time: Time, now: u64) -> Result<(), Ended> {
+    pub(super) fn record(&mut self, ask: &Ask, outcome: &Outcome, time: Time, now: u64) -> Result<(), Ended> {
         let now = millis(self.born, now);
         let Some(writer) = &mut self.writer else { return Ok(()) };
         match (ask, outcome) {
@@ -218,7 +218,7 @@ impl Keeper {
     /// Whether the timeout has passed without proof that the cluster continues the stored history. Another
     /// member may still be able to prove it.
     fn is_late(&self, now: u64) -> bool {
-        !self.feed.is_proved() && now > self.born + PATIENCE
+        !self.feed.is_proved() && now > self.born + TIMEOUT
     }
 
     /// Passes new revisions to the writer, once the stream is known to continue the stored history.
@@ -320,19 +320,19 @@ impl World {
     }
 
     fn begin_work(&mut self, work: Work, time: Time) {
-        let (place, now) = (self.any_place(), self.now);
+        let (machine_index, now) = (self.any_machine(), self.now);
         match work {
             Work::Ask(question) => {
                 if let Some(keeper) = self.backup_keeper() {
                     keeper.asked = Some(question);
                 }
-                self.ask_for_backup(place, newest_of_all());
+                self.ask_for_backup(machine_index, newest_of_all());
             }
             Work::Hash(revision) => {
                 if let Some(keeper) = self.backup_keeper() {
                     keeper.is_hashing = true;
                 }
-                self.ask_for_backup(place, Ask::HashKv(HashKvRequest { revision }));
+                self.ask_for_backup(machine_index, Ask::HashKv(HashKvRequest { revision }));
             }
             Work::Store(job) => {
                 let Some(backups) = &mut self.backups else { return };
@@ -345,7 +345,7 @@ impl World {
                 if let Some(keeper) = self.backup_keeper() {
                     (keeper.follows, keeper.reached) = (follows, keeper.heard);
                 }
-                self.ask_for_snapshot(place, time);
+                self.ask_for_snapshot(machine_index, time);
             }
             Work::Prune => {
                 // If this fails, it is retried after the next full backup.
@@ -362,22 +362,23 @@ impl World {
         }
     }
 
-    fn ask_for_backup(&mut self, place: Option<usize>, ask: Ask) {
-        match place {
-            Some(place) => self.call(BACKUP, place, ask),
+    fn ask_for_backup(&mut self, machine_index: Option<usize>, ask: Ask) {
+        match machine_index {
+            Some(machine_index) => self.call(BACKUP, machine_index, ask),
             None => self.backup_lost(),
         }
     }
 
-    fn ask_for_snapshot(&mut self, place: Option<usize>, time: Time) {
+    fn ask_for_snapshot(&mut self, machine_index: Option<usize>, time: Time) {
         let now = self.now;
-        let life = place.and_then(|place| Some((place, self.machines[place].life.as_ref()?)));
-        let asked = life.map(|(place, life)| {
+        let life = machine_index
+            .and_then(|machine_index| Some((machine_index, self.machines[machine_index].life.as_ref()?)));
+        let asked = life.map(|(machine_index, life)| {
             let port = life.port.clone();
             let asked = async move { port.snapshot(Caller::internal(), SnapshotRequest {}).await };
             life.wake();
             let snapshot: Snapshot = Box::pin(asked);
-            (place, life.number, snapshot)
+            (machine_index, life.number, snapshot)
         });
         let Some(keeper) = self.backup_keeper() else { return };
         match asked {
@@ -388,18 +389,19 @@ impl World {
 
     /// Opens a watch stream, if there is none.
     fn watch_for_backup(&mut self) {
-        let Some(place) = self.any_place() else { return };
+        let Some(machine_index) = self.any_machine() else { return };
         let Some(keeper) = self.backups.as_mut().and_then(|backups| backups.keeper.as_mut()) else { return };
-        let Some(life) = self.machines[place].life.as_ref().filter(|_| keeper.stream.is_none()) else {
+        let Some(life) = self.machines[machine_index].life.as_ref().filter(|_| keeper.stream.is_none())
+        else {
             return;
         };
         let (input, output) = life.port.open_watch(Caller::internal());
         input.gather(GATHERED);
         input.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(keeper.feed.open())) });
-        keeper.stream = Some(Stream { place, life: life.number, _input: input, output });
+        keeper.stream = Some(Stream { machine_index, life: life.number, _input: input, output });
         life.wake();
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
     }
 
     fn backup_frames(&mut self) -> Vec<Vec<u8>> {
@@ -408,8 +410,8 @@ impl World {
             return frames;
         };
         let Some(stream) = &mut keeper.stream else { return frames };
-        let place = stream.place;
-        let life = self.machines[place].life.as_ref().filter(|life| life.number == stream.life);
+        let machine_index = stream.machine_index;
+        let life = self.machines[machine_index].life.as_ref().filter(|life| life.number == stream.life);
         let Some(life) = life else {
             keeper.stream = None;
             return frames;
@@ -427,25 +429,26 @@ impl World {
             keeper.stream = None;
         }
         life.wake();
-        self.poll(place);
-        self.touch(place);
+        self.poll(machine_index);
+        self.touch(machine_index);
         frames
     }
 
     /// The member's answer to the request for a snapshot. The outer `None` means that it has not arrived.
     fn backup_image(&mut self) -> Option<Option<Vec<u8>>> {
         let keeper = self.backups.as_mut()?.keeper.as_mut()?;
-        let (place, number, snapshot) = keeper.snapshot.as_mut()?;
-        let place = *place;
-        let Some(life) = self.machines[place].life.as_ref().filter(|life| life.number == *number) else {
+        let (machine_index, number, snapshot) = keeper.snapshot.as_mut()?;
+        let machine_index = *machine_index;
+        let Some(life) = self.machines[machine_index].life.as_ref().filter(|life| life.number == *number)
+        else {
             keeper.snapshot = None;
             return Some(None);
         };
         let waker = life.waker();
         let Poll::Ready(answer) = snapshot.as_mut().poll(&mut Context::from_waker(&waker)) else {
             life.wake();
-            self.poll(place);
-            self.touch(place);
+            self.poll(machine_index);
+            self.touch(machine_index);
             return None;
         };
         keeper.snapshot = None;

@@ -167,12 +167,12 @@ fn run(args: &Args) -> ExitCode {
     let begun = processor_time();
     let (total, result) = run_all(args);
     if let Err(failure) = result {
-        tell_failure(args, &failure);
+        report_failure(args, &failure);
         if args.shrink {
             let shrunk = sim::shrink(options(args, failure.seed), &args.without, args.each, *failure);
             println!("after {} parts were left out:", shrunk.without.len());
             let less = Args { without: shrunk.without, each: shrunk.duration, ..args.clone() };
-            tell_failure(&less, &shrunk.failure);
+            report_failure(&less, &shrunk.failure);
         }
         return ExitCode::FAILURE;
     }
@@ -207,7 +207,7 @@ fn run_twice(args: &Args) -> ExitCode {
         match one {
             Ok(report) => total.add(&report),
             Err(failure) => {
-                tell_failure(args, &failure);
+                report_failure(args, &failure);
                 return ExitCode::FAILURE;
             }
         }
@@ -221,7 +221,7 @@ fn run_twice(args: &Args) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn tell_failure(args: &Args, failure: &Failure) {
+fn report_failure(args: &Args, failure: &Failure) {
     println!("{failure}");
     let mut command = format!("--seed {} --seed-minutes {}", failure.seed, args.each.as_secs_f64() / 60.0);
     if let Some(members) = args.members {

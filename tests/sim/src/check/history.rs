@@ -235,15 +235,15 @@ impl History {
                 self.model.members.check(called.index, ask, answer)
             }
             (Ask::HashKv(_), Answer::HashKv(hash)) => {
-                let place = (hash.hash_revision, hash.compact_revision);
+                let machine_index = (hash.hash_revision, hash.compact_revision);
                 // At a compacted revision, a member that ran the compaction returns a cached hash that omits
                 // the tombstones of that revision, as in etcd.
-                if self.model.compactions.contains(&place.0) {
+                if self.model.compactions.contains(&machine_index.0) {
                     return Ok(());
                 }
-                let first = *self.hashes.entry(place).or_insert(hash.hash);
+                let first = *self.hashes.entry(machine_index).or_insert(hash.hash);
                 if first != hash.hash {
-                    return violation(format!("two members hash revision {} differently", place.0));
+                    return violation(format!("two members hash revision {} differently", machine_index.0));
                 }
                 Ok(())
             }

@@ -115,7 +115,7 @@ impl Watched {
 
     fn event(&mut self, model: &Model, event: &Event) -> Checked {
         let Some(kv) = &event.kv else { return violation("an event without a pair") };
-        let Some((place, change)) = self.wanted(model).next() else {
+        let Some((machine_index, change)) = self.wanted(model).next() else {
             return violation(format!("an event of {} came when none was left", kv.mod_revision));
         };
         let deleted = event.r#type == EventType::Delete as i32;
@@ -127,7 +127,7 @@ impl Watched {
             return violation(format!("a watch from {} has {event:?}, not {change:?}", self.next));
         }
         let main = change.version.main;
-        self.part = place + 1;
+        self.part = machine_index + 1;
         self.next = main;
         self.events += 1;
         Ok(())

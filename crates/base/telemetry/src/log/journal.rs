@@ -14,7 +14,7 @@ const PRIORITIES: [(&str, u8); 4] = [("debug", 7), ("info", 6), ("warn", 4), ("e
 /// The level and the caller are found within this many bytes from the start of a line.
 const HEAD_BYTES: usize = 256;
 /// The send timeout. After a timeout, writes are non-blocking until the journal accepts a line again.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection to the journal.
 pub(super) struct Journal {
@@ -33,7 +33,7 @@ impl Journal {
         socket
             .connect(path)
             .map_err(|error| io::Error::new(error.kind(), format!("can't find journal ({error})")))?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        socket.set_write_timeout(Some(TIMEOUT))?;
         let program = std::env::args().next().unwrap_or_default();
         let identifier = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();
         Ok(Journal { socket, identifier, hangs: false })

@@ -112,8 +112,8 @@ impl Profile {
     }
 
     /// Adds a sample for these locations, innermost first.
-    pub(super) fn add(&mut self, places: &[&str], values: &[i64]) {
-        let location_id = places.iter().map(|place| self.place(place)).collect();
+    pub(super) fn add(&mut self, locations: &[&str], values: &[i64]) {
+        let location_id = locations.iter().map(|location| self.location(location)).collect();
         self.0.sample.push(Sample { location_id, value: values.to_vec() });
     }
 
@@ -135,7 +135,7 @@ impl Profile {
     }
 
     /// The location with this name. It has its own function with the same id.
-    fn place(&mut self, name: &str) -> u64 {
+    fn location(&mut self, name: &str) -> u64 {
         let name = self.text(name);
         if let Some(known) = self.0.function.iter().find(|function| function.name == name) {
             return known.id;

@@ -57,7 +57,7 @@ pub(crate) enum Failure {
     /// sent this error both before and after a write.
     Overloaded,
     /// The reply exceeds the caller's limit.
-    ReplyTooLarge { bytes: usize, most: usize },
+    ReplyTooLarge { bytes: usize, max: usize },
 }
 
 /// How to continue.
@@ -220,7 +220,7 @@ pub(crate) const LEASE_EXISTS: &str = "etcdserver: lease already exists";
 
 /// How long to keep retrying if no member executes the call.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct RetryLimits {
     pub(crate) mode: RetryMode,
     /// Time limit while no member can be reached.
     pub(crate) unreached: Duration,
@@ -228,13 +228,13 @@ pub(crate) struct Patience {
     pub(crate) refusals: u32,
 }
 
-impl Patience {
+impl RetryLimits {
     /// No limit except the call's timeout.
-    pub(crate) const ENDLESS: Patience =
-        Patience { mode: RetryMode::Persistent, unreached: Duration::MAX, refusals: u32::MAX };
+    pub(crate) const ENDLESS: RetryLimits =
+        RetryLimits { mode: RetryMode::Persistent, unreached: Duration::MAX, refusals: u32::MAX };
     /// Tries each member once.
-    pub(crate) const NONE: Patience =
-        Patience { mode: RetryMode::Plain, unreached: Duration::ZERO, refusals: 0 };
+    pub(crate) const NONE: RetryLimits =
+        RetryLimits { mode: RetryMode::Plain, unreached: Duration::ZERO, refusals: 0 };
 }
 
 /// The failures of one call so far.
@@ -273,13 +273,13 @@ impl Tally {
 
     /// Whether to give up after a round. `members` is the number of members, and `next` is the start of the
     /// next round, relative to the start of the call.
-    pub(crate) fn is_over(&self, members: usize, patience: Patience, next: Duration) -> bool {
+    pub(crate) fn is_over(&self, members: usize, retry_limits: RetryLimits, next: Duration) -> bool {
         // If all members are learners, or there are no members, waiting does not help.
         self.learners == members
             || match (self.electing, self.answered) {
-                (true, _) => next > patience.unreached.max(ELECTION),
-                (_, true) => self.refusals >= patience.refusals,
-                _ => next > patience.unreached,
+                (true, _) => next > retry_limits.unreached.max(ELECTION),
+                (_, true) => self.refusals >= retry_limits.refusals,
+                _ => next > retry_limits.unreached,
             }
     }
 }

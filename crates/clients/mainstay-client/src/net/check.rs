@@ -5,7 +5,7 @@ use std::{sync::OnceLock, time::Duration};
 use http::{HeaderMap, HeaderValue, header};
 use tokio::time::sleep;
 
-use super::{Connection, Head, Shape, Talk, framed, pool::Member};
+use super::{Connection, Exchange, Head, Shape, framed, pool::Member};
 use crate::{
     decide::{health::Health, retry::Failure},
     wire,
@@ -64,9 +64,9 @@ pub(super) async fn status(member: &Member, connection: &Connection) -> Result<i
     headers.insert(header::TE, HeaderValue::from_static("trailers"));
     headers.insert("hasleader", HeaderValue::from_static("true"));
     let head = Head { url, headers, bytes_max: REPLY_BYTES_MAX, shape: Shape::Single };
-    let mut talk = Talk::open(connection.clone(), head, framed(&wire::Nothing {})).await?;
-    let reply = talk.next::<wire::Health>().await?;
+    let mut exchange = Exchange::open(connection.clone(), head, framed(&wire::Nothing {})).await?;
+    let reply = exchange.next::<wire::Health>().await?;
     // Dropping the call before its status is read would cancel it, and servers rate-limit cancellations.
-    talk.next_message().await?;
+    exchange.next_message().await?;
     reply.map(|(reply, _)| reply.status).ok_or_else(|| Failure::Broken("there is no reply".to_owned()))
 }

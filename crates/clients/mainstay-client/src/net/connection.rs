@@ -139,8 +139,8 @@ impl Connection {
     /// Whether the next call should use another connection. Servers and proxies can limit the streams per
     /// connection, and watches occupy their streams for a long time.
     pub(crate) fn is_full(&self) -> bool {
-        let most = self.requests.current_max_send_streams().max(1);
-        self.load.calls() >= most - SPARE_STREAMS.min(most / 2)
+        let max = self.requests.current_max_send_streams().max(1);
+        self.load.calls() >= max - SPARE_STREAMS.min(max / 2)
     }
 
     /// Closes the connection even if it is still in use. Its calls fail.
@@ -166,8 +166,8 @@ async fn connect(endpoint: &Endpoint, tls: Option<&Files>, silence: Silence) -> 
         waiting: AtomicUsize::new(0),
         open: AtomicUsize::new(0),
     });
-    let (tell, first_word) = oneshot::channel();
-    let heard = Heard { socket, load: Arc::clone(&load), secure, tell: Some(tell) };
+    let (sender, first_word) = oneshot::channel();
+    let heard = Heard { socket, load: Arc::clone(&load), secure, sender: Some(sender) };
     let (requests, mut connection) = h2::client::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)

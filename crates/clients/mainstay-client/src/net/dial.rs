@@ -76,7 +76,7 @@ pub(crate) struct Heard {
     /// Whether the connection uses TLS.
     pub(crate) secure: bool,
     /// Receives the result of the first read; `None` after that.
-    pub(crate) tell: Option<oneshot::Sender<Result<(), String>>>,
+    pub(crate) sender: Option<oneshot::Sender<Result<(), String>>>,
 }
 
 impl AsyncRead for Heard {
@@ -91,14 +91,14 @@ impl AsyncRead for Heard {
         if !said.is_empty() {
             self.load.hear();
         }
-        if let Some(tell) = self.tell.take() {
+        if let Some(sender) = self.sender.take() {
             let heard = match &read {
                 Ok(()) if said.is_empty() => Err(reason::hung_up(self.secure).to_owned()),
                 Ok(()) => reason::of_first_bytes(said).map_or(Ok(()), |reason| Err(reason.to_owned())),
                 Err(error) => Err(reason::of(error, self.secure)),
             };
             // An error means that the caller has timed out and is no longer waiting.
-            let _ = tell.send(heard);
+            let _ = sender.send(heard);
         }
         Poll::Ready(read)
     }

@@ -28,14 +28,14 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
 ///
 /// # Errors
 /// `ReplyTooLarge`, or `Broken` for a compressed message, because this client does not request compression.
-pub(crate) fn whole(buffer: &mut BytesMut, most: usize) -> Result<Option<Bytes>, Failure> {
+pub(crate) fn whole(buffer: &mut BytesMut, max: usize) -> Result<Option<Bytes>, Failure> {
     let Some(&[flag, a, b, c, d]) = buffer.first_chunk::<PREFIX>() else { return Ok(None) };
     if flag != 0 {
         return Err(Failure::Broken("the server sent a compressed reply".to_owned()));
     }
     let bytes = u32::from_be_bytes([a, b, c, d]) as usize;
-    if bytes > most {
-        return Err(Failure::ReplyTooLarge { bytes, most });
+    if bytes > max {
+        return Err(Failure::ReplyTooLarge { bytes, max });
     }
     if buffer.len() < PREFIX + bytes {
         // Avoids copying a large message again and again while it grows.
@@ -61,6 +61,6 @@ mod tests {
         assert_eq!(whole(&mut buffer, 10).unwrap().as_deref(), Some(&[7, 8][..]));
         assert_eq!(&buffer[..], [0]);
         buffer.put_slice(&[0, 0, 0, 11]);
-        assert_eq!(whole(&mut buffer, 10), Err(Failure::ReplyTooLarge { bytes: 11, most: 10 }));
+        assert_eq!(whole(&mut buffer, 10), Err(Failure::ReplyTooLarge { bytes: 11, max: 10 }));
     }
 }

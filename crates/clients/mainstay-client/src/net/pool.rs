@@ -46,7 +46,7 @@ pub(crate) struct PoolOptions {
 
 /// Why a pool cannot be created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadPlace {
+pub enum BadEndpoint {
     /// The text is not a valid server address.
     #[error("endpoint {endpoint:?}: {reason}")]
     Endpoint {
@@ -68,7 +68,7 @@ pub(crate) struct Pool {
     preferred: AtomicUsize,
     /// Set when a member was lost or stopped responding. Cleared when a member confirms that there is a
     /// leader.
-    shaken: Arc<AtomicBool>,
+    needs_check: Arc<AtomicBool>,
     /// `None` if there is only one member, which gets all calls anyway.
     monitor: Option<Monitor>,
 }
@@ -84,20 +84,20 @@ pub(super) struct Member {
     /// Held while a call connects, so that concurrent calls share the new connection.
     connecting: tokio::sync::Mutex<()>,
     /// Shared with the pool.
-    shaken: Arc<AtomicBool>,
+    needs_check: Arc<AtomicBool>,
 }
 
 impl Pool {
     /// # Errors
     /// Fails at the first invalid endpoint or file.
-    pub(crate) fn new(options: &PoolOptions) -> Result<Pool, BadPlace> {
-        let shaken = Arc::new(AtomicBool::new(false));
+    pub(crate) fn new(options: &PoolOptions) -> Result<Pool, BadEndpoint> {
+        let needs_check = Arc::new(AtomicBool::new(false));
         let member = |text: &String| {
             let endpoint = Endpoint::parse(text, options.secure)
-                .map_err(|reason| BadPlace::Endpoint { endpoint: without_login(text), reason })?;
+                .map_err(|reason| BadEndpoint::Endpoint { endpoint: without_login(text), reason })?;
             let tls = endpoint.secure.then(|| Files::new(options.tls.clone()));
             if let Some(files) = &tls {
-                files.config().map_err(BadPlace::Tls)?;
+                files.config().map_err(BadEndpoint::Tls)?;
             }
             Ok(Arc::new(Member {
                 target: endpoint.target(),
@@ -106,12 +106,12 @@ impl Pool {
                 silence: options.silence,
                 connections: Mutex::default(),
                 connecting: tokio::sync::Mutex::new(()),
-                shaken: Arc::clone(&shaken),
+                needs_check: Arc::clone(&needs_check),
             }))
         };
         let members: Vec<_> = options.endpoints.iter().map(member).collect::<Result<_, _>>()?;
         let monitor = (members.len() > 1).then(|| Monitor::new(members.len()));
-        Ok(Pool { members, preferred: AtomicUsize::new(0), shaken, monitor })
+        Ok(Pool { members, preferred: AtomicUsize::new(0), needs_check, monitor })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -121,7 +121,7 @@ impl Pool {
     /// The numbers of all members, in the order in which they are tried.
     pub(crate) fn all(&self) -> Vec<usize> {
         let (first, count) = (self.preferred.load(Ordering::Relaxed), self.members.len());
-        (0..count).map(|turn| (first + turn) % count).collect()
+        (0..count).map(|offset| (first + offset) % count).collect()
     }
 
     /// The URL of a method.
@@ -142,13 +142,13 @@ impl Pool {
     }
 
     /// Makes the next call start with another member, to distribute the load.
-    pub(crate) fn take_turns(&self) {
+    pub(crate) fn use_round_robin(&self) {
         self.preferred.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Makes the next call start with another member, after this one has not replied in time.
     pub(crate) fn avoid(&self, member: usize) {
-        self.shaken.store(true, Ordering::Relaxed);
+        self.needs_check.store(true, Ordering::Relaxed);
         let next = (member + 1) % self.members.len();
         // This fails if another call has already chosen a different member, which is fine.
         let _ = self.preferred.compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
@@ -156,19 +156,19 @@ impl Pool {
 
     /// Removes a broken connection.
     pub(crate) fn forget(&self, member: usize, broken: &Connection) {
-        self.shaken.store(true, Ordering::Relaxed);
+        self.needs_check.store(true, Ordering::Relaxed);
         self.members[member].kept().retain(|kept| !Arc::ptr_eq(&kept.load, &broken.load));
     }
 
     /// Whether the leader may have been lost. Other members keep forwarding writes to a lost leader until they notice
     /// the loss.
-    pub(crate) fn is_shaken(&self) -> bool {
-        self.shaken.load(Ordering::Relaxed)
+    pub(crate) fn needs_check(&self) -> bool {
+        self.needs_check.load(Ordering::Relaxed)
     }
 
     /// Records that there is a leader.
-    pub(crate) fn calm(&self) {
-        self.shaken.store(false, Ordering::Relaxed);
+    pub(crate) fn mark_checked(&self) {
+        self.needs_check.store(false, Ordering::Relaxed);
     }
 
     /// Records what the failure of a call reveals about a member.
@@ -300,7 +300,7 @@ impl Member {
 
     /// Closes all connections. Their calls fail as if the member had exited.
     pub(super) fn disconnect(&self) {
-        self.shaken.store(true, Ordering::Relaxed);
+        self.needs_check.store(true, Ordering::Relaxed);
         self.kept().drain(..).for_each(|connection| connection.close());
     }
 
@@ -314,7 +314,7 @@ impl Member {
         let (before, mut has_unused) = (kept.len(), false);
         kept.retain(|connection| !connection.has_ended());
         if kept.len() < before {
-            self.shaken.store(true, Ordering::Relaxed);
+            self.needs_check.store(true, Ordering::Relaxed);
         }
         // At most one idle connection is kept.
         kept.retain(|connection| connection.load.calls() > 0 || !std::mem::replace(&mut has_unused, true));
@@ -337,7 +337,7 @@ impl Member {
                 Ok(connection)
             }
             Err(reason) => {
-                self.shaken.store(true, Ordering::Relaxed);
+                self.needs_check.store(true, Ordering::Relaxed);
                 // The server may limit connections, too. The call then waits for a free stream.
                 least_used(&kept).ok_or(reason)
             }

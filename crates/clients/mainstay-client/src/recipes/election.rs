@@ -35,9 +35,9 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn campaign(&self, name: impl Into<Key>, value: impl Into<Value>) -> Result<Leader, Error> {
         let claim = Claim::of(self, &name.into(), value.into(), LEADERSHIP);
-        let place = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LEADERSHIP })?;
-        place.wait().await?;
-        Ok(Leader(place))
+        let ticket = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LEADERSHIP })?;
+        ticket.wait().await?;
+        Ok(Leader(ticket))
     }
 }
 

@@ -20,12 +20,12 @@ const LATE_MAX: Duration = Duration::from_secs(600);
 /// Deletes the key whenever it appears. Does not keep the session alive.
 pub(super) fn delete(session: &Session, key: &Key) -> impl Future<Output = ()> + Send + use<> {
     let (client, lease, key) = (session.client().clone(), session.id(), key.clone());
-    let (turn, lost) = (session.turn(&key), session.end());
+    let (local_lock, lost) = (session.local_lock(&key), session.end());
     async move {
         let deleting = async {
             let mut pause = Pause::default();
             loop {
-                match delete_next(&client, lease, &key, &turn).await {
+                match delete_next(&client, lease, &key, &local_lock).await {
                     Ok(()) => pause = Pause::default(),
                     Err(Error::Unavailable { .. } | Error::OutcomeUnknown { .. }) => {
                         sleep(pause.next()).await;
@@ -44,7 +44,12 @@ pub(super) fn delete(session: &Session, key: &Key) -> impl Future<Output = ()> +
 }
 
 /// Waits until the key exists, and deletes it unless a task of the session uses it.
-async fn delete_next(client: &Client, lease: LeaseId, key: &Key, turn: &Mutex<()>) -> Result<(), Error> {
+async fn delete_next(
+    client: &Client,
+    lease: LeaseId,
+    key: &Key,
+    local_lock: &Mutex<()>,
+) -> Result<(), Error> {
     let list = client.range(key).await?;
     let Some(entry) = list.entries.first() else {
         return match client.watch(key).after(list.revision, None).await {
@@ -54,7 +59,7 @@ async fn delete_next(client: &Client, lease: LeaseId, key: &Key, turn: &Mutex<()
     };
     {
         // Once this lock is acquired, any task that was using the key has deleted the key.
-        let _turn = turn.lock().await;
+        let _guard = local_lock.lock().await;
         let same = Compare::create_revision(key).equals(entry.create_revision);
         let txn = client.txn().when(same).when(Compare::lease(key).equals(lease)).then(Op::delete(key));
         txn.idempotent().commit().await?;

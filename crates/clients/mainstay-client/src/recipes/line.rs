@@ -40,7 +40,7 @@ pub(crate) struct Ticket {
     late: bool,
     /// The guard that gives this task exclusive use of the key, which all tasks of the session share. `None` for a key
     /// that stays until the session ends, or that has already been deleted.
-    turn: Option<OwnedMutexGuard<()>>,
+    local_lock: Option<OwnedMutexGuard<()>>,
     /// The runtime that deletes the key. A thread without a runtime may drop this value while the session
     /// still exists.
     runtime: Handle,
@@ -53,28 +53,28 @@ impl Ticket {
     /// # Errors
     /// `Lost` if the session has ended.
     pub(crate) async fn take(session: &Session, claim: Claim) -> Result<Option<Ticket>, Error> {
-        let turn = tokio::select! {
+        let local_lock = tokio::select! {
             biased;
-            turn = session.turn(&claim.key).lock_owned() => turn,
+            local_lock = session.local_lock(&claim.key).lock_owned() => local_lock,
             () = session.lost() => return Err(Error::Lost { what: claim.what }),
         };
-        Ticket::take_in_turn(session, claim, Some(turn)).await
+        Ticket::take_with_guard(session, claim, Some(local_lock)).await
     }
 
-    /// Like [`Ticket::take`], for a caller that already holds the guard `turn`. If `turn` is `None`, the key stays
+    /// Like [`Ticket::take`], for a caller that already holds the guard `local_lock`. If `local_lock` is `None`, the key stays
     /// until the session ends: other tasks of the session may rely on it, so neither a failure nor dropping the result
     /// deletes it.
-    pub(crate) async fn take_in_turn(
+    pub(crate) async fn take_with_guard(
         session: &Session,
         claim: Claim,
-        turn: Option<OwnedMutexGuard<()>>,
+        local_lock: Option<OwnedMutexGuard<()>>,
     ) -> Result<Option<Ticket>, Error> {
         let (session, what) = (session.clone(), claim.what);
         // The server may still accept the lease, although it is no longer renewed.
         if session.is_lost() {
             return Err(Error::Lost { what });
         }
-        let taken = finish(async move { Ticket::create(session, claim, turn).await }).await;
+        let taken = finish(async move { Ticket::create(session, claim, local_lock).await }).await;
         taken.map_err(|error| match error {
             Error::LeaseNotFound => Error::Lost { what },
             error => error,
@@ -84,12 +84,12 @@ impl Ticket {
     async fn create(
         session: Session,
         claim: Claim,
-        turn: Option<OwnedMutexGuard<()>>,
+        local_lock: Option<OwnedMutexGuard<()>>,
     ) -> Result<Option<Ticket>, Error> {
         let Claim { key, value, others, what } = claim;
         // The `Ticket` is created before the request is sent. If the reply is lost, dropping the `Ticket` deletes the
         // key, which may have been created.
-        let mut place = Ticket {
+        let mut ticket = Ticket {
             session,
             key,
             since: Revision(0),
@@ -98,36 +98,36 @@ impl Ticket {
             what,
             front: None,
             late: false,
-            turn,
+            local_lock,
             runtime: Handle::current(),
         };
-        let put = Op::put(&place.key, value.clone()).with_lease(&place.session);
-        let oldest = Op::oldest(place.others.clone());
-        let txn = place.client().txn().when(Compare::absent(&place.key)).then(put).then(oldest.clone());
+        let put = Op::put(&ticket.key, value.clone()).with_lease(&ticket.session);
+        let oldest = Op::oldest(ticket.others.clone());
+        let txn = ticket.client().txn().when(Compare::absent(&ticket.key)).then(put).then(oldest.clone());
         // The request may be retried, because a key with our lease is ours, whichever attempt created it.
-        let sent = txn.otherwise(Op::get(&place.key)).otherwise(oldest).idempotent().send().await;
+        let sent = txn.otherwise(Op::get(&ticket.key)).otherwise(oldest).idempotent().send().await;
         let in_doubt = match &sent {
             Ok((_, in_doubt)) => *in_doubt,
             Err(error) => matches!(error, Error::OutcomeUnknown { .. }),
         };
-        place.late = in_doubt && place.turn.is_some();
+        ticket.late = in_doubt && ticket.local_lock.is_some();
         let (done, _) = sent?;
         let mut entries = done.entries();
         if done.succeeded {
-            place.since = done.revision;
+            ticket.since = done.revision;
         } else if let Some(entry) = entries.next()
-            && entry.lease == Some(place.session.id())
+            && entry.lease == Some(ticket.session.id())
         {
-            (place.since, place.found) = (entry.create_revision, true);
+            (ticket.since, ticket.found) = (entry.create_revision, true);
             if entry.value != value {
-                place.say(value).await?;
+                ticket.say(value).await?;
             }
         } else {
             return Ok(None);
         }
-        let in_front = entries.next().is_none_or(|oldest| oldest.create_revision >= place.since);
-        place.front = in_front.then_some(done.revision);
-        Ok(Some(place))
+        let in_front = entries.next().is_none_or(|oldest| oldest.create_revision >= ticket.since);
+        ticket.front = in_front.then_some(done.revision);
+        Ok(Some(ticket))
     }
 
     /// Whether the key was at the front when it joined the queue.
@@ -213,7 +213,7 @@ impl Ticket {
     /// Leaves the queue.
     pub(crate) async fn leave(mut self) -> Result<(), Error> {
         self.delete().await?;
-        self.turn = None;
+        self.local_lock = None;
         Ok(())
     }
 
@@ -243,7 +243,7 @@ impl Drop for Ticket {
         if self.late {
             self.runtime.spawn(late::delete(&self.session, &self.key));
         }
-        let Some(turn) = self.turn.take() else { return };
+        let Some(local_lock) = self.local_lock.take() else { return };
         let (session, key, since) = (self.session.clone(), self.key.clone(), self.since);
         self.runtime.spawn(async move {
             let mut pause = Pause::default();
@@ -255,7 +255,7 @@ impl Drop for Ticket {
                 sleep(pause.next()).await;
             }
             // Now another task of this session may use the key.
-            drop(turn);
+            drop(local_lock);
         });
     }
 }

@@ -41,8 +41,8 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn lock(&self, name: impl Into<Key>) -> Result<Lock, Error> {
         let claim = Claim::of(self, &name.into(), Value::default(), LOCK);
-        let place = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LOCK })?;
-        Lock::won(place).await
+        let ticket = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LOCK })?;
+        Lock::won(ticket).await
     }
 
     /// Acquires a lock if it is free; otherwise returns `None`.
@@ -51,13 +51,15 @@ impl Session {
     /// As for any write.
     pub async fn try_lock(&self, name: impl Into<Key>) -> Result<Option<Lock>, Error> {
         let claim = Claim::of(self, &name.into(), Value::default(), LOCK);
-        let Ok(turn) = self.turn(&claim.key).try_lock_owned() else { return Ok(None) };
-        let place = Ticket::take_in_turn(self, claim, Some(turn)).await?.ok_or(Error::Lost { what: LOCK })?;
-        if !place.is_first() {
-            place.leave().await?;
+        let Ok(local_lock) = self.local_lock(&claim.key).try_lock_owned() else { return Ok(None) };
+        let ticket = Ticket::take_with_guard(self, claim, Some(local_lock))
+            .await?
+            .ok_or(Error::Lost { what: LOCK })?;
+        if !ticket.is_first() {
+            ticket.leave().await?;
             return Ok(None);
         }
-        Ok(Some(Lock(place)))
+        Ok(Some(Lock(ticket)))
     }
 
     /// Waits for a shared lock: it can have any number of readers, but excludes [`Session::write_lock`].
@@ -67,8 +69,8 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn read_lock(&self, name: impl Into<Key>) -> Result<Lock, Error> {
         let folder = folder(&name.into());
-        let place = self.join_unique(&with(&folder, "read/"), Keys::prefix(with(&folder, "write"))).await?;
-        Lock::won(place).await
+        let ticket = self.join_unique(&with(&folder, "read/"), Keys::prefix(with(&folder, "write"))).await?;
+        Lock::won(ticket).await
     }
 
     /// Waits for an exclusive lock, which excludes readers and other writers. Compatible with
@@ -78,18 +80,18 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn write_lock(&self, name: impl Into<Key>) -> Result<Lock, Error> {
         let folder = folder(&name.into());
-        let place = self.join_unique(&with(&folder, "write/"), Keys::prefix(folder)).await?;
-        Lock::won(place).await
+        let ticket = self.join_unique(&with(&folder, "write/"), Keys::prefix(folder)).await?;
+        Lock::won(ticket).await
     }
 
     /// Joins with a key that contains the time, because one session may hold several of these locks.
     async fn join_unique(&self, folder: &Key, others: Keys) -> Result<Ticket, Error> {
         loop {
             let (key, value, others) = (unique(folder), Value::default(), others.clone());
-            if let Some(place) = Ticket::take(self, Claim { key, value, others, what: LOCK }).await?
-                && !place.found
+            if let Some(ticket) = Ticket::take(self, Claim { key, value, others, what: LOCK }).await?
+                && !ticket.found
             {
-                return Ok(place);
+                return Ok(ticket);
             }
         }
     }
@@ -120,9 +122,9 @@ pub(super) fn unique(folder: &Key) -> Key {
 }
 
 impl Lock {
-    async fn won(mut place: Ticket) -> Result<Lock, Error> {
-        place.front = Some(place.wait().await?);
-        Ok(Lock(place))
+    async fn won(mut ticket: Ticket) -> Result<Lock, Error> {
+        ticket.front = Some(ticket.wait().await?);
+        Ok(Lock(ticket))
     }
 
     /// The fencing token: the revision at which the lock was acquired. Each later holder has a greater token.

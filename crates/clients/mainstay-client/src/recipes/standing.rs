@@ -23,7 +23,7 @@ impl Standing {
         let claim = Claim::of(session, &name.into(), value.into(), what);
         // This does not wait for other tasks of the session, because a tool may request a lock that it
         // already holds.
-        Ticket::take_in_turn(session, claim, None).await?.map(Standing).ok_or(Error::Lost { what })
+        Ticket::take_with_guard(session, claim, None).await?.map(Standing).ok_or(Error::Lost { what })
     }
 
     /// Waits until this position is the first, and returns a revision at which it was first. Each later owner

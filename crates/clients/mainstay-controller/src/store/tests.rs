@@ -42,7 +42,7 @@ fn shown<'a>(objects: impl Iterator<Item = &'a Object<i32>>) -> String {
 fn an_invalid_value_hides_no_others() {
     let mut store = numbers(&[]);
     store.apply(&changes(2, "n/a=1 n/b=2 other=x"));
-    let told = store.apply(&changes(3, "n/a=x n/c=3 n/d=panic"));
+    let applied = store.apply(&changes(3, "n/a=x n/c=3 n/d=panic"));
     let view = store.view().clone();
     assert_eq!(shown(view.iter()), "n/b=2 n/c=3");
     assert_eq!(
@@ -51,11 +51,11 @@ fn an_invalid_value_hides_no_others() {
     );
     assert_eq!((view.undecodable().count(), view.get("n/none").unwrap()), (2, None));
     // Handlers also get the previous object, because its owners may be affected.
-    assert_eq!((told.len(), told[0].objects().next().unwrap().value), (3, 1));
+    assert_eq!((applied.len(), applied[0].objects().next().unwrap().value), (3, 1));
     assert_eq!(view.initial().count(), 4);
 
-    let told = store.apply(&changes(4, "n/a=5 n/d"));
-    assert!(told[0].before.is_none() && told[1].now.as_ref().unwrap().is_none());
+    let applied = store.apply(&changes(4, "n/a=5 n/d"));
+    assert!(applied[0].before.is_none() && applied[1].now.as_ref().unwrap().is_none());
     assert_eq!(
         (shown(store.view().iter()).as_str(), store.view().undecodable().count()),
         ("n/a=5 n/b=2 n/c=3", 0)
@@ -68,8 +68,8 @@ fn a_new_list_replaces_all_objects_and_returns_the_differences() {
     let mut store = numbers(&[]);
     store.apply(&changes(2, "n/a=1 n/b=2 n/c=3 n/d=x"));
     let list = [entry("n/a", "1", 2), entry("n/b", "7", 8), entry("n/e", "5", 9)];
-    let told = store.replace(Revision(10), list.iter());
-    let keys: Vec<_> = told.iter().map(|change| change.key.to_string()).collect();
+    let applied = store.replace(Revision(10), list.iter());
+    let keys: Vec<_> = applied.iter().map(|change| change.key.to_string()).collect();
     assert_eq!(keys, ["n/b", "n/e", "n/c", "n/d"]);
     assert_eq!(
         (shown(store.view().iter()).as_str(), store.view().revision()),

@@ -15,7 +15,7 @@ use crate::limits::{BATCH_BYTES, BATCH_CHANGES_MAX};
 pub(crate) struct Batch {
     /// For each change, the key and the packed record.
     bytes: Vec<u8>,
-    places: Vec<Location>,
+    locations: Vec<Location>,
 }
 
 /// Where a change is in the bytes of its batch.
@@ -36,13 +36,13 @@ impl Location {
 impl Batch {
     /// Whether the changes should be added to the index now.
     pub(crate) fn is_full(&self) -> bool {
-        self.places.len() >= BATCH_CHANGES_MAX || self.bytes.len() >= BATCH_BYTES
+        self.locations.len() >= BATCH_CHANGES_MAX || self.bytes.len() >= BATCH_BYTES
     }
 
     /// Adds a change. Its revision must be greater than all others, and the batch must not be full.
     pub(crate) fn push(&mut self, key: &[u8], record: Record) {
         // Both numbers fit in `u32`: the batch was not full, and a row is shorter than 2^31 bytes.
-        self.places.push(Location { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
+        self.locations.push(Location { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(&Head { record, older: None }.encode());
     }
@@ -54,17 +54,17 @@ impl Batch {
         index: &mut KeyIndex,
         complete: impl Fn(Record, Option<&Record>) -> Record,
     ) {
-        sort(&self.bytes, &mut self.places, ROUNDS);
-        let (Batch { bytes, places }, KeyIndex { tree, older }) = (&*self, index);
-        let changes = places.iter().map(|place| {
-            let key = place.key(bytes);
-            (key, &bytes[place.start as usize + key.len()..])
+        sort(&self.bytes, &mut self.locations, ROUNDS);
+        let (Batch { bytes, locations }, KeyIndex { tree, older }) = (&*self, index);
+        let changes = locations.iter().map(|location| {
+            let key = location.key(bytes);
+            (key, &bytes[location.start as usize + key.len()..])
         });
         tree.upsert_all(changes, |packed, head| {
             let record = complete(Head::decode(packed).record, head.as_ref().map(|head| &head.record));
             follow(head, record, older)
         });
-        self.places.clear();
+        self.locations.clear();
         self.bytes.clear();
     }
 }
@@ -76,23 +76,23 @@ const NEIGHBOURS_MAX: usize = 8;
 
 /// Sorts changes roughly by key: each round compares eight bytes after the common prefix. The changes of one key
 /// always stay in their order.
-fn sort(bytes: &[u8], places: &mut [Location], rounds: u32) {
-    let common = common_prefix_len(bytes, places);
-    for place in &mut *places {
-        place.part = first_word(&place.key(bytes)[common..]);
+fn sort(bytes: &[u8], locations: &mut [Location], rounds: u32) {
+    let common = common_prefix_len(bytes, locations);
+    for location in &mut *locations {
+        location.part = first_word(&location.key(bytes)[common..]);
     }
     // A single integer can be compared without branches.
-    places.sort_unstable_by_key(|place| u128::from(place.part) << 32 | u128::from(place.start));
+    locations.sort_unstable_by_key(|location| u128::from(location.part) << 32 | u128::from(location.start));
     if rounds > 1 {
-        let equal = places.chunk_by_mut(|a, b| a.part == b.part);
+        let equal = locations.chunk_by_mut(|a, b| a.part == b.part);
         equal.filter(|equal| equal.len() > NEIGHBOURS_MAX).for_each(|equal| sort(bytes, equal, rounds - 1));
     }
 }
 
-fn common_prefix_len(bytes: &[u8], places: &[Location]) -> usize {
-    let mut common = places.first().map(|place| place.key(bytes)).unwrap_or_default();
-    for place in places {
-        let key = place.key(bytes);
+fn common_prefix_len(bytes: &[u8], locations: &[Location]) -> usize {
+    let mut common = locations.first().map(|location| location.key(bytes)).unwrap_or_default();
+    for location in locations {
+        let key = location.key(bytes);
         if !key.starts_with(common) {
             common = &common[..common_len(common, key)];
         }

@@ -452,7 +452,7 @@ mod tests {
     #[test]
     fn slots_are_counted_as_by_a_binary_search() {
         for len in 0..200 {
-            let slots: Vec<Slot> = (0..len).map(|place| Slot::new(place / 3, place)).collect();
+            let slots: Vec<Slot> = (0..len).map(|index| Slot::new(index / 3, index)).collect();
             for begins in 0..=len / 3 + 1 {
                 let expected = slots.partition_point(|slot| slot.beginning() < begins);
                 assert_eq!(count_below(&slots, begins), expected, "{begins} of {len}");

@@ -237,9 +237,9 @@ impl Node {
     ) -> ControlFlow<()> {
         match self {
             Node::Leaf(leaf) => {
-                let place = |bound: &[u8]| leaf.search(bound).unwrap_or_else(|place| place);
-                let last = high.map_or(leaf.len(), place);
-                for position in low.map_or(0, place)..last {
+                let index = |bound: &[u8]| leaf.search(bound).unwrap_or_else(|index| index);
+                let last = high.map_or(leaf.len(), index);
+                for position in low.map_or(0, index)..last {
                     each(Entry { leaf, position, head: Head::decode(leaf.payload(position)) })?;
                 }
                 ControlFlow::Continue(())

@@ -238,12 +238,12 @@ impl Hub {
     }
 
     pub(super) fn is_ready(&self, slot: Slot) -> bool {
-        matches!(self.registry.watchers[slot].state, State::Lagging(Lag::Turn(_)))
+        matches!(self.registry.watchers[slot].state, State::Lagging(Lag::Round(_)))
     }
 
     /// Sends a watcher the events of `slice`, as far as its stream accepts them.
     fn serve_watcher(&mut self, slot: Slot, slice: &Slice, matches: &mut Matches) {
-        self.registry.take_turn(slot);
+        self.registry.leave_queue(slot);
         let header = self.outbox.header(self.head);
         loop {
             let watcher = &mut self.registry.watchers[slot];
@@ -251,7 +251,7 @@ impl Hub {
             let limits = self.outbox.reply_limits();
             match matches.next(watcher, slice, limits) {
                 Next::Nothing if slice.to >= self.head => return self.registry.sync(slot, slice.to + 1),
-                Next::Nothing => return self.registry.owe(slot, slice.to + 1, Wait::NextTurn),
+                Next::Nothing => return self.registry.owe(slot, slice.to + 1, Wait::NextRound),
                 Next::Reply { first, .. } | Next::Unread { first } if !takes_events => {
                     return self.registry.owe(slot, first, Wait::Stream);
                 }

@@ -308,7 +308,7 @@ impl Hub {
         main: i64,
         Encoded { body, events, marks, fragments }: &mut Encoded,
     ) {
-        self.registry.take_turn(slot);
+        self.registry.leave_queue(slot);
         let watcher = &mut self.registry.watchers[slot];
         // A large body is queued even if the stream is full: its memory is already allocated, and rebuilding it would
         // be slow.
@@ -324,7 +324,7 @@ impl Hub {
             });
         }
         if main < self.head {
-            self.registry.owe(slot, main + 1, Wait::NextTurn);
+            self.registry.owe(slot, main + 1, Wait::NextRound);
         } else {
             self.registry.sync(slot, main + 1);
         }

@@ -190,7 +190,7 @@ impl Hub {
                     watcher.advance(*first, last + 1);
                     self.outbox.send_events(watcher, *header, body, *count);
                 }
-                GroupEvents::Unread { first } => fallen.push((slot, *first, Wait::ThisTurn)),
+                GroupEvents::Unread { first } => fallen.push((slot, *first, Wait::ThisRound)),
             }
         }
         for (slot, first, wait) in fallen {

@@ -127,7 +127,7 @@ impl Hub {
 
     /// The condition that a watcher of this stream must wait for if it falls behind now.
     pub(super) fn wait_on(&mut self, stream: Slot) -> Wait {
-        if self.outbox.takes_events(stream) { Wait::ThisTurn } else { Wait::Stream }
+        if self.outbox.takes_events(stream) { Wait::ThisRound } else { Wait::Stream }
     }
 
     fn cancel(&mut self, stream: Slot, watch_id: i64, reason: Option<&str>) {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kube_cel::{ANY, Authority, COST_MAX, Judge, Program, Val, Verdict};
+use kube_cel::{ANY, Authorizer, COST_MAX, Judge, Program, Val, Verdict};
 use kube_model::{
     api::admissionregistration_v1::MatchCondition,
     request::Target,
@@ -122,7 +122,7 @@ impl<'a> Facts<'a> {
             ("request", Val::of(&self.request, &ANY)),
             ("namespaceObject", Val::of(self.namespace, &ANY)),
             ("params", Val::of(params, &ANY)),
-            ("authorizer", Val::Authority(Authority::new(judge, &own).into())),
+            ("authorizer", Val::Authorizer(Authorizer::new(judge, &own).into())),
         ])
     }
 }

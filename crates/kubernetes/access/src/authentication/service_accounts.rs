@@ -175,8 +175,8 @@ impl ServiceAccounts {
         let why = match if asked == 0 { TIME } else { asked } {
             ..TIME_MIN => "may not specify a duration less than 10 minutes",
             seconds @ TIME_MIN..=TIME_MAX => {
-                let most = i64::try_from(self.settings.lifetime_max.as_secs()).ok().filter(|most| *most > 0);
-                return Ok(seconds.min(most.unwrap_or(TIME_MAX)));
+                let max = i64::try_from(self.settings.lifetime_max.as_secs()).ok().filter(|max| *max > 0);
+                return Ok(seconds.min(max.unwrap_or(TIME_MAX)));
             }
             _ => "may not specify a duration larger than 2^32 seconds",
         };

@@ -148,12 +148,12 @@ fn of_devices(claim: ResourceClaim<'_>, usage: &mut Usage) {
             .first_available()
             .iter()
             .map(|own| (own.device_class_name(), own.allocation_mode(), own.count()));
-        let mut most = BTreeMap::<&str, i64>::new();
+        let mut max = BTreeMap::<&str, i64>::new();
         for (class, mode, count) in choices.chain(exactly) {
-            let known = most.entry(class.get()).or_default();
+            let known = max.entry(class.get()).or_default();
             *known = (*known).max(if mode == "All" { ALL_DEVICES } else { count.opt().unwrap_or(1) });
         }
-        for (class, count) in most {
+        for (class, count) in max {
             add(usage, format!("{class}{DEVICES}"), i128::from(count) * ONE);
             add(usage, format!("{DEVICES_AS_RESOURCE}{class}"), i128::from(count) * ONE);
         }

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep_until};
 use super::{
     aggregation, cleaning,
     garbage::{self, Known, has_finalizer},
+    key_resolver::{BUSY, KeyResolver, ObjectRef},
     owners::Owners,
-    places::{BUSY, KeyResolver, ObjectRef},
     protection, quotas,
 };
 use crate::engine::{Engine, FOREGROUND, ORPHAN};
@@ -92,7 +92,7 @@ struct Controllers {
     began: Instant,
     queue: Queue<Work>,
     owners: Owners,
-    places: KeyResolver,
+    key_resolver: KeyResolver,
     /// Namespaces, CRDs and volumes that are being deleted, and wait for other objects.
     ending: BTreeSet<Work>,
     /// Namespaces with quotas.
@@ -113,7 +113,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         began: Instant::now(),
         queue: Queue::new(BACKOFF),
         owners: Owners::default(),
-        places: KeyResolver::default(),
+        key_resolver: KeyResolver::default(),
         ending: BTreeSet::new(),
         limited: BTreeSet::new(),
         waiting: BTreeSet::new(),
@@ -134,7 +134,7 @@ impl Controllers {
         self.queue = Queue::new(BACKOFF);
         let mut recoveries = self.engine.registry.plugins.watch_recoveries();
         let mut defined = self.engine.readiness.defined.subscribe();
-        self.places.refresh(&self.engine);
+        self.key_resolver.refresh(&self.engine);
         let store = self.engine.store.clone();
         let skipped: &[&str] = if self.all { &[] } else { &BUSY };
         let mut changes =
@@ -179,16 +179,16 @@ impl Controllers {
     fn begin(&mut self, work: Work) -> impl Future<Output = Ended> + use<> {
         let engine = Arc::clone(&self.engine);
         let object = match &work {
-            Work::Object(key) | Work::Volume(key) => self.places.find(key),
+            Work::Object(key) | Work::Volume(key) => self.key_resolver.find(key),
             _ => None,
         };
-        let known = object.as_ref().map(|place| self.known(place)).unwrap_or_default();
+        let known = object.as_ref().map(|reference| self.known(reference)).unwrap_or_default();
         async move {
             let result = match (&work, &object) {
                 (Work::Definition(name), _) => cleaning::definition(&engine, name).await,
                 (Work::Namespace(name), _) => cleaning::namespace(&engine, name).await,
-                (Work::Object(_), Some(place)) => garbage::examine(&engine, place, &known).await,
-                (Work::Volume(_), Some(place)) => protection::examine(&engine, place).await,
+                (Work::Object(_), Some(reference)) => garbage::examine(&engine, reference, &known).await,
+                (Work::Volume(_), Some(reference)) => protection::examine(&engine, reference).await,
                 (Work::Object(_) | Work::Volume(_), None) => Ok(Next::Done),
                 (Work::Quotas(namespace), _) => quotas::run(&engine, namespace).await.map(|()| Next::Done),
                 (Work::Roles, _) => aggregation::run(&engine).await.map(|()| Next::Done),
@@ -198,27 +198,27 @@ impl Controllers {
     }
 
     /// The information that the garbage collector needs about an object, in addition to its stored state.
-    fn known(&mut self, place: &ObjectRef) -> Known {
-        let undefined = self.engine.cluster.check_catalog(&place.namespace).err();
+    fn known(&mut self, reference: &ObjectRef) -> Known {
+        let undefined = self.engine.cluster.check_catalog(&reference.namespace).err();
         // If a CRD has just become readable, its objects are not indexed yet.
         self.changed(&[]);
         let store = &self.engine.store;
-        let key = store.key(&place.resource.storage, &place.namespace, &place.name);
+        let key = store.key(&reference.resource.storage, &reference.namespace, &reference.name);
         let state = store.cached(&key);
-        let object = state.get(&key).and_then(|entry| load(&place.resource, entry));
+        let object = state.get(&key).and_then(|entry| load(&reference.resource, entry));
         let uid = object.map(|object| meta(&object).uid().get().to_owned()).unwrap_or_default();
         let dependents = self.owners.dependents(&uid).into_iter();
         // An owner is in the same namespace as its dependents, or is cluster-scoped.
         let is_gone = |owner: &&String| {
-            self.gone.get(*owner).is_some_and(|own| own.is_empty() || *own == place.namespace)
+            self.gone.get(*owner).is_some_and(|own| own.is_empty() || *own == reference.namespace)
         };
         let mut hidden = self.unreadable.iter();
-        let hidden = hidden.find(|(_, own)| place.namespace.is_empty() || **own == place.namespace);
+        let hidden = hidden.find(|(_, own)| reference.namespace.is_empty() || **own == reference.namespace);
         Known {
             unreadable: hidden.map(|(key, _)| key.clone()),
             undefined,
             dependents: dependents
-                .filter_map(|(key, blocks)| Some((self.places.find(&key)?, blocks)))
+                .filter_map(|(key, blocks)| Some((self.key_resolver.find(&key)?, blocks)))
                 .collect(),
             gone: self.owners.owners(&key).filter(is_gone).cloned().collect(),
             ends: self.waiting.contains(&(uid, key)),
@@ -244,7 +244,7 @@ impl Controllers {
     }
 
     fn changed(&mut self, events: &[Arc<Event>]) {
-        for prefix in self.places.refresh(&self.engine) {
+        for prefix in self.key_resolver.refresh(&self.engine) {
             // Another server may have started serving this resource before this one did. Its earliest objects were then
             // skipped here, so scan them now.
             let state = self.engine.store.cached(&prefix);
@@ -262,14 +262,14 @@ impl Controllers {
     }
 
     fn written(&mut self, key: &str, entry: &Entry, priority: Priority) {
-        let Some(place) = self.places.find(key) else { return };
-        let (group, plural) = (place.resource.group.as_str(), place.resource.plural.as_str());
+        let Some(reference) = self.key_resolver.find(key) else { return };
+        let (group, plural) = (reference.resource.group.as_str(), reference.resource.plural.as_str());
         let is_definition = (group, plural) == ("apiextensions.k8s.io", "customresourcedefinitions");
-        if (!self.all && !is_definition) || kube_validation::Rules::of(&place.resource).ungarbaged {
+        if (!self.all && !is_definition) || kube_validation::Rules::of(&reference.resource).ungarbaged {
             return;
         }
-        let Some(object) = load(&place.resource, entry) else {
-            self.unreadable.insert(key.to_owned(), place.namespace);
+        let Some(object) = load(&reference.resource, entry) else {
+            self.unreadable.insert(key.to_owned(), reference.namespace);
             return;
         };
         self.know(key);
@@ -277,20 +277,20 @@ impl Controllers {
         let ends = is_deleting(&object);
         match (group, plural) {
             _ if is_definition && ends => {
-                self.ending.insert(Work::Definition(place.name.clone()));
-                self.queue.add(Work::Definition(place.name.clone()), priority, now);
+                self.ending.insert(Work::Definition(reference.name.clone()));
+                self.queue.add(Work::Definition(reference.name.clone()), priority, now);
             }
             _ if is_definition
                 && kube_validation::kinds::established(&object, kube_model::clock::Moment::now())
                     .is_some() =>
             {
-                self.queue.add(Work::Definition(place.name.clone()), priority, now);
+                self.queue.add(Work::Definition(reference.name.clone()), priority, now);
             }
             ("", "namespaces") => {
                 if ends {
-                    self.ending.insert(Work::Namespace(place.name.clone()));
+                    self.ending.insert(Work::Namespace(reference.name.clone()));
                 }
-                self.queue.add(Work::Namespace(place.name.clone()), priority, now);
+                self.queue.add(Work::Namespace(reference.name.clone()), priority, now);
             }
             ("rbac.authorization.k8s.io", "clusterroles") => {
                 self.queue.add(Work::Roles, priority, now + GATHERING);
@@ -300,7 +300,7 @@ impl Controllers {
         if !self.all {
             return;
         }
-        if protection::finalizer_of(&place).is_some() && ends {
+        if protection::finalizer_of(&reference).is_some() && ends {
             self.ending.insert(Work::Volume(key.to_owned()));
             self.queue.add(Work::Volume(key.to_owned()), priority, now);
         }
@@ -308,9 +308,9 @@ impl Controllers {
             self.volumes();
         }
         if plural == "resourcequotas" {
-            self.limited.insert(place.namespace.clone());
+            self.limited.insert(reference.namespace.clone());
         }
-        self.count(&place.namespace);
+        self.count(&reference.namespace);
         let owners = self.owners.set(key, &object);
         self.wake(owners);
         let uid = meta(&object).uid().get();
@@ -364,11 +364,11 @@ impl Controllers {
     }
 
     fn deleted(&mut self, key: &str, last: Option<&Entry>) {
-        let Some(place) = self.places.find(key) else { return };
-        let resource = &place.resource;
+        let Some(reference) = self.key_resolver.find(key) else { return };
+        let resource = &reference.resource;
         let gone = match (resource.group.as_str(), resource.plural.as_str()) {
-            ("", "namespaces") => Work::Namespace(place.name.clone()),
-            ("apiextensions.k8s.io", _) => Work::Definition(place.name.clone()),
+            ("", "namespaces") => Work::Namespace(reference.name.clone()),
+            ("apiextensions.k8s.io", _) => Work::Definition(reference.name.clone()),
             _ => Work::Object(key.to_owned()),
         };
         self.ending.remove(&gone);
@@ -377,23 +377,23 @@ impl Controllers {
             // Its UID is unknown, so any dependent in its namespace may have lost its owner.
             for dependent in self.owners.keys_of_dependents() {
                 if self
-                    .places
+                    .key_resolver
                     .find(&dependent)
-                    .is_some_and(|own| place.namespace.is_empty() || own.namespace == place.namespace)
+                    .is_some_and(|own| reference.namespace.is_empty() || own.namespace == reference.namespace)
                 {
                     self.add(Work::Object(dependent));
                 }
             }
         }
         self.know(key);
-        self.count(&place.namespace);
+        self.count(&reference.namespace);
         if matches!(resource.plural.as_str(), "pods" | "persistentvolumeclaims" | "persistentvolumes") {
             self.volumes();
         }
         // A CRD or a namespace that waits for its last object is examined again.
         let definition = Work::Definition(format!("{}.{}", resource.plural, resource.group));
-        let namespace = Work::Namespace(place.namespace.clone());
-        let is_account = resource.plural == "serviceaccounts" && place.name == "default" && self.all;
+        let namespace = Work::Namespace(reference.namespace.clone());
+        let is_account = resource.plural == "serviceaccounts" && reference.name == "default" && self.all;
         if matches!(resource.schema, Schema::Custom(_)) && self.ending.contains(&definition) {
             self.add(definition);
         }
@@ -406,7 +406,7 @@ impl Controllers {
         let uid = meta(&object).uid().get();
         self.waiting.remove(&(uid.to_owned(), key.to_owned()));
         if self.owners.has_dependents(uid) {
-            self.gone.insert(uid.to_owned(), place.namespace.clone());
+            self.gone.insert(uid.to_owned(), reference.namespace.clone());
         }
         for (dependent, _) in self.owners.dependents(uid) {
             self.add(Work::Object(dependent));

@@ -50,16 +50,16 @@ pub(super) async fn run(engine: &Arc<Engine>) {
     loop {
         if timeout_at(due, engine.flows_changed.notified()).await.is_err() {
             due = Instant::now() + PAUSE;
-            tell(restore_defaults(engine).await);
+            report(restore_defaults(engine).await);
         }
         if engine.flow_control.is_some() {
-            tell(report_levels(engine).await);
+            report(report_levels(engine).await);
         }
     }
 }
 
 /// Logs errors other than conflicts. After a conflict, the conflicting write triggers a retry.
-fn tell(result: Result<()>) {
+fn report(result: Result<()>) {
     if let Some(status) = result.err().filter(|status| status.code != 409) {
         log!(Warn, "cannot maintain the flow schemas and priority levels", "error" => status.message.as_str());
     }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     cleaning::{delete, patch},
     controllers::Next,
-    places::ObjectRef,
+    key_resolver::ObjectRef,
     system::itself,
 };
 use crate::engine::{Call, Deletion, Engine, FOREGROUND, ORPHAN};
@@ -52,9 +52,9 @@ pub(super) fn has_finalizer(object: &Value, name: &str) -> bool {
 }
 
 /// Examines an object that has owners, or that waits for its dependents.
-pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -> Result<Next> {
+pub(super) async fn examine(engine: &Engine, reference: &ObjectRef, known: &Known) -> Result<Next> {
     let dependents = &known.dependents;
-    let Some(object) = read(engine, place).await? else { return Ok(Next::Done) };
+    let Some(object) = read(engine, reference).await? else { return Ok(Next::Done) };
     if is_deleting(&object) {
         if !known.ends {
             // The controllers have not seen the deletion event yet, so the list of dependents may be incomplete. The
@@ -66,17 +66,17 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
             for (dependent, _) in dependents {
                 release(engine, dependent, meta(&object).uid().get()).await?;
             }
-            finish(engine, place, &object, ORPHAN).await?;
+            finish(engine, reference, &object, ORPHAN).await?;
         } else if has_finalizer(&object, FOREGROUND) && !dependents.iter().any(|(_, blocks)| *blocks) {
             check_dependents(known)?;
-            finish(engine, place, &object, FOREGROUND).await?;
+            finish(engine, reference, &object, FOREGROUND).await?;
         }
         return Ok(Next::Done);
     }
     let owners = meta(&object).owner_references();
     let mut states = Vec::new();
     for owner in owners {
-        states.push(state_of(engine, place, owner, &known.gone).await?);
+        states.push(state_of(engine, reference, owner, &known.gone).await?);
     }
     if owners.is_empty() || states.iter().all(|state| *state == Owner::There) {
         return Ok(Next::Done);
@@ -85,7 +85,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
         // One existing owner is enough to keep the object. References to the other owners are removed.
         let kept = owners.iter().zip(&states).filter(|(_, state)| **state == Owner::There);
         let kept: Vec<&Value> = kept.map(|(owner, _)| owner.json()).collect();
-        change(engine, place, &object, json!({ "ownerReferences": kept })).await?;
+        change(engine, reference, &object, json!({ "ownerReferences": kept })).await?;
         return Ok(Next::Done);
     }
     let policy = if has_finalizer(&object, ORPHAN) {
@@ -99,7 +99,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
     };
     // The object may have gained another owner since it was read. The deletion then fails.
     let deletion = Deletion::exact(meta(&object).uid().get(), policy).unchanged(&object);
-    delete(engine, &place.resource, &place.namespace, &place.name, &deletion).await?;
+    delete(engine, &reference.resource, &reference.namespace, &reference.name, &deletion).await?;
     Ok(Next::Done)
 }
 
@@ -114,15 +114,15 @@ fn check_dependents(known: &Known) -> Result<()> {
     known.undefined.clone().map_or(Ok(()), Err)
 }
 
-pub(super) async fn read(engine: &Engine, place: &ObjectRef) -> Result<Option<Value>> {
-    let key = engine.store.key(&place.resource.storage, &place.namespace, &place.name);
+pub(super) async fn read(engine: &Engine, reference: &ObjectRef) -> Result<Option<Value>> {
+    let key = engine.store.key(&reference.resource.storage, &reference.namespace, &reference.name);
     let entry = engine.store.get(key).await?;
-    entry.map(|entry| codec::load(&place.resource, raw(&entry))).transpose()
+    entry.map(|entry| codec::load(&reference.resource, raw(&entry))).transpose()
 }
 
 async fn state_of(
     engine: &Engine,
-    place: &ObjectRef,
+    reference: &ObjectRef,
     owner: OwnerReference<'_>,
     gone: &[String],
 ) -> Result<Owner> {
@@ -135,10 +135,10 @@ async fn state_of(
     let resources = catalog.version(group, version).map(|version| &version.resources[..]).unwrap_or_default();
     let resource = resources.iter().find(|resource| resource.kind == owner.kind().get());
     // The object is kept if the owner's kind is unknown, or if that kind is namespaced and the object is not.
-    let Some(resource) = resource.filter(|owner| !owner.namespaced || place.resource.namespaced) else {
+    let Some(resource) = resource.filter(|owner| !owner.namespaced || reference.resource.namespaced) else {
         return Ok(Owner::There);
     };
-    let namespace = if resource.namespaced { place.namespace.clone() } else { String::new() };
+    let namespace = if resource.namespaced { reference.namespace.clone() } else { String::new() };
     let owned_by = ObjectRef { resource: resource.clone(), namespace, name: owner.name().get().to_owned() };
     Ok(match read(engine, &owned_by).await? {
         Some(object) if meta(&object).uid().get() != owner.uid().get() => Owner::Gone,
@@ -149,36 +149,36 @@ async fn state_of(
 }
 
 /// Removes the reference to one owner.
-async fn release(engine: &Engine, place: &ObjectRef, uid: &str) -> Result<()> {
-    let Some(object) = read(engine, place).await? else { return Ok(()) };
+async fn release(engine: &Engine, reference: &ObjectRef, uid: &str) -> Result<()> {
+    let Some(object) = read(engine, reference).await? else { return Ok(()) };
     let owners = meta(&object).owner_references();
     let kept: Vec<&Value> =
         owners.iter().filter(|owner| owner.uid() != uid).map(|owner| owner.json()).collect();
     if kept.len() == owners.len() {
         return Ok(());
     }
-    change(engine, place, &object, json!({ "ownerReferences": kept })).await
+    change(engine, reference, &object, json!({ "ownerReferences": kept })).await
 }
 
 pub(super) async fn finish(
     engine: &Engine,
-    place: &ObjectRef,
+    reference: &ObjectRef,
     object: &Value,
     finalizer: &str,
 ) -> Result<()> {
     let finalizers = meta(object).finalizers().texts().filter(|own| *own != finalizer);
-    change(engine, place, object, json!({"finalizers": finalizers.collect::<Vec<_>>()})).await
+    change(engine, reference, object, json!({"finalizers": finalizers.collect::<Vec<_>>()})).await
 }
 
 /// Changes the metadata of an object if it is unchanged since it was read.
-async fn change(engine: &Engine, place: &ObjectRef, object: &Value, mut metadata: Value) -> Result<()> {
+async fn change(engine: &Engine, reference: &ObjectRef, object: &Value, mut metadata: Value) -> Result<()> {
     metadata["uid"] = meta(object).uid().get().into();
     metadata["resourceVersion"] = meta(object).resource_version().get().into();
     let target = Target {
-        namespace: place.namespace.clone(),
-        ..super::cleaning::target(Verb::Patch, &place.resource, &place.name)
+        namespace: reference.namespace.clone(),
+        ..super::cleaning::target(Verb::Patch, &reference.resource, &reference.name)
     };
     let (user, query) = (itself(), Query::default());
-    let call = Call::new(engine, &place.resource, &target, &query, &user, "kube-controller-manager")?;
+    let call = Call::new(engine, &reference.resource, &target, &query, &user, "kube-controller-manager")?;
     patch(&call, &json!({ "metadata": metadata })).await
 }

@@ -7,26 +7,26 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{controllers::Next, garbage, places::ObjectRef, summaries};
+use super::{controllers::Next, garbage, key_resolver::ObjectRef, summaries};
 use crate::engine::Engine;
 use kube_model::{object::is_deleting, status::Result};
 
 /// The finalizer that protects an object of this resource while it is in use.
-pub(super) fn finalizer_of(place: &ObjectRef) -> Option<&'static str> {
-    protection_of(&place.resource)
+pub(super) fn finalizer_of(reference: &ObjectRef) -> Option<&'static str> {
+    protection_of(&reference.resource)
 }
 
-pub(super) async fn examine(engine: &Engine, place: &ObjectRef) -> Result<Next> {
-    let Some(finalizer) = finalizer_of(place) else { return Ok(Next::Done) };
-    let Some(object) = garbage::read(engine, place).await? else { return Ok(Next::Done) };
-    if is_deleting(&object) && garbage::has_finalizer(&object, finalizer) && !is_used(engine, place) {
-        garbage::finish(engine, place, &object, finalizer).await?;
+pub(super) async fn examine(engine: &Engine, reference: &ObjectRef) -> Result<Next> {
+    let Some(finalizer) = finalizer_of(reference) else { return Ok(Next::Done) };
+    let Some(object) = garbage::read(engine, reference).await? else { return Ok(Next::Done) };
+    if is_deleting(&object) && garbage::has_finalizer(&object, finalizer) && !is_used(engine, reference) {
+        garbage::finish(engine, reference, &object, finalizer).await?;
     }
     // The object is examined again when an object that uses it terminates.
     Ok(Next::Done)
 }
 
-fn is_used(engine: &Engine, place: &ObjectRef) -> bool {
+fn is_used(engine: &Engine, reference: &ObjectRef) -> bool {
     let catalog = engine.registry.catalog();
     // An object that cannot be decoded counts as a possible user.
     let any = |plural: &str, namespace: &str, uses: &dyn Fn(&Value) -> bool| {
@@ -36,12 +36,12 @@ fn is_used(engine: &Engine, place: &ObjectRef) -> bool {
                 .any(|uses| *uses != Ok(false))
         })
     };
-    let name = place.name.as_str();
+    let name = reference.name.as_str();
     let claims = |uses: &dyn Fn(PersistentVolumeClaim<'_>) -> bool| {
         any("persistentvolumeclaims", "", &|claim| uses(PersistentVolumeClaim::of(claim)))
     };
-    match place.resource.plural.as_str() {
-        "persistentvolumeclaims" => any("pods", &place.namespace, &|pod| {
+    match reference.resource.plural.as_str() {
+        "persistentvolumeclaims" => any("pods", &reference.namespace, &|pod| {
             let pod = Pod::of(pod);
             // The claim of an ephemeral volume is named after its pod and the volume.
             let uses = |volume: Volume<'_>| {

@@ -18,7 +18,7 @@ pub(super) async fn run(engine: &Engine, namespace: &str) -> Result<()> {
     let resource = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
     for quota in all(engine, resource, namespace)? {
         let limits: Map<String, Value> =
-            hard(&quota).map(|(name, most)| (name.to_owned(), most.into())).collect();
+            hard(&quota).map(|(name, max)| (name.to_owned(), max.into())).collect();
         let amounts = engine.quotas.used(resource, namespace, &quota)?.into_iter();
         let amounts: Map<String, Value> = amounts.map(|(name, amount)| (name, amount.into())).collect();
         let status = json!({"hard": limits, "used": amounts});

@@ -9,7 +9,7 @@ use kube_storage::{Error, Event, Follower, Revision};
 use telemetry::log;
 use tokio::sync::watch;
 
-use super::{apis, flows, places::BUSY};
+use super::{apis, flows, key_resolver::BUSY};
 use crate::{
     cluster::read,
     encryption::Recoveries,

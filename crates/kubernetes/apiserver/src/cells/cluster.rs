@@ -160,9 +160,9 @@ fn modes(volume: &Value, path: &str) -> Value {
 fn quota_use(quota: &Value, limits: bool) -> Value {
     let wanted = at(quota, "status.hard").and_then(Value::as_object).into_iter().flatten();
     let own = wanted.filter(|(name, _)| name.starts_with("limits.") == limits);
-    let texts = own.map(|(name, most)| {
+    let texts = own.map(|(name, max)| {
         let used = at(quota, "status.used").and_then(|used| used.get(name)).map(shown);
-        format!("{name}: {}/{}", used.unwrap_or_else(|| "0".to_owned()), shown(most))
+        format!("{name}: {}/{}", used.unwrap_or_else(|| "0".to_owned()), shown(max))
     });
     texts.collect::<Vec<_>>().join(", ").into()
 }

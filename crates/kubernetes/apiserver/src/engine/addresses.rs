@@ -37,7 +37,7 @@ pub(super) struct Allocation<'a> {
     pub(super) seen: Seen,
     /// Keys and values to write in the same transaction as the service: the common key, and the records of new addresses.
     pub(super) also: Vec<(String, Bytes)>,
-    _turn: Option<MutexGuard<'a, Usage>>,
+    _guard: Option<MutexGuard<'a, Usage>>,
 }
 
 /// Why nothing was allocated.
@@ -106,8 +106,8 @@ impl Addresses {
         }
         // Webhooks can be slow, and can write services themselves, so the lock is released. Two requests can then
         // allocate the same values; one of them fails its transaction and retries.
-        let turn = (!admission::may_take_long(call.engine)).then_some(usage);
-        Ok(Some(Allocation { seen: (key, revision), also, _turn: turn }))
+        let lock = (!admission::may_take_long(call.engine)).then_some(usage);
+        Ok(Some(Allocation { seen: (key, revision), also, _guard: lock }))
     }
 }
 

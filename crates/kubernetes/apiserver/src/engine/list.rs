@@ -194,13 +194,13 @@ pub(super) async fn narrow(
     }
 }
 
-/// Takes the next batch, of at most `most` objects.
+/// Takes the next batch, of at most `max` objects.
 pub(super) fn next_batch<'o>(
     rest: &mut dyn Iterator<Item = &'o Arc<Object>>,
-    most: usize,
+    max: usize,
 ) -> Vec<&'o Arc<Object>> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
-    while batch.len() < most.min(BATCH_OBJECTS)
+    while batch.len() < max.min(BATCH_OBJECTS)
         && bytes < BATCH_BYTES
         && let Some(object) = rest.next()
     {
@@ -210,13 +210,13 @@ pub(super) fn next_batch<'o>(
     batch
 }
 
-/// The first `most` objects of a batch that are selected.
+/// The first `max` objects of a batch that are selected.
 pub(super) async fn selected<'o>(
     cluster: &ClusterView,
     resource: &Resource,
     selection: &Selection,
     batch: &[&'o Arc<Object>],
-    most: usize,
+    max: usize,
 ) -> Result<Vec<Selected<'o>>> {
     let mut candidates: Vec<&Object> = batch.iter().map(|object| &***object).collect();
     let mut converted = Vec::new();
@@ -232,7 +232,7 @@ pub(super) async fn selected<'o>(
         if let Some(converted) = converted.as_ref().filter(|_| !selection.knows(object)) {
             selection.learn(resource, object, converted);
         }
-        if selected.len() < most && selection.matches(resource, object)? {
+        if selected.len() < max && selection.matches(resource, object)? {
             selected.push((object, converted));
         }
     }

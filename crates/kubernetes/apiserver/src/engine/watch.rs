@@ -303,7 +303,7 @@ impl Watching {
         // during that time.
         let (encoder, event) = (Arc::clone(encoder), Arc::clone(event));
         let prepare = async move {
-            let _turn = event.turn.lock().await;
+            let _guard = event.lock.lock().await;
             let (own, change) = (Arc::clone(&encoder), Arc::clone(&event));
             if encoder.is_prepared(&event) {
                 return encoder.change(&event).await;

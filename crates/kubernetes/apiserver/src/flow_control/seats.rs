@@ -77,7 +77,7 @@ struct Level {
 struct Flow {
     used: u32,
     /// When the flow was last served, or first appeared.
-    turn: u64,
+    sequence: u64,
     /// The seats that each ticket wants, and the channel that signals the grant.
     queue: BTreeMap<u64, (u32, oneshot::Sender<()>)>,
     lane: Lane,
@@ -85,14 +85,14 @@ struct Flow {
 
 impl Level {
     /// Changes a flow, and keeps the totals and the order up to date.
-    fn change<T>(&mut self, name: &Arc<str>, turn: u64, change: impl FnOnce(&mut Flow) -> T) -> T {
-        let flow = self.flows.entry(Arc::clone(name)).or_insert_with(|| Flow { turn, ..Flow::default() });
-        self.order.remove(&(flow.used, flow.turn, Arc::clone(name)));
+    fn change<T>(&mut self, name: &Arc<str>, sequence: u64, change: impl FnOnce(&mut Flow) -> T) -> T {
+        let flow = self.flows.entry(Arc::clone(name)).or_insert_with(|| Flow { sequence, ..Flow::default() });
+        self.order.remove(&(flow.used, flow.sequence, Arc::clone(name)));
         (self.used, self.waiting) = (self.used - flow.used, self.waiting - flow.queue.len());
         let result = change(flow);
         (self.used, self.waiting) = (self.used + flow.used, self.waiting + flow.queue.len());
         if !flow.queue.is_empty() {
-            self.order.insert((flow.used, flow.turn, Arc::clone(name)));
+            self.order.insert((flow.used, flow.sequence, Arc::clone(name)));
         } else if flow.used == 0 {
             self.flows.remove(name);
         }
@@ -207,7 +207,7 @@ impl Seats {
             self.counter += 1;
             level.change(&name, 0, |flow| {
                 let Some((_, (seats, granted))) = flow.queue.pop_first() else { return };
-                (flow.used, flow.turn) = (flow.used + seats, self.counter);
+                (flow.used, flow.sequence) = (flow.used + seats, self.counter);
                 // A request that has given up still calls `leave`, which frees the seats.
                 let _ = granted.send(());
             });

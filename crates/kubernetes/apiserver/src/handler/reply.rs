@@ -100,13 +100,13 @@ pub(super) fn add_warnings(headers: &mut HeaderMap, warnings: &[String]) {
     let mut seen = BTreeSet::new();
     let warnings: Vec<&String> = warnings.iter().filter(|warning| seen.insert(*warning)).collect();
     let length: usize = warnings.iter().map(|warning| warning.chars().count()).sum();
-    let most = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
+    let max = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
     let mut sent = 0;
     for warning in warnings {
         if sent >= WARNINGS_LENGTH_MAX {
             break;
         }
-        let text: String = warning.chars().filter(|letter| !letter.is_control()).take(most).collect();
+        let text: String = warning.chars().filter(|letter| !letter.is_control()).take(max).collect();
         sent += text.chars().count();
         let text = text.replace('\\', "\\\\").replace('"', "\\\"");
         if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{text}\"")) {

@@ -60,7 +60,7 @@ impl<'n, 's> Estimate<'n, 's> {
                 }
                 let element = self.element(of);
                 let own = if element.is_text() { element.size().scan(LETTER) } else { 0 };
-                (size.most.saturating_mul(own.saturating_add(1)), None)
+                (size.max.saturating_mul(own.saturating_add(1)), None)
             }
             "lowerAscii" | "upperAscii" | "substring" | "trim" => (size.scan(LETTER), Some(size)),
             "replace" => {
@@ -68,19 +68,18 @@ impl<'n, 's> Estimate<'n, 's> {
                 (size.scan(2.0 * LETTER), Some(replaced(size, first, with)))
             }
             "split" => {
-                let most = number(args.get(1)).unwrap_or(size.most);
-                (size.scan(2.0 * LETTER), Some(Size::up_to(most)))
+                let max = number(args.get(1)).unwrap_or(size.max);
+                (size.scan(2.0 * LETTER), Some(Size::up_to(max)))
             }
             "join" => {
                 let mut joined = size.times(self.element(of).size());
                 if !known.is_empty() {
-                    let between =
-                        Size { least: size.least.saturating_sub(1), most: size.most.saturating_sub(1) };
+                    let between = Size { min: size.min.saturating_sub(1), max: size.max.saturating_sub(1) };
                     joined = joined.and(first.times(between));
                 }
                 (joined.scan(LETTER), Some(joined))
             }
-            "find" | "findAll" => (matching(size, first), Some(Size::up_to(size.most))),
+            "find" | "findAll" => (matching(size, first), Some(Size::up_to(size.max))),
             "matches" => (matching(size, first), None),
             "contains" => (size.scan(LETTER).saturating_mul(first.scan(LETTER)), None),
             "startsWith" | "endsWith" => (first.scan(LETTER), None),
@@ -92,9 +91,9 @@ impl<'n, 's> Estimate<'n, 's> {
             }
             "validate" => (scaled(first.scan(LETTER), FORMAT_LETTERS * PATTERN_LETTER), None),
             "slice" => {
-                let end = number(args.get(1)).unwrap_or(size.most);
+                let end = number(args.get(1)).unwrap_or(size.max);
                 let length = end.wrapping_sub(number(args.first()).unwrap_or_default());
-                listing(Size { least: length, most: length }, 1.0)
+                listing(Size { min: length, max: length }, 1.0)
             }
             "reverse" => listing(size, 1.0),
             "flatten" => {
@@ -109,14 +108,14 @@ impl<'n, 's> Estimate<'n, 's> {
 
     /// The elements of a list. Their sizes are only used if the list is a part of the object.
     fn element(&self, of: &Known<'s>) -> Known<'s> {
-        let schema = match of.place {
+        let schema = match of.origin {
             Origin::At(schema) => schema.get("items"),
             _ => None,
         };
-        let place = schema.map_or(Origin::Lost, Origin::At);
+        let origin = schema.map_or(Origin::Lost, Origin::At);
         let kind = schema.and_then(sizes::kind);
-        let size = schema.map(|schema| Size::up_to(sizes::most(schema)));
-        Known { cost: 0, kind, size, entries: None, place }
+        let size = schema.map(|schema| Size::up_to(sizes::max(schema)));
+        Known { cost: 0, kind, size, entries: None, origin }
     }
 }
 
@@ -130,11 +129,11 @@ fn function(space: Option<&str>, name: &str, known: &[Known<'_>], args: &[Node])
         }
         (Some("lists"), "range") => {
             let length = number(args.first()).unwrap_or(u64::MAX);
-            listing(Size { least: length, most: length }, 1.0)
+            listing(Size { min: length, max: length }, 1.0)
         }
         (Some("strings"), "quote") => {
-            let most = first.most.wrapping_mul(2).wrapping_add(2);
-            (first.scan(LETTER), Some(Size { least: first.least.saturating_add(2), most }))
+            let max = first.max.wrapping_mul(2).wrapping_add(2);
+            (first.scan(LETTER), Some(Size { min: first.min.saturating_add(2), max }))
         }
         (Some("ip"), "isCanonical") => (first.scan(2.0 * LETTER), None),
         (None, "url") => (first.scan(LETTER), Some(first)),
@@ -143,10 +142,10 @@ fn function(space: Option<&str>, name: &str, known: &[Known<'_>], args: &[Node])
         }
         (None, "matches") => (matching(first, second), None),
         (None, "bytes") if known.first().is_some_and(|known| known.kind == Some("string")) => {
-            (first.scan(LETTER), Some(Size { most: first.most.wrapping_mul(4), ..first }))
+            (first.scan(LETTER), Some(Size { max: first.max.wrapping_mul(4), ..first }))
         }
         (None, "string") if known.first().is_some_and(|known| known.kind == Some("bytes")) => {
-            (first.scan(LETTER), Some(Size { least: first.least / 4, ..first }))
+            (first.scan(LETTER), Some(Size { min: first.min / 4, ..first }))
         }
         _ => (1, None),
     }

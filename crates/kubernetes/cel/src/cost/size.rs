@@ -7,39 +7,39 @@ pub(super) const PATTERN_LETTER: f64 = 0.25;
 /// The minimum and maximum size of a value: characters of a text, or elements of a list or a map.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Size {
-    pub(super) least: u64,
-    pub(super) most: u64,
+    pub(super) min: u64,
+    pub(super) max: u64,
 }
 
-pub(super) const UNKNOWN: Size = Size { least: 0, most: u64::MAX };
-pub(super) const ONE: Size = Size { least: 1, most: 1 };
-pub(super) const NONE: Size = Size { least: 0, most: 0 };
+pub(super) const UNKNOWN: Size = Size { min: 0, max: u64::MAX };
+pub(super) const ONE: Size = Size { min: 1, max: 1 };
+pub(super) const NONE: Size = Size { min: 0, max: 0 };
 
 impl Size {
     pub(super) fn exactly(number: usize) -> Size {
         let number = number as u64;
-        Size { least: number, most: number }
+        Size { min: number, max: number }
     }
 
-    pub(super) fn up_to(most: u64) -> Size {
-        Size { least: 0, most }
+    pub(super) fn up_to(max: u64) -> Size {
+        Size { min: 0, max }
     }
 
     pub(super) fn and(self, other: Size) -> Size {
-        Size { least: self.least.saturating_add(other.least), most: self.most.saturating_add(other.most) }
+        Size { min: self.min.saturating_add(other.min), max: self.max.saturating_add(other.max) }
     }
 
     pub(super) fn or(self, other: Size) -> Size {
-        Size { least: self.least.min(other.least), most: self.most.max(other.most) }
+        Size { min: self.min.min(other.min), max: self.max.max(other.max) }
     }
 
     pub(super) fn times(self, other: Size) -> Size {
-        Size { least: self.least.saturating_mul(other.least), most: self.most.saturating_mul(other.most) }
+        Size { min: self.min.saturating_mul(other.min), max: self.max.saturating_mul(other.max) }
     }
 
     /// The cost of reading the whole value.
     pub(super) fn scan(self, factor: f64) -> u64 {
-        scaled(self.most, factor)
+        scaled(self.max, factor)
     }
 }
 
@@ -58,20 +58,20 @@ pub(super) fn matching(text: Size, pattern: Size) -> u64 {
 pub(super) fn replaced(text: Size, old: Size, new: Size) -> Size {
     let parts = |whole: u64, part: u64| (whole as f64 / part as f64).ceil() as u64;
     // The number of replacements, and the length of the rest.
-    let (often, kept) = if old.least == 0 {
-        (text.most.saturating_add(1), text.most)
-    } else if new.most <= old.least {
-        (0, text.most)
+    let (often, kept) = if old.min == 0 {
+        (text.max.saturating_add(1), text.max)
+    } else if new.max <= old.min {
+        (0, text.max)
     } else {
-        (parts(text.most, old.least), 0)
+        (parts(text.max, old.min), 0)
     };
-    let most = often.saturating_mul(new.most).saturating_add(kept);
-    let (seldom, kept) = if old.most == 0 {
-        (text.least.saturating_add(1), text.least)
-    } else if old.most <= new.least {
-        (0, text.least)
+    let max = often.saturating_mul(new.max).saturating_add(kept);
+    let (seldom, kept) = if old.max == 0 {
+        (text.min.saturating_add(1), text.min)
+    } else if old.max <= new.min {
+        (0, text.min)
     } else {
-        (parts(text.least, old.most), 0)
+        (parts(text.min, old.max), 0)
     };
-    Size { least: seldom.saturating_mul(new.least).saturating_add(kept), most }
+    Size { min: seldom.saturating_mul(new.min).saturating_add(kept), max }
 }

@@ -86,14 +86,14 @@ pub(super) fn envelope_footprint(bytes: &[u8], kind: &str, version: &str) -> usi
     id.map_or(0, |id| footprint::of_message(id, message))
 }
 
-/// Decodes an object with at most `most` structures.
-pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, most: usize) -> Result<Value, String> {
+/// Decodes an object with at most `max` structures.
+pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, max: usize) -> Result<Value, String> {
     let (named_version, named_kind, message) = parts_of(bytes)?;
     let (version, kind) = (named_version.unwrap_or(version.into()), named_kind.unwrap_or(kind.into()));
     let version = successor(&version, &kind);
     let id = type_of(&kind, version)
         .ok_or_else(|| format!("no kind {} is registered for version {}", quote(&kind), quote(version)))?;
-    let mut object = protobuf::decode_up_to(most, id, message)?;
+    let mut object = protobuf::decode_up_to(max, id, message)?;
     set(&mut object, "apiVersion", version);
     set(&mut object, "kind", &*kind);
     Ok(object)

@@ -106,21 +106,21 @@ impl Set {
         usize::from(self.member) + self.below.values().map(Set::len).sum::<usize>()
     }
 
-    /// The paths of the first `most` members as errors show them, such as `.spec.replicas`.
-    pub(super) fn paths(&self, most: usize) -> Vec<String> {
+    /// The paths of the first `max` members as errors show them, such as `.spec.replicas`.
+    pub(super) fn paths(&self, max: usize) -> Vec<String> {
         let mut paths = Vec::new();
-        self.collect("", most, &mut paths);
+        self.collect("", max, &mut paths);
         paths
     }
 
     /// Members at one level come before members at deeper levels.
-    fn collect(&self, path: &str, most: usize, paths: &mut Vec<String>) {
+    fn collect(&self, path: &str, max: usize, paths: &mut Vec<String>) {
         let below = |name: &str| golang::value::shortened(&format!("{path}{}", shown(name))).into_owned();
-        let members = self.below.iter().filter(|(_, set)| set.member).take(most - paths.len());
+        let members = self.below.iter().filter(|(_, set)| set.member).take(max - paths.len());
         paths.extend(members.map(|(name, _)| below(name)));
         for (name, set) in self.below.iter().filter(|(_, set)| !set.below.is_empty()) {
-            if paths.len() < most {
-                set.collect(&below(name), most, paths);
+            if paths.len() < max {
+                set.collect(&below(name), max, paths);
             }
         }
     }

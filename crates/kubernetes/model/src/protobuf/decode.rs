@@ -42,9 +42,9 @@ pub fn decode(id: TypeId, bytes: &[u8]) -> Result<Value, String> {
 /// a structure that takes about a kilobyte of memory.
 ///
 /// # Errors
-/// Also when there are more than `most` structures.
-pub fn decode_up_to(most: usize, id: TypeId, bytes: &[u8]) -> Result<Value, String> {
-    let left = Cell::new(most);
+/// Also when there are more than `max` structures.
+pub fn decode_up_to(max: usize, id: TypeId, bytes: &[u8]) -> Result<Value, String> {
+    let left = Cell::new(max);
     object(id, bytes, Room { depth: DEPTH_MAX, structures: Some(&left) })
 }
 

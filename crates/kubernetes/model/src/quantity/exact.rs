@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{MOST, Parts, Style};
+use super::{MAX, Parts, Style};
 
 /// Maximum number of digits in a sum. `1e1000000000 + 1` would take a gigabyte.
 const DIGITS_MAX: i64 = 1 << 20;
@@ -31,7 +31,7 @@ impl Exact {
         let scale = fits.then_some(parts.exponent);
         let billionths = parts.billionths();
         // Kubernetes caps only the quantities that have a binary unit.
-        if billionths.abs() < MOST || parts.style == Style::Binary {
+        if billionths.abs() < MAX || parts.style == Style::Binary {
             return Some(Exact { scale, ..Exact::of(billionths, NANO) });
         }
         let mut digits: Vec<u8> = parts.digits.bytes().map(|digit| digit - b'0').collect();

@@ -41,14 +41,14 @@ pub(super) fn mismatch(source: Source, path: &[Step], value: &Value, kind: &Kind
     let fields = path
         .iter()
         .filter_map(|step| if let Step::Field(id, name) = step { Some((*id, *name)) } else { None });
-    let place = match fields.clone().next_back().filter(|_| source == Source::Text) {
+    let location = match fields.clone().next_back().filter(|_| source == Source::Text) {
         Some((owner, _)) => {
             let names: Vec<String> = fields.map(|(id, name)| with_inlined(id, name)).collect();
             format!("Go struct field {}.{}", TYPES.get(owner).short_name(), names.join("."))
         }
         None => "Go value".to_owned(),
     };
-    format!("json: cannot unmarshal {found} into {place} of type {}", go_name(kind))
+    format!("json: cannot unmarshal {found} into {location} of type {}", go_name(kind))
 }
 
 /// The name of a field, prefixed with the names of the inlined structs that contain it.

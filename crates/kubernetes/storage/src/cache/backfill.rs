@@ -55,8 +55,8 @@ pub(super) async fn run(source: &Source, shared: &Arc<Shared>, prefix: &str, rev
 /// `prefix` is the prefix of a whole resource.
 async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Revision) {
     let key = prefix.as_bytes();
-    let turn = Arc::clone(&shared.state().resource(key).backfill);
-    let _turn = turn.lock().await;
+    let lock = Arc::clone(&shared.state().resource(key).backfill);
+    let _guard = lock.lock().await;
     for _ in 0..ATTEMPTS {
         let Some(gap) = shared.state().resource(key).history.gap(revision) else { return };
         let (wanted, until) = (gap.after, gap.until);

@@ -73,7 +73,7 @@ impl Store {
             let objects = wanted.flat_map(|(_, objects)| objects.tree.from(&[]));
             objects.filter(|object| self.number_of(&object.key) == number).for_each(|object| each(object));
         }
-        Followers { store: self.clone(), all, turn: 0 }
+        Followers { store: self.clone(), all, next_index: 0 }
     }
 
     /// Follows the changes of all stores from now on.
@@ -81,7 +81,7 @@ impl Store {
         Followers {
             store: self.clone(),
             all: self.all().map(|store| store.cache.follow(skipped).1).collect(),
-            turn: 0,
+            next_index: 0,
         }
     }
 }
@@ -92,7 +92,7 @@ pub struct Followers {
     store: Store,
     all: Vec<Follower>,
     /// The store that was read last, so that a busy store does not starve the others.
-    turn: usize,
+    next_index: usize,
 }
 
 impl Followers {
@@ -105,15 +105,15 @@ impl Followers {
         tokio::task::consume_budget().await;
         let mut events = poll_fn(|context| {
             for _ in 0..self.all.len() {
-                self.turn = (self.turn + 1) % self.all.len();
-                if let ready @ Poll::Ready(_) = self.all[self.turn].poll(context) {
+                self.next_index = (self.next_index + 1) % self.all.len();
+                if let ready @ Poll::Ready(_) = self.all[self.next_index].poll(context) {
                     return ready;
                 }
             }
             Poll::Pending
         })
         .await?;
-        events.retain(|event| self.store.number_of(&event.key) == self.turn);
+        events.retain(|event| self.store.number_of(&event.key) == self.next_index);
         Ok(events)
     }
 }

@@ -109,10 +109,10 @@ impl<'a> Check<'_, 'a> {
         self
     }
 
-    fn within(self, least: Option<i64>, most: Option<i64>, detail: impl FnOnce() -> String) -> Self {
+    fn within(self, min: Option<i64>, max: Option<i64>, detail: impl FnOnce() -> String) -> Self {
         let is_outside = |amount: i128| {
-            least.is_some_and(|least| amount < i128::from(least) * ONE)
-                || most.is_some_and(|most| amount > i128::from(most) * ONE)
+            min.is_some_and(|min| amount < i128::from(min) * ONE)
+                || max.is_some_and(|max| amount > i128::from(max) * ONE)
         };
         if self.amount().is_some_and(is_outside) { self.that(false, detail()) } else { self }
     }
@@ -126,16 +126,16 @@ impl<'a> Check<'_, 'a> {
         self.that(holds, "must be greater than zero")
     }
 
-    pub(crate) fn at_least(self, least: i64) -> Self {
-        self.within(Some(least), None, || format!("must be greater than or equal to {least}"))
+    pub(crate) fn at_least(self, min: i64) -> Self {
+        self.within(Some(min), None, || format!("must be greater than or equal to {min}"))
     }
 
-    pub(crate) fn at_most(self, most: i64) -> Self {
-        self.within(None, Some(most), || format!("must be less than or equal to {most}"))
+    pub(crate) fn at_most(self, max: i64) -> Self {
+        self.within(None, Some(max), || format!("must be less than or equal to {max}"))
     }
 
-    pub(crate) fn between(self, least: i64, most: i64) -> Self {
-        self.within(Some(least), Some(most), || format!("must be between {least} and {most}, inclusive"))
+    pub(crate) fn between(self, min: i64, max: i64) -> Self {
+        self.within(Some(min), Some(max), || format!("must be between {min} and {max}, inclusive"))
     }
 
     pub(crate) fn port(self) -> Self {
@@ -155,26 +155,26 @@ impl<'a> Check<'_, 'a> {
         self.that(holds, "must not be greater than 100%")
     }
 
-    pub(crate) fn max_bytes(self, most: usize) -> Self {
+    pub(crate) fn max_bytes(self, max: usize) -> Self {
         let len = match self.field.field_kind() {
             Kind::Bytes => kube_model::view::Bytes::wrap(self.field).len(),
             _ => self.text().len(),
         };
-        if self.applies() && len > most {
-            self.errors.too_long(self.field, most);
+        if self.applies() && len > max {
+            self.errors.too_long(self.field, max);
         }
         self
     }
 
     /// For lists and maps.
-    pub(crate) fn max_items(self, most: usize) -> Self {
+    pub(crate) fn max_items(self, max: usize) -> Self {
         let count = match self.field.json() {
             Value::Array(list) => list.len(),
             Value::Object(map) => map.len(),
             _ => 0,
         };
-        if self.applies() && count > most {
-            self.errors.too_many(self.field, count, most);
+        if self.applies() && count > max {
+            self.errors.too_many(self.field, count, max);
         }
         self
     }

@@ -96,7 +96,7 @@ fn is_date_time(text: &str) -> bool {
     let zone = letters.as_str().trim_start_matches(|letter: char| letter.is_ascii_digit());
     is_date(date)
         && has_shape(clock, "00:00:00")
-        && clock.split(':').zip(["23", "59", "59"]).all(|(part, most)| part <= most)
+        && clock.split(':').zip(["23", "59", "59"]).all(|(part, max)| part <= max)
         && (is_zone(rest) || (zone.len() < letters.as_str().len() && is_zone(zone)))
 }
 

@@ -193,12 +193,12 @@ impl<'a> Check<'a> {
         }
     }
 
-    fn size(&mut self, len: usize, least: Int<'_>, most: Int<'_>, what: &str, path: &str) {
-        if let Some(least) = least.opt().filter(|least| (len as i64) < *least) {
-            self.refuse(path, &len.to_string(), &format!("should have at least {least} {what}"));
+    fn size(&mut self, len: usize, min: Int<'_>, max: Int<'_>, what: &str, path: &str) {
+        if let Some(min) = min.opt().filter(|min| (len as i64) < *min) {
+            self.refuse(path, &len.to_string(), &format!("should have at least {min} {what}"));
         }
-        if let Some(most) = most.opt().filter(|most| len as i64 > *most) {
-            self.causes.push(Cause::too_many(field(path), len, most.try_into().unwrap_or_default()));
+        if let Some(max) = max.opt().filter(|max| len as i64 > *max) {
+            self.causes.push(Cause::too_many(field(path), len, max.try_into().unwrap_or_default()));
         }
     }
 
@@ -276,10 +276,10 @@ impl<'a> Check<'a> {
         let len = || text.chars().count() as i64;
         let differs = |pattern: &&str| self.patterns.get(*pattern).is_some_and(|regex| !regex.is_match(text));
         let shown = || Cause::invalid("", value, "").message.split_off("Invalid value: ".len());
-        if let Some(most) = schema.max_length().opt().filter(|most| len() > *most) {
-            self.causes.push(Cause::too_long(field(path), most.try_into().unwrap_or_default()));
-        } else if let Some(least) = schema.min_length().opt().filter(|least| len() < *least) {
-            self.refuse(path, &shown(), &format!("should be at least {least} chars long"));
+        if let Some(max) = schema.max_length().opt().filter(|max| len() > *max) {
+            self.causes.push(Cause::too_long(field(path), max.try_into().unwrap_or_default()));
+        } else if let Some(min) = schema.min_length().opt().filter(|min| len() < *min) {
+            self.refuse(path, &shown(), &format!("should be at least {min} chars long"));
         } else if let Some(pattern) = schema.pattern().opt().filter(differs) {
             self.refuse(path, &shown(), &format!("should match '{pattern}'"));
         }

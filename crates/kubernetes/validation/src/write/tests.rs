@@ -65,9 +65,9 @@ fn an_update_may_keep_a_stored_fault_but_not_add_one() {
 
 #[test]
 fn updates_restore_fields_and_count_generations() {
-    let budget = |least: i64, healthy: i64| {
+    let budget = |min: i64, healthy: i64| {
         let metadata = json!({"name": "a", "generation": 4});
-        json!({"metadata": metadata, "spec": {"minAvailable": least}, "status": {"currentHealthy": healthy}})
+        json!({"metadata": metadata, "spec": {"minAvailable": min}, "status": {"currentHealthy": healthy}})
     };
     let facts = |object: Value| {
         ["/metadata/generation", "/spec/minAvailable", "/status/currentHealthy"]

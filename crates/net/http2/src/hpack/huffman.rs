@@ -104,8 +104,8 @@ mod tests {
         for byte in text {
             let len = u32::from(BITS[usize::from(*byte)]);
             let class = CLASSES[len as usize - 1];
-            let place = ORDERED[class.first..].iter().position(|other| other == byte).unwrap() as u32;
-            let code = (class.start >> (32 - len)) + place;
+            let index = ORDERED[class.first..].iter().position(|other| other == byte).unwrap() as u32;
+            let code = (class.start >> (32 - len)) + index;
             bits.extend((0..len).rev().map(|bit| code >> bit & 1));
         }
         bits.resize(bits.len().next_multiple_of(8), 1);

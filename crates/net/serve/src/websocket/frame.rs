@@ -6,7 +6,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::{
     budget::{Hold, Share},
-    patience::Patience,
+    stall_timeout::StallTimeout,
 };
 
 /// Payloads are read in steps of at most this many bytes, so that a client cannot force an allocation just by
@@ -88,14 +88,14 @@ pub struct Frames<R> {
     /// Memory reserved for the current message, or for the last one.
     hold: Option<Hold>,
     /// Timeout for the rest of the current message.
-    patience: Patience,
+    timeout: StallTimeout,
 }
 
 impl<R: AsyncRead + Unpin> Frames<R> {
-    /// `patience` is the timeout from the first to the last byte of each message.
-    pub fn new(reader: R, len_max: usize, share: Rc<Share>, patience: Duration) -> Frames<R> {
-        let patience = Patience::new(patience);
-        Frames { reader, len_max, partial: None, share, hold: None, patience }
+    /// `timeout` is the timeout from the first to the last byte of each message.
+    pub fn new(reader: R, len_max: usize, share: Rc<Share>, timeout: Duration) -> Frames<R> {
+        let timeout = StallTimeout::new(timeout);
+        Frames { reader, len_max, partial: None, share, hold: None, timeout }
     }
 
     /// Hands the memory reservation of the last message over to the caller.
@@ -152,7 +152,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
         if self.partial.is_some() {
             return self.bytes().await;
         }
-        self.patience.renew();
+        self.timeout.renew();
         let mut head = [0; 2];
         self.reader.read_exact(&mut head).await?;
         Ok(head)
@@ -167,9 +167,9 @@ impl<R: AsyncRead + Unpin> Frames<R> {
 
     /// Reads more of the current message, subject to its timeout.
     async fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Close> {
-        let read = self.patience.wait(pin!(self.reader.read_exact(bytes))).await;
+        let read = self.timeout.wait(pin!(self.reader.read_exact(bytes))).await;
         read.ok_or(Close::With(TOO_SLOW))??;
-        self.patience.came(bytes.len());
+        self.timeout.came(bytes.len());
         Ok(())
     }
 

@@ -35,7 +35,7 @@ impl Archive {
         }
         for name in deltas.iter().step_by(deltas.len().div_ceil(DELTAS_MAX).max(1)) {
             // Deltas that cannot be read, such as encrypted ones, prove nothing.
-            let _ = self.told(*name, |records| {
+            let _ = self.read_records(*name, |records| {
                 add_keys(records, &mut keys);
                 Ok(())
             });
@@ -51,7 +51,7 @@ impl Archive {
         let is_in = |delta: &DeltaName, put: &Put| (delta.first..=delta.last).contains(&put.0);
         let is_named = |delta: &DeltaName| puts.iter().any(|put| is_in(delta, put));
         for name in self.newest_deltas().into_iter().filter(is_named).take(DELTAS_MAX) {
-            let _ = self.told(name, |records| {
+            let _ = self.read_records(name, |records| {
                 compared.extend(puts.iter().filter(|put| is_in(&name, put)));
                 for record in records {
                     let Record::Revision { revision, rows } = *record else { continue };

@@ -52,7 +52,7 @@ impl Archive {
                 let mut thinner = Thinner::new(first, limits);
                 for name in history.since(first) {
                     let mut states = Vec::new();
-                    self.told(name, |records| {
+                    self.read_records(name, |records| {
                         states.extend(records.iter().filter_map(|record| thinner.hear(record)));
                         Ok(())
                     })?;

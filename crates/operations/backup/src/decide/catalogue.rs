@@ -211,7 +211,7 @@ impl History {
     /// The objects that restore a revision from a given full backup.
     pub(crate) fn follow(&self, full: &Full, revision: i64) -> Option<Choice> {
         let from = full.revision();
-        let (mut deltas, mut reduced) = (self.told_between(from, revision), None);
+        let (mut deltas, mut reduced) = (self.deltas_between(from, revision), None);
         if self.reach(from) < revision {
             let steps = self.steps(from, revision);
             reduced = steps.last().map(|state| state.last);
@@ -225,7 +225,7 @@ impl History {
     }
 
     /// Deltas that may have information about the revisions after `from`, up to `to`.
-    fn told_between(&self, from: i64, to: i64) -> Vec<DeltaName> {
+    fn deltas_between(&self, from: i64, to: i64) -> Vec<DeltaName> {
         let wanted = |delta: &&DeltaName| delta.last >= from && delta.first <= to.saturating_add(1);
         // The state that ends at the full backup's revision may record a later change to users.
         let here = self.thinned.iter().filter(|state| state.last == from);

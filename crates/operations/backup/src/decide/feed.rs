@@ -153,7 +153,7 @@ impl Feed {
         if told.revision < self.next {
             self.is_proved |= self.told.back().is_some_and(|last| last.revision == told.revision);
             let known = self.told.iter().find(|known| known.revision == told.revision);
-            let masked = self.mask.as_ref().map(|mask| mask.told(told));
+            let masked = self.mask.as_ref().map(|mask| mask.apply(told));
             return match known.is_none_or(|known| *known == told || masked == Some(*known)) {
                 true => Ok(()),
                 false => Err(Broken::OtherHistory(self.next)),

@@ -54,7 +54,7 @@ impl Mask {
         Mask(hmac::Key::new(hmac::HMAC_SHA256, secret))
     }
 
-    pub(crate) fn told(&self, RevisionSum { revision, sum }: RevisionSum) -> RevisionSum {
+    pub(crate) fn apply(&self, RevisionSum { revision, sum }: RevisionSum) -> RevisionSum {
         let text = [&revision.to_le_bytes()[..], &sum.to_le_bytes()].concat();
         let tag = hmac::sign(&self.0, &text);
         let sum = tag.as_ref().iter().take(4).fold(0, |sum, byte| (sum << 8) | u32::from(*byte));

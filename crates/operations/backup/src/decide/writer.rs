@@ -329,7 +329,7 @@ impl Writer {
             self.stored = name.last;
             self.spare = Arc::into_inner(delta).map(Builder::emptied).unwrap_or_default();
             if let Some((time, revision)) = safe {
-                self.tell_safe(time, revision);
+                self.report_safe(time, revision);
                 // Records the progress. Without that record, the loss of this delta could not be detected.
                 self.note_state(Moments { from: time, until: time, revision }, now);
             }
@@ -353,7 +353,7 @@ impl Writer {
         hash.into_iter().for_each(|hash| self.open.hash(hash));
     }
 
-    fn tell_safe(&mut self, time: Time, revision: i64) {
+    fn report_safe(&mut self, time: Time, revision: i64) {
         if self.fulls.founded().is_some() {
             self.work.push_back(Work::Safe(time, revision));
         }
@@ -369,7 +369,7 @@ impl Writer {
             let Some(last) = self.moments.back().filter(|last| last.revision <= come).copied() else {
                 return;
             };
-            self.tell_safe(last.until, last.revision);
+            self.report_safe(last.until, last.revision);
             if now >= self.state_due {
                 self.note_state(last, now);
             }

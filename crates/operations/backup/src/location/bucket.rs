@@ -105,15 +105,15 @@ impl Bucket {
         T: Send + 'static,
         F: Future<Output = io::Result<T>> + Send + 'static,
     {
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let work = work(Arc::clone(&self.objects));
         let job: Job = Box::pin(async move {
             // The receiver no longer exists if the program is exiting.
-            let _ = tell.send(work.await);
+            let _ = sender.send(work.await);
         });
         let gone = || io::Error::other("the request thread has exited");
         self.jobs.send(job).map_err(|_| gone())?;
-        told.recv().unwrap_or_else(|_| Err(gone()))
+        receiver.recv().unwrap_or_else(|_| Err(gone()))
     }
 }
 

@@ -216,7 +216,7 @@ impl Target {
 
     pub(crate) fn mask(&self, told: Vec<RevisionSum>) -> Vec<RevisionSum> {
         let mask = self.packing.mask.as_ref();
-        mask.map(|mask| told.into_iter().map(|told| mask.told(told)).collect()).unwrap_or_default()
+        mask.map(|mask| told.into_iter().map(|told| mask.apply(told)).collect()).unwrap_or_default()
     }
 
     /// Lets a feed compare checksums that were masked by [`Target::mask`].

@@ -44,21 +44,21 @@ pub(super) fn build(
     choice: &Choice,
     wanted: users::Wanted,
     to: &LocalFile,
-    tell: &dyn Fn(&str),
+    report: &dyn Fn(&str),
 ) -> Result<Built> {
     let path = &to.path;
     fetch(archive, choice, to)?;
     let mut db = database::open(to, true)?;
-    let mut told = rows::add(archive, choice, &mut db)?;
-    let users = users::choose(archive, choice, &mut told, wanted, tell)?;
+    let mut metadata = rows::add(archive, choice, &mut db)?;
+    let users = users::choose(archive, choice, &mut metadata, wanted, report)?;
     if users != choice.full {
         users::replace(archive, &users, &mut db, to)?;
     }
-    tell("checking the keys");
+    report("checking the keys");
     let keys = Keys::read(&db)?;
     let extent = Extent::of(&db)?;
-    let hash = told.hash.filter(|hash| hash.compacted >= extent.compacted);
-    let mut writes = leases(&db, &keys, &told.granted, path)?;
+    let hash = metadata.hash.filter(|hash| hash.compacted >= extent.compacted);
+    let mut writes = leases(&db, &keys, &metadata.granted, path)?;
     // The cluster may have been compacted after the full backup, but before the hash was taken. The restored member
     // needs the same compacted revision to return the same hash.
     if let Some(hash) = hash.or(choice.full.seal.hash).filter(|hash| hash.compacted > extent.compacted) {
@@ -84,7 +84,7 @@ pub(super) fn build(
         last_row: extent.last_row,
         compared,
         users_time: users.time(),
-        time: told.time,
+        time: metadata.time,
     })
 }
 

@@ -33,12 +33,12 @@ pub(crate) struct DeltaMetadata {
 
 /// Adds all revisions after the full backup to its database.
 pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<DeltaMetadata> {
-    let (mut told, mut waiting) = (DeltaMetadata::default(), 0);
+    let (mut metadata, mut waiting) = (DeltaMetadata::default(), 0);
     for name in &choice.deltas {
-        archive.told(*name, |records| {
-            told.hear_users(records);
+        archive.read_records(*name, |records| {
+            metadata.hear_users(records);
             for record in records {
-                waiting += told.hear(record, choice, db)?;
+                waiting += metadata.hear(record, choice, db)?;
             }
             Ok(())
         })?;
@@ -51,7 +51,7 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Del
     if let Some(at) = choice.reduced {
         compact(db, at)?;
     }
-    Ok(told)
+    Ok(metadata)
 }
 
 impl DeltaMetadata {

@@ -31,9 +31,9 @@ pub(super) enum Wanted {
 pub(super) fn choose(
     archive: &Archive,
     choice: &Choice,
-    told: &mut DeltaMetadata,
+    metadata: &mut DeltaMetadata,
     wanted: Wanted,
-    tell: &dyn Fn(&str),
+    report: &dyn Fn(&str),
 ) -> Result<Full> {
     let history = archive.catalogue.history(choice.full.name.lineage);
     let fulls = history.map_or(&[][..], |history| &history.fulls);
@@ -48,18 +48,18 @@ pub(super) fn choose(
             return fulls.iter().find(|full| full.time() == time).cloned().ok_or_else(gone);
         }
     };
-    let is_known = read_ahead(archive, choice, told);
-    let full = match told.users.choose(&choice.full, fulls, choice.revision, time) {
+    let is_known = read_ahead(archive, choice, metadata);
+    let full = match metadata.users.choose(&choice.full, fulls, choice.revision, time) {
         UsersFrom::Base => &choice.full,
         UsersFrom::Later { full, since } => {
-            tell(&format!(
+            report(&format!(
                 "users, roles or permissions were changed after revision {since}: they are restored from the full backup at {}",
                 full.time()
             ));
             full
         }
         UsersFrom::Lost { full, since } => {
-            tell(&format!(
+            report(&format!(
                 "Warning: users, roles or permissions were changed after revision {since}, and the backup lacks this change. \
                  They are restored as they were at {}: check them before clients connect",
                 full.time()
@@ -70,8 +70,8 @@ pub(super) fn choose(
     // A later full backup with the same users confirms that the users have not changed.
     let confirms = |later: &Full| later.revision() >= choice.revision && later.users() == full.users();
     if !is_known && !fulls.iter().any(confirms) {
-        let time = told.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));
-        tell(&format!(
+        let time = metadata.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));
+        report(&format!(
             "Warning: if users, roles or permissions were changed after {time}, the backup may lack those changes"
         ));
     }
@@ -80,29 +80,30 @@ pub(super) fn choose(
 
 /// Adds the changes of users that were noticed after the restored revision was stored. Returns whether the writer has checked
 /// the users since that revision was written.
-fn read_ahead(archive: &Archive, choice: &Choice, told: &mut DeltaMetadata) -> bool {
+fn read_ahead(archive: &Archive, choice: &Choice, metadata: &mut DeltaMetadata) -> bool {
     let Some(history) = archive.catalogue.history(choice.full.name.lineage) else { return false };
-    let is_known =
-        |told: &DeltaMetadata| told.checked_users.is_some_and(|(revision, _)| revision >= choice.revision);
+    let is_known = |metadata: &DeltaMetadata| {
+        metadata.checked_users.is_some_and(|(revision, _)| revision >= choice.revision)
+    };
     let later = history.deltas.iter().filter(|delta| delta.first > choice.revision.saturating_add(1));
     let mut reached = choice.deltas.iter().map(|delta| delta.last).max().unwrap_or(choice.revision);
     for (at, name) in later.enumerate() {
-        if is_known(told) || at == AHEAD_MAX {
+        if is_known(metadata) || at == AHEAD_MAX {
             return true;
         }
         let hear = |records: &[Record<'_>]| {
-            told.hear_users(records);
+            metadata.hear_users(records);
             Ok(())
         };
         // The restore does not depend on these deltas.
-        if name.first > reached.saturating_add(1) || archive.told(*name, hear).is_err() {
+        if name.first > reached.saturating_add(1) || archive.read_records(*name, hear).is_err() {
             return false;
         }
         reached = reached.max(name.last);
     }
     let is_recorded =
         history.origin.is_some() && history.state.is_some_and(|state| state.revision == choice.revision);
-    is_known(told) || is_recorded
+    is_known(metadata) || is_recorded
 }
 
 /// Replaces the users, roles and permissions of a database with the ones in a full backup.

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// An inspection that exceeds both this time and the inspection interval counts as failed until it finishes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum time that the first inspection waits for the cluster.
 const FIRST_ANSWER: Duration = Duration::from_secs(5);
@@ -110,7 +110,7 @@ impl Monitor {
         // has a timeout, because the cluster may be down.
         let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
         let mut reported = None;
-        let mut tell = |found: Inspection| {
+        let mut on_report = |found: Inspection| {
             // A loss persists across inspections, and counts as one failure.
             let problem = found.problem().filter(|_| found.coverage.verdict != crate::Verdict::Foreign);
             if let Some(problem) = problem.clone().filter(|_| is_news(&mut reported, &found)) {
@@ -140,15 +140,15 @@ impl Monitor {
             });
             tokio::pin!(look);
             let looked = loop {
-                match timeout(PATIENCE.max(every), look.as_mut()).await {
+                match timeout(TIMEOUT.max(every), look.as_mut()).await {
                     Ok(looked) => break looked,
-                    Err(_) => tell(failed(format!("the backup at {} does not answer", target.url()))),
+                    Err(_) => on_report(failed(format!("the backup at {} does not answer", target.url()))),
                 }
             };
             let found;
             (inspector, found) =
                 looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string())));
-            tell(self.pass_on(writer, found));
+            on_report(self.pass_on(writer, found));
             let _ = tokio::time::timeout_at(begun + every, self.is_due.notified()).await;
         }
     }

@@ -24,7 +24,7 @@ use super::{
 /// A cluster that has written to a target within this many milliseconds is considered to be still using it.
 const IN_USE: u64 = 60_000;
 /// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// After this many failed reads the newest changes count as lost.
 const READS: u32 = 5;
 /// The pause between two of these reads.
@@ -135,7 +135,7 @@ async fn go_on(
             at.revision
         )));
     }
-    let told = match last_told(archive, &history, newest, READ_PAUSE).await? {
+    let told = match last_sums(archive, &history, newest, READ_PAUSE).await? {
         Ok(told) => told,
         Err(reason) => return Ok(Err(reason)),
     };
@@ -144,7 +144,7 @@ async fn go_on(
     }
     let feed = archive.target.unmask(Feed::new(newest + 1, told));
     let mut watched = Watched::new(source.clone(), feed);
-    let proved = tokio::time::timeout(PATIENCE, watched.prove()).await;
+    let proved = tokio::time::timeout(TIMEOUT, watched.prove()).await;
     Ok(match proved {
         Ok(Ok(())) => Ok(Start {
             target: archive.target.clone(),
@@ -163,7 +163,7 @@ async fn go_on(
 
 /// The last revisions of a lineage. The inner error means that they are permanently unreadable, and says why. The
 /// caller then begins a new lineage, which needs none of the old files.
-async fn last_told(
+async fn last_sums(
     archive: &Archive,
     history: &History,
     newest: i64,
@@ -173,7 +173,7 @@ async fn last_told(
     loop {
         let told = {
             let (archive, history) = (archive.clone(), history.clone());
-            blocking(move || archive.last_told(&history, newest)).await
+            blocking(move || archive.last_sums(&history, newest)).await
         };
         reads += 1;
         match told {
@@ -216,7 +216,7 @@ mod tests {
         fs::remove_file(dir.path().join(&name)).unwrap();
         fs::create_dir(dir.path().join(&name)).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let told = last_told(&archive, &archive.catalogue.lineages[0], 9, Duration::ZERO);
+        let told = last_sums(&archive, &archive.catalogue.lineages[0], 9, Duration::ZERO);
         let reason = runtime.block_on(told).unwrap().unwrap_err();
         assert!(reason.contains(&name), "{reason}");
     }

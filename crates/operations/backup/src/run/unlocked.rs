@@ -23,7 +23,7 @@ const HEARTBEAT: &str = "checks/writer";
 /// A writer whose heartbeat has not changed in this many intervals is gone.
 const BEATS_MISSED: u32 = 3;
 /// Timeout for a member without a quorum to send its next revision.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// While catching up, changes are stored whenever they reach this size.
 const DELTA_BYTES: usize = 32 << 20;
 
@@ -158,7 +158,7 @@ pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Repo
     let mut delta = Builder::default();
     for _ in start.next..=newest {
         let silent = |_| Error::Missing(format!("no member has sent the revisions up to {newest}"));
-        let ((revision, rows), _) = timeout(PATIENCE, start.watched.next()).await.map_err(silent)??;
+        let ((revision, rows), _) = timeout(TIMEOUT, start.watched.next()).await.map_err(silent)??;
         delta.revision(revision, &rows);
         if let Some((first, last)) = delta.span.filter(|_| revision == newest || delta.len() >= DELTA_BYTES) {
             let name = DeltaName { lineage: start.lineage, first, last, time, is_thinned: false };

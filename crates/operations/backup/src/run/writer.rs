@@ -253,7 +253,7 @@ impl Shell<'_> {
             Work::Hash(revision) => {
                 self.tasks.spawn(async move {
                     let begun = Instant::now();
-                    let hash = match Source::patient(&settings.client).await {
+                    let hash = match Source::without_timeout(&settings.client).await {
                         Ok(source) => source.hash(revision).await,
                         Err(error) => Err(error),
                     };

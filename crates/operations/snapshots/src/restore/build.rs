@@ -108,7 +108,7 @@ fn edit(
     if restore.bump_revision > 0 {
         writes.extend(bumped(&db, restore.bump_revision, log)?);
     }
-    tell_added(members, log);
+    log_added(members, log);
     let number = |key: &'static [u8], value: u64| {
         Write::put(bucket::META, Bytes::from_static(key), value.to_be_bytes().to_vec())
     };
@@ -180,7 +180,7 @@ fn bumped(db: &Db, amount: u64, log: Log) -> Result<[Write; 2], Failure> {
     ])
 }
 
-fn tell_added(members: &[Member], log: Log) {
+fn log_added(members: &[Member], log: Log) {
     let cluster = cluster_id(members.iter().map(|member| member.id)).to_string();
     for member in members {
         log.info(

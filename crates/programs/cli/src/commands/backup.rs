@@ -5,7 +5,7 @@ mod drill;
 mod get;
 mod key;
 pub(super) mod members;
-mod told;
+mod progress;
 pub(crate) mod undo;
 
 use std::{sync::Arc, time::Duration};
@@ -19,8 +19,8 @@ use cmdline::typed;
 use serde_json::json;
 use snapshots::NewMember;
 
-use self::told::ProgressPrinter;
-pub(super) use self::told::span;
+use self::progress::ProgressPrinter;
+pub(super) use self::progress::span;
 pub(crate) use self::{
     answer::{show, verify},
     drill::run as drill,
@@ -161,7 +161,7 @@ pub(crate) async fn list(context: Context) -> Done {
         }
     }
     for name in &archive.catalogue.broken {
-        output::tell(&format!("Warning: {name} is incomplete or damaged, and cannot be restored\n"));
+        output::eprint_text(&format!("Warning: {name} is incomplete or damaged, and cannot be restored\n"));
     }
     output::rows(context.format, &["TIME", "REVISION", "UNTIL", "SIZE", "CHECKED", "LINEAGE"], rows)
 }
@@ -209,7 +209,7 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
     let (removed, stay): (Vec<_>, Vec<_>) =
         coverage.damaged.iter().partition(|(name, _)| names.contains(name));
     for (name, _) in stay {
-        output::tell(&format!(
+        output::eprint_text(&format!(
             "Warning: {name} identifies the backup's owner, and stays until you move it\n"
         ));
     }
@@ -270,7 +270,7 @@ pub(crate) async fn restore(context: Context) -> Done {
         .encrypted(encryption::key(&context)?.as_ref())?,
     };
     let begun = std::time::Instant::now();
-    let restored = backup::restore(&restore, &|line| output::tell(&format!("{line}\n")))?;
+    let restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [

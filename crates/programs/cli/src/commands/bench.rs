@@ -177,7 +177,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
                 // Running requests finish first, so that none writes a key after the keys were deleted.
                 interrupted = true;
                 load.left.set(0);
-                output::tell("interrupted: removing the keys of this run\n");
+                output::eprint_text("interrupted: removing the keys of this run\n");
             }
         }
     };
@@ -195,7 +195,7 @@ async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<repor
         return everyday::drive(context, load, first).await;
     }
     let (clients, in_flight) = (positive(context, flag::CLIENTS)?, positive(context, flag::IN_FLIGHT)?);
-    output::tell(&format!(
+    output::eprint_text(&format!(
         "{} from {}, {in_flight} at once on each, below {:?}\n",
         output::count(load.left.get() as i64, "request"),
         output::count(clients as i64, "connection"),
@@ -245,7 +245,7 @@ fn ended_as(load: &Load, ended: Result<Done, JoinError>) -> Done {
 
 /// Writes the keys that are read later.
 async fn prepare(load: &Load, client: &Client) -> Done {
-    output::tell(&format!("writing {} first\n", output::count(load.keys as i64, "key")));
+    output::eprint_text(&format!("writing {} first\n", output::count(load.keys as i64, "key")));
     let mut puts = JoinSet::new();
     let mut result = Ok(());
     for number in 0..load.keys {

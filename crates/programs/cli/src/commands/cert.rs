@@ -198,7 +198,7 @@ fn can_export(context: &Context, name: &str) -> Done {
 fn warn_of_old_export(context: &Context, name: &str) {
     let path = folder(context).pkcs12_of(name);
     if path.exists() {
-        output::tell(&format!(
+        output::eprint_text(&format!(
             "Warning: {} still has the old certificate; `mainstay cert export {}{} --overwrite` replaces it\n",
             path.display(),
             quoted(name),
@@ -260,7 +260,7 @@ pub(crate) async fn renew(context: Context) -> Done {
         if !authority.has_signed(&old) {
             let what = format!("{} is not signed by the authority in {folder}", pair.certificate.display());
             if context.args.is_empty() {
-                output::tell(&format!("Warning: {what}, and was left as it is\n"));
+                output::eprint_text(&format!("Warning: {what}, and was left as it is\n"));
                 continue;
             }
             return Err(Failed::new(what).next("sign with the tool that made it"));

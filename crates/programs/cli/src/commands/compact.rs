@@ -62,12 +62,12 @@ pub(crate) async fn run(context: Context) -> Done {
         let member = Client::open(&client.settings().only(&one.endpoint)).await?;
         let (before, after) = defragment(&member).await?;
         freed += before - after;
-        output::tell(&format!("{}: {} before, {} now\n", one.title(), size(before), size(after)));
+        output::eprint_text(&format!("{}: {} before, {} now\n", one.title(), size(before), size(after)));
     }
     for alarm in alarms.iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace) {
         let action = AlarmAction::Deactivate.into();
         client.alarm(pb::AlarmRequest { action, member_id: alarm.member_id, alarm: alarm.alarm }).await?;
-        output::tell("cleared the alarm NOSPACE\n");
+        output::eprint_text("cleared the alarm NOSPACE\n");
     }
     let row = Row::new(
         [("revision", json!(revision)), ("bytes_freed", json!(freed))],

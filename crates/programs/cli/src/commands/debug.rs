@@ -31,7 +31,7 @@ use crate::{
 /// Time between the two scrapes of the metrics. Their difference shows the load.
 const METRICS_INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout for a page of a member.
-const PAGE_PATIENCE: Duration = Duration::from_secs(30);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of bytes that are read from the end of a log.
 const LOG_BYTES_MAX: u64 = 4 << 20;
 /// Text fields of the log that cannot contain keys.
@@ -93,7 +93,7 @@ pub(crate) async fn run(context: Context) -> Done {
         return Err(failed);
     }
     output::say(format!("{path}\n"))?;
-    output::tell(
+    output::eprint_text(
         "It holds no values and no readable keys. Check it before you send it: it contains names of hosts and members.\n",
     );
     Ok(())
@@ -154,7 +154,7 @@ async fn fetch(one: &Seen, settings: &Settings, path: &str) -> String {
         let endpoint = Endpoint::parse(&one.endpoint, settings.secure)?;
         client::fetch(&endpoint, settings, path).await
     };
-    match tokio::time::timeout(PAGE_PATIENCE, asked).await {
+    match tokio::time::timeout(PAGE_TIMEOUT, asked).await {
         Ok(Ok(page)) => page,
         Ok(Err(error)) => format!("# {error}\n"),
         Err(_) => "# the member did not answer in time\n".to_owned(),

@@ -55,13 +55,13 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
         MemberAnswer::of_cluster(pages.filter_map(|page| keepers::from_metrics(page, backup::clock())))
     });
     found.extend(backup.as_ref().and_then(doctor::of_backup));
-    for (place, page) in pages {
+    for (address, page) in pages {
         match page {
-            Ok(page) => doctor::from_metrics(&place, &page, &mut found),
+            Ok(page) => doctor::from_metrics(&address, &page, &mut found),
             Err(reason) => found.push(Finding {
                 weight: Weight::Note,
                 what: format!("there are no metrics: {reason}"),
-                at: vec![place],
+                at: vec![address],
                 why: "disks and networks were not checked there",
                 next: "give `--metrics` the URLs of `--listen-metrics-urls`".into(),
             }),
@@ -77,18 +77,18 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
 async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<(String, Result<Metrics, String>)>> {
     let settings = context.settings()?;
     let asked = context.flags.get(flag::METRICS);
-    let places: Vec<String> = match asked {
+    let addresses: Vec<String> = match asked {
         "" => states(seen).map(|(one, _)| one.endpoint.clone()).collect(),
-        list => list.split(',').map(|place| place.trim().to_owned()).collect(),
+        list => list.split(',').map(|address| address.trim().to_owned()).collect(),
     };
     let mut pages = Vec::new();
-    for place in places {
-        let bare = place.trim_end_matches("/metrics");
+    for address in addresses {
+        let bare = address.trim_end_matches("/metrics");
         let page = match Endpoint::parse(bare, settings.secure) {
             Ok(endpoint) => client::fetch(&endpoint, &settings, "/metrics").await,
             Err(error) => Err(error),
         };
-        pages.push((place, page.map(|text| Metrics::read(&text)).map_err(|error| error.to_string())));
+        pages.push((address, page.map(|text| Metrics::read(&text)).map_err(|error| error.to_string())));
     }
     Ok(pages)
 }

@@ -28,7 +28,7 @@ const HEADS: &[&str] = &["MEMBER", "KEY", "SOURCE", "DATA KEY", "SINCE", "STATE"
 /// Interval at which `rotate --wait` asks the members.
 const POLL: Duration = Duration::from_millis(200);
 /// Minimum timeout for the start of a rotation, which waits for the key source.
-const ROTATE_PATIENCE: Duration = Duration::from_secs(60);
+const ROTATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The source of the key that the flags name.
 pub(super) fn key(context: &Context) -> Done<Option<KeySource>> {
@@ -91,7 +91,7 @@ fn convert(context: &Context, encrypt: bool) -> Done {
         if encrypt { etcdutl::plaintext_files(&path_of(name), wal_dir.as_deref()) } else { Vec::new() };
     for left in leftovers {
         let left = shown(left.as_os_str().as_encoded_bytes());
-        output::tell(&format!(
+        output::eprint_text(&format!(
             "Warning: {left} was not converted, and may have data in plaintext: remove it if you can\n"
         ));
     }
@@ -183,7 +183,7 @@ pub(crate) async fn rotate(context: Context) -> Done {
 
 async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
     let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
-    let request_timeout = settings.request_timeout.max(Some(ROTATE_PATIENCE));
+    let request_timeout = settings.request_timeout.max(Some(ROTATE_TIMEOUT));
     let posted =
         client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;
     let text = posted.map_err(|error| {

@@ -97,19 +97,19 @@ pub(crate) async fn run(context: Context) -> Done {
 
 /// Queries all clusters. The reports are in the order of the file.
 async fn look_at(clusters: &[Cluster]) -> Vec<Report> {
-    let places = std::sync::Arc::new(Semaphore::new(AT_ONCE));
+    let permits = std::sync::Arc::new(Semaphore::new(AT_ONCE));
     let mut asked = JoinSet::new();
-    for (place, cluster) in clusters.iter().cloned().enumerate() {
-        let places = std::sync::Arc::clone(&places);
+    for (permit, cluster) in clusters.iter().cloned().enumerate() {
+        let permits = std::sync::Arc::clone(&permits);
         asked.spawn(async move {
             // This only fails if the semaphore is closed, which never happens.
-            let _place = places.acquire().await;
+            let _permit = permits.acquire().await;
             let seen = look::look(&cluster).await;
-            (place, judge::report(&cluster, &seen, SystemTime::now()))
+            (permit, judge::report(&cluster, &seen, SystemTime::now()))
         });
     }
     let mut reports = asked.join_all().await;
-    reports.sort_by_key(|(place, _)| *place);
+    reports.sort_by_key(|(permit, _)| *permit);
     reports.into_iter().map(|(_, report)| report).collect()
 }
 

@@ -75,7 +75,7 @@ pub(crate) async fn put(context: Context) -> Done {
         Some("-") | None => {
             let typed = std::io::stdin().is_terminal();
             if typed {
-                output::tell("type the value, then press Ctrl-D at the beginning of a line\n");
+                output::eprint_text("type the value, then press Ctrl-D at the beginning of a line\n");
             }
             let mut bytes = Vec::new();
             let read = std::io::stdin().lock().read_to_end(&mut bytes);
@@ -83,7 +83,7 @@ pub(crate) async fn put(context: Context) -> Done {
                 Failed::new(format!("the value cannot be read from standard input: {error}"))
             })?;
             if typed && !bytes.ends_with(b"\n") {
-                output::tell("\n");
+                output::eprint_text("\n");
             }
             bytes
         }
@@ -169,7 +169,7 @@ pub(crate) async fn del(context: Context) -> Done {
         }
     };
     if count == 0 {
-        output::tell("nothing to delete: there is no such key\n");
+        output::eprint_text("nothing to delete: there is no such key\n");
         return Err(Failed::quietly(FAILED));
     }
     output::confirm(context.flags.get(flag::YES), &format!("this deletes {what}"))?;

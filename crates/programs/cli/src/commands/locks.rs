@@ -49,7 +49,7 @@ async fn patiently<T>(what: &str, work: impl Future<Output = T>) -> T {
     if let Ok(done) = timeout(MOMENT, &mut work).await {
         return done;
     }
-    output::tell(&format!("waiting for {what}\n"));
+    output::eprint_text(&format!("waiting for {what}\n"));
     work.await
 }
 
@@ -60,11 +60,11 @@ fn lost(what: &str) -> Failed {
 }
 
 /// Releases a lock or a leadership, so that the next client need not wait until the lease expires. Since the cluster
-/// may be unreachable, this gives up after `patience` or at the next signal.
-async fn give_back(patience: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
+/// may be unreachable, this gives up after `timeout` or at the next signal.
+async fn give_back(time_limit: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
     let mut interrupt = taken(Interrupt::new())?;
     let why = tokio::select! {
-        done = timeout(patience, work) => match done {
+        done = timeout(time_limit, work) => match done {
             Ok(done) => return done.map_err(Failed::from),
             Err(_) => "no answer in time",
         },

@@ -156,7 +156,7 @@ pub(crate) async fn remove(context: Context) -> Done {
     let member = match called(&members, word)? {
         Some(member) => member,
         None if context.flags.get(flag::IF_EXISTS) => {
-            output::tell(&format!("there is no member {word:?}, so none was removed\n"));
+            output::eprint_text(&format!("there is no member {word:?}, so none was removed\n"));
             return Ok(());
         }
         None => return Err(no_member(word)),

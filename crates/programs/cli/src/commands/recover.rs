@@ -34,7 +34,7 @@ use crate::{
 /// been that far ahead of the survivor.
 const RAISED_BY: u64 = 1_000_000_000;
 /// Timeout for connecting to the address of another member.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const HEADS: &[&str] = &["MEMBER", "LOG", "COMMITTED", "REVISION", "KEYS", "WHERE"];
 
@@ -82,7 +82,7 @@ pub(crate) async fn plan(context: Context) -> Done {
     if let Some(chosen) = chosen
         && let Some(unclear) = check_silence(&context, &left[chosen]).await?
     {
-        output::tell(&format!("Warning: {}\n", unclear.what));
+        output::eprint_text(&format!("Warning: {}\n", unclear.what));
     }
     chosen.into_iter().for_each(|chosen| warn_of_age(&left[chosen]));
     let mut rows: Vec<Row> =
@@ -101,7 +101,7 @@ pub(crate) async fn plan(context: Context) -> Done {
 fn warn_of_age(survivor: &Survivor) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     if let Some(warning) = steps::age_warning(survivor, now.as_secs()) {
-        output::tell(&format!("Warning: {warning}\n"));
+        output::eprint_text(&format!("Warning: {warning}\n"));
     }
 }
 
@@ -197,7 +197,7 @@ async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Fa
     for member in survivor.members.iter().filter(|member| member.id != survivor.id) {
         let Some(url) = member.client_urls.first() else { continue };
         let Ok(endpoint) = Endpoint::parse(url, false) else { continue };
-        let connected = timeout(CONNECT_PATIENCE, TcpStream::connect(&endpoint.authority)).await;
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(&endpoint.authority)).await;
         if !matches!(connected, Ok(Ok(_))) {
             continue;
         }

@@ -113,7 +113,7 @@ pub(crate) async fn run(context: Context) -> Done {
     loop {
         let lines = text.replace('\n', "\x1b[K\n");
         if let Err(failed) = output::say(format!("\x1b[H{lines}\x1b[J")) {
-            output::tell(LEAVE);
+            output::eprint_text(LEAVE);
             return Err(failed);
         }
         let next = async {
@@ -137,9 +137,9 @@ async fn frame(context: &Context, before: &mut Before, short: bool) -> Done<Stri
     let (seen, line, busy) = look(context, before).await?;
     let screen = Screen::of_stdout();
     let mut text = format!("{line}\n\n{}", status::table_of(&seen, screen));
-    let most = if short { ROWS_MAX } else { usize::MAX };
+    let max = if short { ROWS_MAX } else { usize::MAX };
     let mut add = |heads: &[&str], rows: Vec<Vec<String>>| {
-        let rows: Vec<Row> = rows.into_iter().take(most).map(|cells| Row::new([], cells)).collect();
+        let rows: Vec<Row> = rows.into_iter().take(max).map(|cells| Row::new([], cells)).collect();
         if !rows.is_empty() {
             text.push('\n');
             text.push_str(&table::write(heads, &rows, screen));
@@ -235,9 +235,9 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
     for one in seen.iter().filter(|one| one.status.is_ok()) {
         let (endpoint, settings) = (one.endpoint.clone(), settings.clone());
         // A member that hangs must not delay the others beyond the timeout.
-        let patience = context.timeout();
+        let timeout = context.timeout();
         asked.spawn(async move {
-            let page = tokio::time::timeout(patience, pages(&endpoint, &settings)).await;
+            let page = tokio::time::timeout(timeout, pages(&endpoint, &settings)).await;
             (page.unwrap_or(Page::None), endpoint)
         });
     }

@@ -50,7 +50,7 @@ pub(crate) async fn export(context: Context) -> Done {
     })
     .await?;
     drop(progress);
-    output::tell(&format!("{} at revision {revision}\n", output::count(count, "key")));
+    output::eprint_text(&format!("{} at revision {revision}\n", output::count(count, "key")));
     Ok(())
 }
 
@@ -102,7 +102,7 @@ pub(crate) async fn import(context: Context) -> Done {
     }
     let plan = format!("{} new, {} changed, {} unchanged", tally.new, tally.changed, tally.same);
     if dry {
-        output::tell(&format!("dry run: {plan}\n"));
+        output::eprint_text(&format!("dry run: {plan}\n"));
         return Ok(());
     }
     if tally.changed > 0 {
@@ -136,7 +136,7 @@ fn read(path: &str) -> Done<Vec<Wanted>> {
     let input: Box<dyn Read> = match path {
         "-" | "" => {
             if std::io::stdin().is_terminal() {
-                output::tell("reading JSON lines from the terminal; Ctrl-D ends the input\n");
+                output::eprint_text("reading JSON lines from the terminal; Ctrl-D ends the input\n");
             }
             Box::new(std::io::stdin())
         }

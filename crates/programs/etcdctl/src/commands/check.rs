@@ -24,7 +24,7 @@ const SLOWEST_MAX: f64 = 0.5;
 const DEVIATION_MAX: f64 = 0.1;
 const PERF_TIME: Duration = Duration::from_secs(60);
 /// Maximum time for the clean-up.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A workload and its names. `perf` uses `writes` (per second) and `clients`; `datascale` uses `keys` and `clients`.
 struct Workload {
@@ -189,7 +189,7 @@ async fn defragment(context: &Context, reach: &Reach) -> Done {
     }
     for endpoint in &reach.settings.endpoints {
         say(format!("Defragmenting {}\n", quote(endpoint)))?;
-        let settings = Settings { request_timeout: Some(PATIENCE), ..reach.settings.only(endpoint) };
+        let settings = Settings { request_timeout: Some(TIMEOUT), ..reach.settings.only(endpoint) };
         open(&settings).await?.defragment(pb::DefragmentRequest {}).await?;
         say(format!("Defragmented {}\n", quote(endpoint)))?;
     }

@@ -8,8 +8,8 @@ use super::endpoint::{endpoints, for_one};
 use crate::{
     connect::open,
     context::Context,
-    fail::{Done, ERROR, Failed, reason, tell_reason, text},
-    output::{say, tell},
+    fail::{Done, ERROR, Failed, print_reason, reason, text},
+    output::{eprint_text, say},
     text::took,
 };
 
@@ -25,8 +25,8 @@ pub(crate) async fn run(mut context: Context) -> Done {
             Ok(_) => say(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n"))?,
             Err(error) => {
                 failed = true;
-                tell_reason(reason(&error));
-                tell(&format!(
+                print_reason(reason(&error));
+                eprint_text(&format!(
                     "Failed to defragment etcd member[{endpoint}]. took {took}. ({})\n",
                     text(&error)
                 ));

@@ -11,7 +11,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::tell,
+    output::eprint_text,
 };
 
 /// Grace period in which the user can abort a range deletion that was requested without `--range`.
@@ -48,7 +48,7 @@ pub(crate) async fn request(flags: &Flags, args: &[String]) -> Result<pb::Delete
             ));
         }
         if !flags.get(flag::RANGE) {
-            tell(&format!(
+            eprint_text(&format!(
                 "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n",
                 quote(key),
                 quote(end)

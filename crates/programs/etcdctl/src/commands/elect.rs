@@ -4,7 +4,7 @@ use client::{Client, Election, Interrupt, Observer, Session};
 use cmdline::words::to_bytes;
 use proto::etcdserverpb as pb;
 
-use super::lock::{PATIENCE, release};
+use super::lock::{TIMEOUT, release};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -51,7 +51,7 @@ async fn campaign(client: &Client, printer: &Printer, name: &str, proposal: &str
         candidate = Election::campaign(&session, to_bytes(name), to_bytes(proposal)) => candidate?,
         () = interrupt.wait() => {
             // The candidate's key may already exist, and would win the election later.
-            let _ = release(PATIENCE, session.close()).await;
+            let _ = release(TIMEOUT, session.close()).await;
             return Err(Failed::error("context canceled"));
         }
     };
@@ -59,18 +59,18 @@ async fn campaign(client: &Client, printer: &Printer, name: &str, proposal: &str
         won = election.win() => won?,
         () = interrupt.wait() => {
             // The candidate must not win after this process has exited.
-            let _ = release(PATIENCE, election.resign()).await;
+            let _ = release(TIMEOUT, election.resign()).await;
             return Err(Failed::error("context canceled"));
         }
     }
     let request = pb::RangeRequest { key: election.key().to_vec().into(), ..Default::default() };
     let reply = tokio::select! {
         reply = client.range(request) => reply?,
-        () = interrupt.wait() => return release(PATIENCE, election.resign()).await,
+        () = interrupt.wait() => return release(TIMEOUT, election.resign()).await,
     };
     printer.range(&reply)?;
     tokio::select! {
-        () = interrupt.wait() => release(PATIENCE, election.resign()).await,
+        () = interrupt.wait() => release(TIMEOUT, election.resign()).await,
         () = session.expired() => Err(Failed::error("elect: session expired")),
     }
 }

@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use crate::{
     connect::{Reach, open},
     context::Context,
-    fail::{Done, ERROR, Failed, reason, tell_reason, text},
+    fail::{Done, ERROR, Failed, print_reason, reason, text},
     flag,
-    output::tell,
+    output::eprint_text,
     print::{EndpointReply, Health},
     text::took,
 };
@@ -42,7 +42,7 @@ async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Faile
         // Invalid flags abort the command.
         Err(failed) if failed.code == crate::fail::BAD_ARGS => return Err(failed),
         Err(failed) => {
-            tell_reason(failed.reason.as_deref());
+            print_reason(failed.reason.as_deref());
             return Ok(unhealthy(failed.text.unwrap_or_default()));
         }
     };
@@ -52,7 +52,7 @@ async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Faile
     let error = match asked {
         // A permission error still proves that the endpoint responds, so it counts as healthy.
         Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
-            tell_reason(reason(&error));
+            print_reason(reason(&error));
             text(&error)
         }
         _ => {
@@ -87,8 +87,8 @@ pub(crate) async fn status(mut context: Context) -> Done {
             Ok(reply) => list.push(EndpointReply { endpoint, reply }),
             Err(error) => {
                 failed = true;
-                tell_reason(reason(&error));
-                tell(&format!("Failed to get the status of endpoint {endpoint} ({})\n", text(&error)));
+                print_reason(reason(&error));
+                eprint_text(&format!("Failed to get the status of endpoint {endpoint} ({})\n", text(&error)));
             }
         }
     }
@@ -105,8 +105,8 @@ pub(crate) async fn hash_kv(mut context: Context) -> Done {
         match client.hash_kv(pb::HashKvRequest { revision }).await {
             Ok(reply) => list.push(EndpointReply { endpoint, reply }),
             Err(error) => {
-                tell_reason(reason(&error));
-                tell(&format!("Failed to get the hash of endpoint {endpoint} ({})\n", text(&error)));
+                print_reason(reason(&error));
+                eprint_text(&format!("Failed to get the hash of endpoint {endpoint} ({})\n", text(&error)));
                 failed = Some(Failed { reason: None, ..Failed::from(error) });
             }
         }

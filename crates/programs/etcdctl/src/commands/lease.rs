@@ -34,8 +34,8 @@ pub(crate) async fn time_to_live(mut context: Context) -> Done {
     let keys = context.flags.get(flag::KEYS);
     let (client, printer) = context.connect_patiently().await?;
     let id = id(&context.args[0])?;
-    let told = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }).await;
-    printer.time_to_live(&told.map_err(bad_connection)?, keys)
+    let reply = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }).await;
+    printer.time_to_live(&reply.map_err(bad_connection)?, keys)
 }
 
 pub(crate) async fn list(mut context: Context) -> Done {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// How long an interrupted command tries to release its lock. It may be unable to reach any member.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(mut context: Context) -> Done {
     if context.args.is_empty() {
@@ -33,7 +33,7 @@ pub(crate) async fn run(mut context: Context) -> Done {
         locked = Mutex::lock(&session, to_bytes(&context.args[0])) => locked?,
         () = interrupt.wait() => {
             // Revokes the lease, and with it the place in the queue.
-            let _ = release(PATIENCE, session.close()).await;
+            let _ = release(TIMEOUT, session.close()).await;
             return Err(Failed::error("context canceled"));
         }
     };
@@ -49,12 +49,12 @@ pub(crate) async fn run(mut context: Context) -> Done {
     }
 }
 
-/// Releases a lock or resigns leadership. Gives up after `patience`, or at the next signal.
-pub(crate) async fn release(patience: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
+/// Releases a lock or resigns leadership. Gives up after `timeout`, or at the next signal.
+pub(crate) async fn release(time_limit: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
     // The signal that interrupted the command does not count.
     let mut interrupt = Interrupt::new().map_err(Failed::error)?;
     let why = tokio::select! {
-        done = timeout(patience, work) => match done {
+        done = timeout(time_limit, work) => match done {
             Ok(done) => return done.map_err(Failed::from),
             Err(_) => "no answer in time",
         },
@@ -73,14 +73,14 @@ async fn hold(
     let request = pb::RangeRequest { key: mutex.key().to_vec().into(), ..Default::default() };
     let reply = tokio::select! {
         reply = client.range(request) => reply?,
-        () = interrupt.wait() => return release(PATIENCE, mutex.unlock()).await,
+        () = interrupt.wait() => return release(TIMEOUT, mutex.unlock()).await,
     };
     if reply.kvs.is_empty() {
         return Err(Failed::error("lock lost on init"));
     }
     printer.range(&reply)?;
     tokio::select! {
-        () = interrupt.wait() => release(PATIENCE, mutex.unlock()).await,
+        () = interrupt.wait() => release(TIMEOUT, mutex.unlock()).await,
         () = session.expired() => Err(Failed::error("session expired")),
     }
 }

@@ -90,11 +90,11 @@ impl Mirror {
         };
         watches.add(create).await;
         while !watches.is_over() {
-            let told = watches.next().await?;
-            if told.reply.compact_revision != 0 {
+            let reply = watches.next().await?;
+            if reply.reply.compact_revision != 0 {
                 return Err(Failed::error("etcdserver: mvcc: required revision has been compacted"));
             }
-            self.follow(to, &told.reply.events).await?;
+            self.follow(to, &reply.reply.events).await?;
         }
         Err(Failed::error("<nil>"))
     }

@@ -20,7 +20,7 @@ use crate::{
     context::Context,
     fail::{BAD_ARGS, Done, Failed, INTERRUPTED, raw_text},
     flag,
-    output::{say, tell},
+    output::{eprint_text, say},
     text::took,
 };
 
@@ -84,11 +84,11 @@ fn folder_of(path: &Path) -> &Path {
 
 pub(crate) async fn save(mut context: Context) -> Done {
     let path = context.one("snapshot save expects one argument <filename>")?.to_owned();
-    let place = Destination::of(&path);
+    let destination = Destination::of(&path);
     let reach = context.reach().await?;
     start_log();
     let limit = context.flags.changed(flag::COMMAND_TIMEOUT).then(|| context.command_timeout());
-    let saving = save_to(&reach, &place);
+    let saving = save_to(&reach, &destination);
     let saved = match limit {
         None => saving.await,
         Some(limit) => match tokio::time::timeout(limit, saving).await {
@@ -96,7 +96,7 @@ pub(crate) async fn save(mut context: Context) -> Done {
             Err(_) => Err(Failed::error("context deadline exceeded")),
         },
     };
-    if let Destination::File { part, .. } = &place {
+    if let Destination::File { part, .. } = &destination {
         // This fails if the file already has its final name.
         let _ = fs::remove_file(part);
     }
@@ -108,11 +108,11 @@ pub(crate) async fn save(mut context: Context) -> Done {
     if !version.is_empty() {
         text.push_str(&format!("Server version {version}\n"));
     }
-    match place {
+    match destination {
         Destination::File { .. } => say(to_bytes(&text)),
         // The snapshot may have been written to standard output, so nothing else is printed there.
         Destination::Through(_) => {
-            tell(&text);
+            eprint_text(&text);
             Ok(())
         }
     }
@@ -120,7 +120,7 @@ pub(crate) async fn save(mut context: Context) -> Done {
 
 /// The warning that etcdctl has printed since version 3.5.
 fn deprecated(command: &str) {
-    tell(&format!("Deprecated: Use `etcdutl snapshot {command}` instead.\n\n"));
+    eprint_text(&format!("Deprecated: Use `etcdutl snapshot {command}` instead.\n\n"));
 }
 
 pub(crate) async fn status(context: Context) -> Done {
@@ -139,7 +139,7 @@ fn failed(failure: etcdutl::Failure) -> Failed {
     Failed::new(failure.code as u8, failure)
 }
 
-async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
+async fn save_to(reach: &Reach, destination: &Destination) -> Result<String, Failed> {
     let endpoints = &reach.settings.endpoints;
     let [endpoint] = endpoints.as_slice() else {
         let given = endpoints.join(" ");
@@ -148,7 +148,7 @@ async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
     };
     let client = open(&reach.settings).await?;
     explain_waiting(&client);
-    let (shown, opened) = match place {
+    let (shown, opened) = match destination {
         Destination::File { part, .. } => {
             let mut options = OpenOptions::new();
             (part.display(), options.write(true).create(true).truncate(true).mode(0o600).open(part))
@@ -158,7 +158,7 @@ async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
     let mut file = opened.map_err(|error| {
         Failed::error(format!("could not open {shown} (open {shown}: {})", reason(&error)))
     })?;
-    if let Destination::File { .. } = place {
+    if let Destination::File { .. } = destination {
         log!(Info, "created temporary db file", "path" => shown.to_string());
     }
     let start = Instant::now();
@@ -167,12 +167,12 @@ async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
     if bytes % SECTOR_BYTES != CHECKSUM_BYTES {
         return Err(Failed::error(format!("sha256 checksum not found [bytes: {bytes}]")));
     }
-    if let Destination::File { .. } = place {
+    if let Destination::File { .. } = destination {
         file.sync_all().map_err(|error| Failed::error(format!("could not fsync snapshot: {error}")))?;
     }
     log!(Info, "fetched snapshot", "endpoint" => endpoint.clone(), "size" => size(bytes),
         "took" => took(start), "etcd-version" => version.clone());
-    if let Destination::File { path, part } = place {
+    if let Destination::File { path, part } = destination {
         fs::rename(part, path).and_then(|()| sync_parent(path)).map_err(|error| {
             let reason = if path.is_dir() { "file exists".to_owned() } else { reason(&error) };
             let (part, path) = (part.display(), path.display());

@@ -12,7 +12,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed, INVALID_INPUT},
     flag,
-    output::{say, tell},
+    output::{eprint_text, say},
     text::{closes, open_quote, parse_int, unquote, words},
     tree::{DEL, GET, PUT, Run},
 };
@@ -111,7 +111,7 @@ async fn parse_operation(line: &str) -> Result<pb::RequestOp, Failed> {
         Outcome::Run(call) => call,
         Outcome::Failed(failure) => {
             if let Advice::Usage(usage) = &failure.advice {
-                tell(usage);
+                eprint_text(usage);
             }
             return Err(invalid(format!("invalid txn request: {line}")));
         }

@@ -17,7 +17,7 @@ use crate::{
     context::Context,
     fail::{Done, ERROR, Failed, INTERRUPTED, INVALID_INPUT, text},
     flag,
-    output::{say, tell},
+    output::{eprint_text, say},
     print::{Printer, event_name},
     text::words,
 };
@@ -45,7 +45,7 @@ pub(crate) async fn run(mut context: Context) -> Done {
     watches.add(create).await;
     while !watches.is_over() {
         match watches.next().await {
-            Ok(told) => show(&printer, &told.reply, &asked.command)?,
+            Ok(reply) => show(&printer, &reply.reply, &asked.command)?,
             Err(error) => {
                 show_end(&printer, &text(&error))?;
                 break;
@@ -72,10 +72,10 @@ async fn interactive(context: &mut Context, from_variables: &[String]) -> Done {
                     commands.push(command);
                 }
             }
-            told = watches.next(), if !watches.is_over() => match told {
-                Ok(told) => {
-                    for number in told.watches {
-                        show(&printer, &told.reply, &commands[number])?;
+            reply = watches.next(), if !watches.is_over() => match reply {
+                Ok(reply) => {
+                    for number in reply.watches {
+                        show(&printer, &reply.reply, &commands[number])?;
                     }
                 }
                 Err(error) => {
@@ -109,21 +109,21 @@ async fn take_line(
 ) -> Result<Option<(pb::WatchCreateRequest, Vec<String>)>, Failed> {
     let words = words(line).map_err(|error| Failed::new(INVALID_INPUT, error))?;
     match words.first().map(String::as_str) {
-        None => tell(&format!("Invalid command: {line} (watch and progress supported)\n")),
+        None => eprint_text(&format!("Invalid command: {line} (watch and progress supported)\n")),
         Some("watch") if words.len() < 2 && from_variables.is_empty() => {
-            tell(&format!("Invalid command {line} (command type or key is not provided)\n"));
+            eprint_text(&format!("Invalid command {line} (command type or key is not provided)\n"));
         }
         Some("watch") => {
             let (asked, options) = args::from_words(&words[1..], from_variables).map_err(Failed::args)?;
             match request(&asked, &options) {
                 Ok(create) => return Ok(Some((create, asked.command))),
-                Err(error) => tell(&format!("Invalid command {line} ({error})\n")),
+                Err(error) => eprint_text(&format!("Invalid command {line} ({error})\n")),
             }
         }
         // Without a watch, there is no stream for the reply.
         Some("progress") if watches.is_over() => {}
         Some("progress") => watches.ask_progress().await?,
-        Some(_) => tell(&format!("Invalid command {line} (only support watch)\n")),
+        Some(_) => eprint_text(&format!("Invalid command {line} (only support watch)\n")),
     }
     Ok(None)
 }
@@ -164,7 +164,7 @@ fn show(printer: &Printer, reply: &pb::WatchResponse, command: &[String]) -> Don
     }
     let revision = reply.header.as_ref().map_or(0, |header| header.revision);
     if reply.canceled {
-        tell(&format!("watch was canceled ({COMPACTED})\n"));
+        eprint_text(&format!("watch was canceled ({COMPACTED})\n"));
     } else if reply.events.is_empty() && revision != 0 {
         say(format!("progress notify: {revision}\n"))?;
     }
@@ -177,7 +177,7 @@ fn show(printer: &Printer, reply: &pb::WatchResponse, command: &[String]) -> Don
 
 /// Reports that a watch has ended.
 fn show_end(printer: &Printer, reason: &str) -> Done {
-    tell(&format!("watch was canceled ({reason})\n"));
+    eprint_text(&format!("watch was canceled ({reason})\n"));
     printer.watch(&pb::WatchResponse { canceled: true, ..Default::default() })
 }
 
@@ -197,6 +197,6 @@ fn execute(command: &[String], revision: i64, event: &Event) -> Done {
         Err(error) => not_started(&command[0], &error).text.unwrap_or_default(),
     };
     let command = golang::quote_list(command);
-    tell(&format!("command {command} error ({problem})\n"));
+    eprint_text(&format!("command {command} error ({problem})\n"));
     Err(Failed::quietly(ERROR))
 }

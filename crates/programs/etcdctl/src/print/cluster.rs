@@ -7,7 +7,7 @@ use telemetry::log::size;
 use super::{Fields, Format, NO_FIELDS, Printer, as_json, hex::hex_members, line, table};
 use crate::{
     fail::{Done, Failed},
-    output::{say, tell},
+    output::{eprint_text, say},
 };
 
 /// The health of an endpoint.
@@ -145,7 +145,7 @@ impl Printer {
                             one.endpoint, one.took
                         ))?;
                     } else {
-                        tell(&format!(
+                        eprint_text(&format!(
                             "{} is unhealthy: failed to commit proposal: {}\n",
                             one.endpoint, one.error
                         ));

@@ -33,7 +33,7 @@ const THREADS_MAX: usize = 8;
 /// Size of the buffer for each direction of a connection.
 const BUFFER_BYTES: usize = 16 << 10;
 /// Timeout for connecting to an endpoint. etcd has none, so the kernel gives up after about two minutes.
-const DIAL_PATIENCE: Duration = Duration::from_secs(10);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle time before the kernel sends a keepalive probe, as in Go.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 /// How long data sent to an endpoint may stay unacknowledged. Otherwise the kernel would retransmit for 15 minutes
@@ -84,12 +84,12 @@ pub(super) async fn run(listener: TcpListener, targets: Vec<Target>, retry_delay
         Err(error) => return error,
     };
     tokio::spawn(Arc::clone(&shared).retry());
-    let mut turns = (0..workers.len()).cycle();
+    let mut round_robin = (0..workers.len()).cycle();
     loop {
         match listener.accept().await.and_then(|(client, _)| client.into_std()) {
             Ok(client) => {
-                let turn = turns.next().unwrap_or_default();
-                if workers[turn].send(client).is_err() {
+                let worker_index = round_robin.next().unwrap_or_default();
+                if workers[worker_index].send(client).is_err() {
                     return io::Error::other("a gateway thread has exited");
                 }
             }
@@ -166,7 +166,7 @@ impl Shared {
 
     async fn dial(&self, at: usize) -> io::Result<TcpStream> {
         let target = self.remotes().target(at).clone();
-        match timeout(DIAL_PATIENCE, TcpStream::connect((target.host.as_str(), target.port))).await {
+        match timeout(DIAL_TIMEOUT, TcpStream::connect((target.host.as_str(), target.port))).await {
             Ok(connected) => connected,
             Err(_) => Err(io::ErrorKind::TimedOut.into()),
         }
@@ -236,12 +236,12 @@ fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
 }
 
 /// Copies bytes in both directions until both sides have closed. If only one side closes, the other must close
-/// within `patience`. Otherwise the connection of a client that is gone could stay open forever.
+/// within `timeout`. Otherwise the connection of a client that is gone could stay open forever.
 async fn join<S: AsyncRead + AsyncWrite>(
     client: S,
     server: S,
     traffic: &Traffic,
-    patience: Duration,
+    time_limit: Duration,
 ) -> io::Result<()> {
     let (from_client, to_client) = split(client);
     let (from_server, to_server) = split(server);
@@ -250,11 +250,11 @@ async fn join<S: AsyncRead + AsyncWrite>(
     tokio::select! {
         ended = &mut there => {
             ended?;
-            timeout(patience, back).await?
+            timeout(time_limit, back).await?
         }
         ended = &mut back => {
             ended?;
-            timeout(patience, there).await?
+            timeout(time_limit, there).await?
         }
     }
 }

@@ -20,11 +20,11 @@ use super::{
 };
 
 /// Timeout for reading a key.
-const READ_PATIENCE: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for starting a watch.
-const WATCH_PATIENCE: Duration = Duration::from_secs(3);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the metrics of a member. After it, the next member is asked.
-const METRICS_PATIENCE: Duration = Duration::from_secs(3);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(3);
 /// The key that the health check reads. It need not exist.
 const KEY: &[u8] = b"a";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -89,7 +89,7 @@ fn prometheus(page: String) -> Answer {
 
 /// Returns the metrics of the first member that serves them.
 async fn member_metrics(proxy: &Proxy) -> Answer {
-    let settings = Settings { request_timeout: Some(METRICS_PATIENCE), ..proxy.store.upstream.settings() };
+    let settings = Settings { request_timeout: Some(METRICS_TIMEOUT), ..proxy.store.upstream.settings() };
     for endpoint in &settings.endpoints {
         let Ok(endpoint) = Endpoint::parse(endpoint, settings.secure) else { continue };
         match fetch(&endpoint, &settings, "/metrics").await {
@@ -136,7 +136,7 @@ async fn read_key(proxy: &Proxy) -> Result<(), String> {
     let caller = Caller { thread: proxy.store.upstream.background(), ..Caller::default() };
     let request = RangeRequest { key: KEY.into(), ..RangeRequest::default() };
     let read = async { proxy.store.read(&caller, &request).await.map(drop) };
-    judge(timeout(READ_PATIENCE, read).await)
+    judge(timeout(READ_TIMEOUT, read).await)
 }
 
 /// Sends a request to this proxy, at its advertised address, as a client would.
@@ -153,12 +153,12 @@ async fn ask_itself(itself: Option<&Settings>) -> Result<(), String> {
                 .map_or_else(|| Status::new(Code::Unknown, error.to_string()), status_of)),
         }
     };
-    judge(timeout(READ_PATIENCE, read).await)?;
+    judge(timeout(READ_TIMEOUT, read).await)?;
     let watch = async {
         let request = WatchCreateRequest { key: KEY.into(), ..WatchCreateRequest::default() };
         client.watch(request).await?.next().await
     };
-    match timeout(WATCH_PATIENCE, watch).await {
+    match timeout(WATCH_TIMEOUT, watch).await {
         Ok(_) => Ok(()),
         Err(_) => Err("WATCH TIMEOUT".to_owned()),
     }

@@ -271,8 +271,8 @@ fn cluster(
 
 /// The addresses in `--join`.
 pub(super) fn join(values: &Values) -> Vec<String> {
-    let places = values.list("join").into_iter().map(|place| place.trim().to_owned());
-    places.filter(|place| !place.is_empty()).collect()
+    let addresses = values.list("join").into_iter().map(|address| address.trim().to_owned());
+    addresses.filter(|address| !address.is_empty()).collect()
 }
 
 /// The port, if the first URL listens on all addresses.

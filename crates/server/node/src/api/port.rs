@@ -278,11 +278,11 @@ impl Port {
 
     async fn exchange(&self, if_asleep: IfAsleep) {
         let mut deliveries = Vec::new();
-        poll_fn(|context| self.turn(context, &mut deliveries, if_asleep)).await;
+        poll_fn(|context| self.poll_deliveries(context, &mut deliveries, if_asleep)).await;
         self.shared.stop();
     }
 
-    fn turn(
+    fn poll_deliveries(
         &self,
         context: &mut Context<'_>,
         deliveries: &mut Vec<Delivery>,

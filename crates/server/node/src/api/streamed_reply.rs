@@ -216,7 +216,7 @@ impl Encoder {
         let mut total = self.message(&txn);
         for op in responses {
             // Length prefixes precede the content, but are only known afterwards.
-            let place = self.parts.len();
+            let index = self.parts.len();
             self.parts.push(Part::Encoded(Bytes::new()));
             let mut lengths = Vec::new();
             if let Some((key, len)) = op.response.map(|response| self.operation(response)) {
@@ -227,7 +227,7 @@ impl Encoder {
                 begin_field(KEY_RESPONSES, 0, &mut lengths);
             }
             total += lengths.len();
-            self.parts[place] = Part::Encoded(lengths.into());
+            self.parts[index] = Part::Encoded(lengths.into());
         }
         total
     }

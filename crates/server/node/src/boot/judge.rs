@@ -186,13 +186,13 @@ pub(super) fn check_not_restored(config: &Config, disk: &dyn Disk, applied: u64)
     }
     // Without a readable log there is no sign of a restore.
     let Ok(own) = wal::read(disk, &own_dir, None) else { return Ok(()) };
-    let place = (own.start.index, own.start.term);
+    let position = (own.start.index, own.start.term);
     let is_untouched = own.entries.is_empty() && own.start.index == applied;
     if !is_untouched {
         return Ok(());
     }
     let log = wal::read(disk, &config.wal_dir(), None)?;
-    if log.snapshots.iter().any(|record| (record.index, record.term) == place) {
+    if log.snapshots.iter().any(|record| (record.index, record.term) == position) {
         return Ok(());
     }
     Err(BootError::Mismatch(format!(

@@ -16,7 +16,7 @@ use crate::config::Config;
 const RETRY: Duration = Duration::from_millis(50);
 /// Maximum wait for the log's lock once the database is unlocked: a stopping process releases the locks one at a time.
 /// etcd does not wait here.
-pub(super) const LOG_PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Opens `path` with `open`, and retries while another process has it open.
 ///
@@ -24,7 +24,7 @@ pub(super) const LOG_PATIENCE: Duration = Duration::from_secs(1);
 /// Any error from `open`. "Locked" is returned only when waiting is disabled or the start is aborted.
 pub(super) fn open_when_free<T, E>(
     config: &Config,
-    (path, patience): (&Path, Duration),
+    (path, timeout): (&Path, Duration),
     is_locked: impl Fn(&E) -> bool,
     open: impl Fn() -> Result<T, E>,
 ) -> Result<T, E> {
@@ -33,7 +33,7 @@ pub(super) fn open_when_free<T, E>(
     loop {
         let opened = open();
         let goes_on = config.start_ends.as_ref().is_some_and(|ends| !ends.load(Ordering::Relaxed));
-        if !goes_on || begun.elapsed() > patience || !opened.as_ref().is_err_and(&is_locked) {
+        if !goes_on || begun.elapsed() > timeout || !opened.as_ref().is_err_and(&is_locked) {
             if waits && opened.is_ok() {
                 log!(Info, "the other process has exited", "took" => log::duration(begun.elapsed()));
             }

@@ -25,13 +25,13 @@ pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State
     if error != ClusterError::Rejected(Rejection::TooManyLearners) {
         return error.into();
     }
-    let (learners, most) = (state.cluster().learners().count(), config.learners_max);
+    let (learners, max) = (state.cluster().learners().count(), config.learners_max);
     let old = state.storage_version().is_none_or(|version| version < DATABASE_DECIDES_SINCE);
     let remedy = match old {
         true => format!(" If these learners were promoted, etcd 3.5 did not record it. {REMEDY}"),
         false => String::new(),
     };
-    BootError::Mismatch(format!("{error}: there are {learners}, and --max-learners is {most}.{remedy}"))
+    BootError::Mismatch(format!("{error}: there are {learners}, and --max-learners is {max}.{remedy}"))
 }
 
 /// Warns if the files contain keys of the v2 API. Such keys are no longer served as of 3.6.

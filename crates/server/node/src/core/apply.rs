@@ -31,7 +31,7 @@ pub(super) fn needed_commit(work: &ApplyWork) -> u64 {
 
 impl Core {
     /// Applies entries, or queues them if they must wait.
-    pub(super) fn apply_in_turn(&mut self, work: ApplyWork) {
+    pub(super) fn apply_in_order(&mut self, work: ApplyWork) {
         let needed = needed_commit(&work);
         let first = self.apply_queue.is_empty()
             && !self.persist.installation.is_running()
@@ -119,7 +119,7 @@ impl Core {
                 continue;
             }
             if position >= unexpected {
-                unexpected = position + self.state.expect(&entries[position..]);
+                unexpected = position + self.state.prefetch(&entries[position..]);
             }
             let (mark, since) = self.apply_queue.begun.take().unwrap_or_else(|| (self.state.mark(), begun));
             match self.state.apply_part(entry, |request_id| self.proposals.is_awaited(request_id)) {

@@ -16,7 +16,7 @@ use super::{Raft, apply::needed_commit, local::Local, read::Read};
 use crate::api::{MaybeCaller, port::ReplyTo};
 
 /// How long calls usually wait for entries to be applied (upstream: `applyTimeout`).
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -111,15 +111,15 @@ impl ApplyQueue {
         due.map(|call| (call.reply_to, call.then)).collect()
     }
 
-    /// Takes the calls that have timed out. An entry that is applied in parts may take longer than [`PATIENCE`], so
+    /// Takes the calls that have timed out. An entry that is applied in parts may take longer than [`TIMEOUT`], so
     /// while one is in progress, calls get the same timeout as writes. Renewals keep the short timeout, because they
     /// hold up later answers on their stream.
     pub(super) fn take_late(&mut self, local: &Local) -> Vec<ReplyTo> {
         let is_mid_entry = self.begun.is_some();
         let is_late = |call: &mut WaitingCall| {
             let waits_on = is_mid_entry && !call.then.renews();
-            let patience = if waits_on { local.config.request_timeout() } else { PATIENCE };
-            call.since + patience <= local.now
+            let timeout = if waits_on { local.config.request_timeout() } else { TIMEOUT };
+            call.since + timeout <= local.now
         };
         self.calls.extract_if(.., is_late).map(|call| call.reply_to).collect()
     }

@@ -69,7 +69,7 @@ impl ChangeQueue {
     }
 
     /// Drops changes whose clients have given up, because those clients no longer expect the change to happen.
-    pub(super) fn expire(&mut self, now: Moment, patience: Duration) {
-        while self.waiting.pop_front_if(|waiting| waiting.since + patience <= now).is_some() {}
+    pub(super) fn expire(&mut self, now: Moment, timeout: Duration) {
+        while self.waiting.pop_front_if(|waiting| waiting.since + timeout <= now).is_some() {}
     }
 }

@@ -12,7 +12,7 @@ use super::{Raft, contact::Contact};
 use crate::Config;
 
 /// How long a starting member waits for connections to other members. After that, no ticks are skipped.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two checks.
 const INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between two checks for a member that campaigns first.
@@ -35,7 +35,7 @@ impl FirstElection {
     pub(super) fn new(now: Moment, config: &Config) -> FirstElection {
         let interval = if config.campaigns_first { SHORT_INTERVAL } else { INTERVAL };
         let look_at = config.initial_election_tick_advance.then_some(now + interval);
-        FirstElection { look_at, interval, until: now + PATIENCE }
+        FirstElection { look_at, interval, until: now + TIMEOUT }
     }
 
     /// When [`FirstElection::hasten`] must be called next.

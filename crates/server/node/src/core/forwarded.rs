@@ -48,8 +48,8 @@ impl Forwarded {
     }
 
     /// Drops proposals whose clients have given up.
-    pub(super) fn expire(&mut self, now: Moment, patience: Duration) {
-        while self.pop_if(|since| since + patience <= now).is_some() {}
+    pub(super) fn expire(&mut self, now: Moment, timeout: Duration) {
+        while self.pop_if(|since| since + timeout <= now).is_some() {}
     }
 }
 

@@ -100,11 +100,11 @@ pub(super) struct Meters {
 
 impl Meters {
     fn operation(&mut self, name: &'static str) -> &Operation {
-        let place = self.operations.iter().position(|(known, _)| *known == name).unwrap_or_else(|| {
+        let index = self.operations.iter().position(|(known, _)| *known == name).unwrap_or_else(|| {
             self.operations.push((name, Operation::new(name)));
             self.operations.len() - 1
         });
-        &self.operations[place].1
+        &self.operations[index].1
     }
 
     /// Records the answer to a request that took this long.

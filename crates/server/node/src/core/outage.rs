@@ -15,24 +15,24 @@ use super::{
 use crate::api::{Error, Outage};
 
 /// Machine load alone can delay a member for this long, regardless of its election timeout.
-const PATIENCE_MIN: Duration = Duration::from_secs(2);
+const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
 /// How long calls wait for a leader or a disk. This is long enough for a leader without a quorum to step down,
 /// and for an election to begin.
-fn patience(local: &Local) -> Duration {
-    PATIENCE_MIN.max(2 * (local.config.election_timeout() + local.config.tick))
+fn timeout(local: &Local) -> Duration {
+    TIMEOUT_MIN.max(2 * (local.config.election_timeout() + local.config.tick))
 }
 
 impl Core {
     /// Publishes whether this member can serve. If not, refuses the waiting writes and linearizable reads,
     /// including those of this turn.
     pub(super) fn check_outage(&mut self) {
-        let (now, patience) = (self.local.now, || patience(&self.local));
-        let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= patience() {
+        let (now, timeout) = (self.local.now, || timeout(&self.local));
+        let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= timeout() {
             Some(Outage::NoLeader)
         } else {
             let stalled = stall::disk_stalled(&self.journal, &self.local);
-            stalled.filter(|stalled| *stalled >= patience()).map(|_| Outage::StalledDisk)
+            stalled.filter(|stalled| *stalled >= timeout()).map(|_| Outage::StalledDisk)
         };
         if outage != self.leadership.outage {
             self.leadership.outage = outage;
@@ -56,7 +56,7 @@ impl Core {
                     self.proposals.oldest().into_iter().chain(self.barrier.oldest(&self.local)).min();
                 let is_outvoted = self.raft.basic_status().hard_state.commit > self.raft.store().last_index();
                 self.leadership.is_left_behind |=
-                    is_outvoted && oldest.is_some_and(|since| now.since(since) >= patience());
+                    is_outvoted && oldest.is_some_and(|since| now.since(since) >= timeout());
                 if self.leadership.is_left_behind {
                     self.refuse_calls(&Error::Timeout, Doubt::Timeout);
                 }

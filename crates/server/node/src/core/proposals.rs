@@ -149,7 +149,7 @@ impl Proposals {
         }
         // The queue needs a limit of its own: a client that disconnects releases its share of the memory
         // budget, but its proposal remains here.
-        if room.unlogged_bytes.is_none_or(|most| self.gathered_bytes > most) {
+        if room.unlogged_bytes.is_none_or(|max| self.gathered_bytes > max) {
             if mutant::is_on(Mutant::OverloadedButProposed) {
                 self.gather(id, data, Origin::Client);
             }
@@ -280,23 +280,23 @@ impl Proposals {
             self.first_id = id;
         }
         // The ids between the last client's proposal and this one belong to proposals of the member itself.
-        let place = RequestIds::distance(self.first_id, id).expect("both ids come from this member");
-        self.waiters.resize_with(place, || None);
+        let index = RequestIds::distance(self.first_id, id).expect("both ids come from this member");
+        self.waiters.resize_with(index, || None);
         self.waiters.push_back(Some(waiter));
         self.waiting += 1;
     }
 
     /// Whether a client waits for proposal `id`.
     pub(super) fn is_awaited(&self, id: u64) -> bool {
-        let place = RequestIds::distance(self.first_id, id);
-        place.and_then(|place| self.waiters.get(place)).is_some_and(Option::is_some)
+        let index = RequestIds::distance(self.first_id, id);
+        index.and_then(|index| self.waiters.get(index)).is_some_and(Option::is_some)
     }
 
     /// Removes and returns the client that waits for proposal `id`; `None` when the proposal was another
     /// member's, or the client has given up.
     pub(super) fn take_waiter(&mut self, id: u64) -> Option<Waiter> {
-        let place = RequestIds::distance(self.first_id, id)?;
-        let waiter = self.waiters.get_mut(place)?.take()?;
+        let index = RequestIds::distance(self.first_id, id)?;
+        let waiter = self.waiters.get_mut(index)?.take()?;
         self.waiting -= 1;
         while self.waiters.pop_front_if(|first| first.is_none()).is_some() {
             self.first_id = RequestIds::after(self.first_id);

@@ -37,13 +37,13 @@ impl Publisher {
 
     /// The attributes to propose, unless a proposal is still pending.
     pub(super) fn due(&self, local: &Local) -> Option<Operation> {
-        let patience = local.config.request_timeout();
+        let timeout = local.config.request_timeout();
         match self.proposed {
-            Some((_, at)) if local.now.since(at) < patience => return None,
+            Some((_, at)) if local.now.since(at) < timeout => return None,
             Some(_) => log!(Warn, "failed to publish local member to cluster through raft",
                 "local-member-id" => local.member_id.to_string(),
                 "local-member-attributes" => attributes_text(local),
-                "publish-timeout" => log::duration(patience),
+                "publish-timeout" => log::duration(timeout),
                 "error" => "etcdserver: request timed out"),
             None => {}
         }

@@ -69,7 +69,7 @@ impl Core {
             self.journal.append(work, ready.must_sync, self.local.now)
         });
         if let Some(work) = ready.apply {
-            self.apply_in_turn(work);
+            self.apply_in_order(work);
         }
         if let Some(work) = finished {
             self.appended(work);
@@ -178,9 +178,9 @@ impl Core {
     pub(super) fn peer_input(&mut self, input: PeerInput) {
         match input {
             PeerInput::Messages(messages) => self.take_messages(messages),
-            PeerInput::Batch(messages, turn) => {
+            PeerInput::Batch(messages, permit) => {
                 self.take_messages(messages);
-                drop(turn);
+                drop(permit);
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
             PeerInput::Refused(id) => {

@@ -20,7 +20,7 @@ use super::{
 use crate::log_thread::Journal;
 
 /// Number of election timeouts after which a leader that could not transfer leadership steps down.
-const PATIENCE: u32 = 2;
+const TIMEOUT: u32 = 2;
 
 /// The state of a stalled disk.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl Stall {
         if waits <= timeout || outrun < timeout / 2 {
             return true;
         }
-        if waits > PATIENCE * timeout {
+        if waits > TIMEOUT * timeout {
             log!(Warn, "the leader steps down: its disk is stalled, and it could not transfer leadership",
                 "local-member-id" => local.member_id.to_string(), "stalled" => log::duration(waits));
             events::observe(Observation::LeaderEnds(Cause::SlowDisk), local);

@@ -27,7 +27,7 @@ use super::{
 };
 
 /// Number of turns per tick.
-const TURNS_PER_TICK: u32 = 4;
+const CAMPAIGNS_PER_TICK: u32 = 4;
 /// Ticks until a member asks again, whether after its own attempt or after backing off.
 const REPEAT_TICKS: u32 = 2;
 /// How long members take turns, in election timeouts.
@@ -61,7 +61,7 @@ struct Vacancy {
     /// would disturb it.
     term: u64,
     /// This member's next turn.
-    turn_at: Option<Moment>,
+    campaign_at: Option<Moment>,
     until: Moment,
 }
 
@@ -77,12 +77,12 @@ impl Vacancy {
         let comes_first = |id: &MemberId| (1..own).contains(&self.position(*id)) && Some(*id) != beaten;
         let voters = contact.cluster.voters().map(|voter| voter.id);
         let first = voters.filter(comes_first).filter(|id| contact.is_connected(*id)).count();
-        contact.local.config.tick / TURNS_PER_TICK * first as u32
+        contact.local.config.tick / CAMPAIGNS_PER_TICK * first as u32
     }
 
     fn postpone(&mut self, contact: Contact<'_>) {
         let local = contact.local;
-        self.turn_at = Some(local.now + local.config.tick * REPEAT_TICKS + self.delay(contact, None));
+        self.campaign_at = Some(local.now + local.config.tick * REPEAT_TICKS + self.delay(contact, None));
     }
 }
 
@@ -96,7 +96,7 @@ impl Succession {
     pub(super) fn next(&self, raft: &Raft, silence: &Silence, local: &Local) -> Option<Moment> {
         match followed(raft, local) {
             Some(_) => silence.limit(local),
-            None => self.vacancy.as_ref()?.turn_at,
+            None => self.vacancy.as_ref()?.campaign_at,
         }
     }
 
@@ -140,7 +140,8 @@ impl Succession {
         }
         self.vacancy.take_if(|vacancy| raft.leader() != 0 || vacancy.until <= local.now);
         let Some(vacancy) = &mut self.vacancy else { return };
-        if vacancy.turn_at.take_if(|at| *at <= local.now).is_none() || vacancy.term != raft.current_term() {
+        if vacancy.campaign_at.take_if(|at| *at <= local.now).is_none() || vacancy.term != raft.current_term()
+        {
             return;
         }
         vacancy.postpone(contact);
@@ -161,8 +162,8 @@ impl Succession {
         });
         raft.stand_back();
         let until = local.now + local.config.election_timeout() * TIMEOUTS_MAX;
-        let mut vacancy = Vacancy { lost, term: raft.current_term(), turn_at: None, until };
-        vacancy.turn_at = Some(local.now + vacancy.delay(contact, None));
+        let mut vacancy = Vacancy { lost, term: raft.current_term(), campaign_at: None, until };
+        vacancy.campaign_at = Some(local.now + vacancy.delay(contact, None));
         self.vacancy = Some(vacancy);
         for (at, request) in std::mem::take(&mut self.early) {
             if local.now.since(at) < local.config.tick {
@@ -190,8 +191,8 @@ impl Succession {
         let (own, theirs) = ((last.term, last.index), (request.log_term, request.index));
         let campaigns = raft.basic_status().soft_state.role == RoleKind::PreCandidate;
         if own > theirs {
-            let turn_at = local.now + vacancy.delay(contact, Some(rival));
-            vacancy.turn_at = Some(vacancy.turn_at.map_or(turn_at, |at| at.min(turn_at)));
+            let campaign_at = local.now + vacancy.delay(contact, Some(rival));
+            vacancy.campaign_at = Some(vacancy.campaign_at.map_or(campaign_at, |at| at.min(campaign_at)));
         } else if !campaigns {
             vacancy.postpone(contact);
         } else if own < theirs || vacancy.position(rival) < vacancy.position(local.member_id) {

@@ -81,7 +81,7 @@ pub(crate) struct SegmentKeeper {
 impl JobHandler for SegmentKeeper {
     type Job = SegmentJob;
 
-    fn turn(&mut self, batch: &mut Vec<SegmentJob>) -> bool {
+    fn handle(&mut self, batch: &mut Vec<SegmentJob>) -> bool {
         let stops = batch.iter().any(|job| matches!(job, SegmentJob::Stop));
         let mut jobs = batch.drain(..).filter(|job| !(stops && matches!(job, SegmentJob::Prepare)));
         if let Err(error) = jobs.try_for_each(|job| self.run(job)) {

@@ -21,7 +21,7 @@ pub(crate) struct SideSyncer {
 impl JobHandler for SideSyncer {
     type Job = SideJob;
 
-    fn turn(&mut self, batch: &mut Vec<SideJob>) -> bool {
+    fn handle(&mut self, batch: &mut Vec<SideJob>) -> bool {
         for job in batch.drain(..) {
             let SideJob::Sync(sync) = job else { return false };
             let error = sync.run().err();

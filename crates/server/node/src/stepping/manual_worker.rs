@@ -59,7 +59,7 @@ impl<H: JobHandler + Send + 'static> ManualWorker<H> {
         if may || self.away.is_some() {
             return self.step();
         }
-        if self.handler.as_mut().is_some_and(|handler| !handler.turn(&mut self.batch)) {
+        if self.handler.as_mut().is_some_and(|handler| !handler.handle(&mut self.batch)) {
             // Releases files and locks, as a thread does when it exits.
             self.handler = None;
         }
@@ -101,7 +101,7 @@ impl<H: JobHandler + Send + 'static> Away<H> {
         let body = move || {
             let waits = report.clone();
             steps::wait_by(move || waits.send(Progress::Waits).is_ok() && next.recv().is_ok());
-            let handler = if handler.turn(&mut batch) { Some(handler) } else { None };
+            let handler = if handler.handle(&mut batch) { Some(handler) } else { None };
             // The receiver is dropped with the member.
             let _ = report.send(Progress::Done { handler, batch });
         };

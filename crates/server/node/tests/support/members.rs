@@ -19,7 +19,7 @@ use vfs::{Disk, OpenMode, SimDisk};
 use crate::support::{config, run};
 
 /// Longer than any wait in a successful test.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// Long enough for every check of how long members have been connected.
 const LONG_AGO: Duration = Duration::from_secs(60);
 
@@ -190,7 +190,7 @@ impl TestMember {
     }
 
     pub(crate) fn published(&self) {
-        assert!(self.running().wait_published(PATIENCE), "{} did not publish itself", self.config.name);
+        assert!(self.running().wait_published(TIMEOUT), "{} did not publish itself", self.config.name);
     }
 
     /// Cuts the power: unsynced data is lost, and the other members get no notice.
@@ -346,7 +346,7 @@ pub(crate) fn join(network: &Network, name: &str, members: &[&TestMember]) -> Te
 
 /// Calls `found` repeatedly until it returns a value.
 pub(crate) fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = found() {
             return value;

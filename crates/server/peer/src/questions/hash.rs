@@ -42,12 +42,12 @@ impl Questions {
     /// Asks the member at `url` for its hash up to `revision`.
     ///
     /// # Errors
-    /// Fails if the member has no such hash, or does not respond within `patience`.
+    /// Fails if the member has no such hash, or does not respond within `timeout`.
     pub async fn hash_kv(
         &self,
         url: &str,
         revision: i64,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<HashAnswer, HashRefusal> {
         let other = |why: String| HashRefusal::Other(why);
         let url = Url::parse(url).ok_or_else(|| other(format!("{url} is not a peer URL")))?;
@@ -56,7 +56,7 @@ impl Questions {
             .header(CLUSTER_ID, self.shared.config.cluster.to_string())
             .body(body_of(format!("{{\"revision\":{revision}}}")))
             .map_err(|error| other(error.to_string()))?;
-        match timeout(patience, self.ask(&self.rare, &url, request, ANSWER_BYTES_MAX)).await {
+        match timeout(time_limit, self.ask(&self.rare, &url, request, ANSWER_BYTES_MAX)).await {
             Ok(Ok((status, body))) => judge(status, &body),
             Ok(Err(error)) => Err(other(error.to_string())),
             Err(_) => Err(other("context deadline exceeded".into())),

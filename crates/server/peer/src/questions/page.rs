@@ -21,12 +21,12 @@ impl Questions {
     /// Fetches `path` from another member; `None` if the member does not serve it, as is the case with etcd.
     ///
     /// # Errors
-    /// Fails if the member does not respond within `patience`, or responds with an error.
+    /// Fails if the member does not respond within `timeout`, or responds with an error.
     pub async fn page(
         &self,
         id: MemberId,
         path: &'static str,
-        patience: Duration,
+        time_limit: Duration,
     ) -> io::Result<Option<Bytes>> {
         let asked = async {
             let mut last = io::Error::new(io::ErrorKind::NotFound, "not a member of the cluster");
@@ -41,6 +41,6 @@ impl Questions {
             }
             Err(last)
         };
-        timeout(patience, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        timeout(time_limit, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 }

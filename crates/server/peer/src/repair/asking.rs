@@ -55,7 +55,7 @@ pub struct RepairSource {
     /// Timeout for connecting.
     pub dial_timeout: Duration,
     /// How long to retry members that cannot be reached, or do not have the data yet.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The version that this member reports to the others.
     pub release: Release,
     /// The disk that received databases are written to.
@@ -192,7 +192,7 @@ impl RepairSource {
             if told.is_empty() {
                 return Err("no other member is known".into());
             }
-            if !again || begun.elapsed() > self.patience {
+            if !again || begun.elapsed() > self.timeout {
                 return Err(told.join("; "));
             }
             runtime.block_on(sleep(PAUSE));

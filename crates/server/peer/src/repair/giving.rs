@@ -39,9 +39,9 @@ pub(crate) async fn entries(shared: &Shared, head: &Parts, body: Posted) -> Resu
     let whole = whole.map_err(|_| unread())?.map_err(|_| unread())?.to_bytes();
     let named = asked(&whole).ok_or_else(unread)?;
     // Only one transfer runs at a time, as with databases, because each one causes heavy disk reads.
-    let place = Arc::clone(&shared.donations).acquire_owned().await;
+    let permit = Arc::clone(&shared.donations).acquire_owned().await;
     let found = shared.runtime.spawn_blocking(move || {
-        let _place = place;
+        let _permit = permit;
         donor.entries(&named, ANSWER_DATA_MAX)
     });
     let found = found.await.map_err(|error| broken(error.to_string()))?.map_err(broken)?;
@@ -52,12 +52,12 @@ pub(crate) async fn entries(shared: &Shared, head: &Parts, body: Posted) -> Resu
 pub(crate) async fn database(shared: &Shared, head: &Parts) -> Result<Response<Body>, Refusal> {
     let donor = donor(shared)?;
     allow_only(head, Method::GET, "GET")?;
-    let Ok(place) = Arc::clone(&shared.donations).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&shared.donations).try_acquire_owned() else {
         return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, "another member is already being repaired"));
     };
     let image = shared.runtime.spawn_blocking(move || donor.database().inspect(outgoing::prepare));
     let image = image.await.map_err(|error| broken(error.to_string()))?.map_err(broken)?;
-    let mut page = Response::new(outgoing::stream(&shared.runtime, image, Bytes::new(), place));
+    let mut page = Response::new(outgoing::stream(&shared.runtime, image, Bytes::new(), permit));
     page.headers_mut().insert(TRAILER, HeaderValue::from_static(FILE_SUM));
     Ok(page)
 }

@@ -22,7 +22,7 @@ use super::listener::{Listener, bind};
 use crate::{Config, Stream, TlsSource, Transport, config::DialOptions};
 
 /// Timeout for each step of these tests.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct TestMember {
     pub(super) transport: Transport,
@@ -31,7 +31,7 @@ pub(super) struct TestMember {
     pub(super) id: MemberId,
     pub(super) url: String,
     /// Whether turns are passed on in `inputs`; otherwise they are returned immediately.
-    pub(super) turns: Arc<AtomicBool>,
+    pub(super) permits: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
     dir: TempDir,
     _listener: Listener,
@@ -58,8 +58,8 @@ impl TestMember {
         let (sender, inputs) = channel();
         let removed = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&removed);
-        let turns = Arc::new(AtomicBool::new(false));
-        let shown = Arc::clone(&turns);
+        let permits = Arc::new(AtomicBool::new(false));
+        let shown = Arc::clone(&permits);
         let deliver = move |input| match input {
             PeerInput::Batch(messages, _) if !shown.load(Ordering::SeqCst) => {
                 sender.send(PeerInput::Messages(messages)).is_ok()
@@ -86,7 +86,7 @@ impl TestMember {
         })
         .unwrap();
         let listener = Listener::serve(socket, transport.server(), secure.map(|secure| secure.server), "3.7");
-        TestMember { transport, inputs, address, id, url, turns, removed, dir, _listener: listener }
+        TestMember { transport, inputs, address, id, url, permits, removed, dir, _listener: listener }
     }
 
     pub(super) fn as_peer(&self) -> PeerAddress {
@@ -125,7 +125,7 @@ impl TestMember {
 
     /// The next input for the core.
     pub(super) fn input(&self) -> PeerInput {
-        self.inputs.recv_timeout(PATIENCE).expect("an input arrives")
+        self.inputs.recv_timeout(TIMEOUT).expect("an input arrives")
     }
 
     /// The next `count` messages.
@@ -146,7 +146,7 @@ impl TestMember {
 pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
-        assert!(start.elapsed() < PATIENCE, "never: {what}");
+        assert!(start.elapsed() < TIMEOUT, "never: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -154,7 +154,7 @@ pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
 /// Sends a request with `head` and `body`. Returns the status, the headers in lower case, and the body.
 pub(super) fn ask(address: SocketAddr, head: &str, body: &[u8]) -> (u16, String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head = format!("{head}host: h\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
     let mut answer = Vec::new();

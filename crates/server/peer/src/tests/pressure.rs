@@ -101,19 +101,19 @@ fn a_slow_core_gets_one_batch_per_connection() {
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);
-    b.turns.store(true, Ordering::SeqCst);
+    b.permits.store(true, Ordering::SeqCst);
     // Each message is larger than a single socket read, so it forms its own batch.
     let sent: Vec<_> = (0..20).map(|n| append(&a, &b, n, &[1 << 20])).collect();
     a.transport.send(sent.clone());
     let next = || b.inputs.recv_timeout(Duration::from_secs(20)).unwrap();
     let mut got = Vec::new();
     while got.len() < sent.len() {
-        let PeerInput::Batch(messages, turn) = next() else { panic!("no messages") };
+        let PeerInput::Batch(messages, permit) = next() else { panic!("no messages") };
         got.extend(messages);
         // While the turn is held, no batch may arrive.
-        let patience = Duration::from_millis(if got.len() == 1 { 300 } else { 0 });
-        assert_eq!(b.inputs.recv_timeout(patience), Err(RecvTimeoutError::Timeout));
-        drop(turn);
+        let timeout = Duration::from_millis(if got.len() == 1 { 300 } else { 0 });
+        assert_eq!(b.inputs.recv_timeout(timeout), Err(RecvTimeoutError::Timeout));
+        drop(permit);
     }
     assert_eq!(got, sent);
 }

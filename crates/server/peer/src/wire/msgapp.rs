@@ -32,7 +32,7 @@ impl Position {
 /// Encodes one stream.
 #[derive(Debug, Default)]
 pub(crate) struct MsgAppEncoder {
-    place: Position,
+    position: Position,
 }
 
 impl MsgAppEncoder {
@@ -43,8 +43,8 @@ impl MsgAppEncoder {
 
     /// Encodes an append message into `out`.
     pub(crate) fn encode(&mut self, message: &Message, out: &mut BytesMut) {
-        let continues = message.index == self.place.index
-            && message.log_term == self.place.term
+        let continues = message.index == self.position.index
+            && message.log_term == self.position.term
             && message.log_term == message.term;
         if !continues {
             let len = message_len(message);
@@ -52,7 +52,7 @@ impl MsgAppEncoder {
             out.put_u8(APP);
             out.put_u64(len as u64);
             encode_message(message, out);
-            self.place.set(message);
+            self.position.set(message);
             return;
         }
         out.put_u8(APP_ENTRIES);
@@ -62,7 +62,7 @@ impl MsgAppEncoder {
             encode_entry(entry, out);
         }
         out.put_u64(message.commit);
-        self.place.index = self.place.index.wrapping_add(message.entries.len() as u64);
+        self.position.index = self.position.index.wrapping_add(message.entries.len() as u64);
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct MsgAppDecoder {
     pub(super) input: Input,
     local: u64,
     remote: u64,
-    place: Position,
+    position: Position,
     state: State,
 }
 
@@ -105,7 +105,7 @@ impl MsgAppDecoder {
             input: Input::default(),
             local,
             remote,
-            place: Position::default(),
+            position: Position::default(),
             state: State::Idle,
         }
     }
@@ -131,7 +131,7 @@ impl MsgAppDecoder {
                     let decoded = decode_message(frame, MESSAGE_BYTES_MAX)?;
                     self.state = State::Idle;
                     if let Decoded::Message(message) = &decoded {
-                        self.place.set(message);
+                        self.position.set(message);
                     }
                     return Ok(Some((decoded, len)));
                 }
@@ -164,14 +164,14 @@ impl MsgAppDecoder {
             kind: MessageKind::Append,
             from: self.remote,
             to: self.local,
-            term: self.place.term,
-            log_term: self.place.term,
-            index: self.place.index,
+            term: self.position.term,
+            log_term: self.position.term,
+            index: self.position.index,
             entries,
             commit,
             ..Message::default()
         };
-        self.place.index = self.place.index.wrapping_add(count);
+        self.position.index = self.position.index.wrapping_add(count);
         (Decoded::Message(message), len)
     }
 }

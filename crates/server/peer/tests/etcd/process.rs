@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::listener::bind;
 
 /// Timeout for each step of these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const TOKEN: &str = "peer-test";
 
@@ -22,7 +22,7 @@ pub(crate) const TOKEN: &str = "peer-test";
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
-        assert!(start.elapsed() < PATIENCE, "never: {what}");
+        assert!(start.elapsed() < TIMEOUT, "never: {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }

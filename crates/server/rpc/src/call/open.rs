@@ -109,9 +109,9 @@ impl Call {
         };
         let common_name = if head.from_gateway { None } else { peer.common_name.clone() };
         let (len_max, share) = (thread.common.message_bytes_max(), Rc::clone(&thread.net.share));
-        let patience = thread.common.limits.sender_patience;
+        let time_limit = thread.common.limits.sender_timeout;
         let messages = || {
-            let mut framed = Framed::new(body, encoding, len_max, share, patience);
+            let mut framed = Framed::new(body, encoding, len_max, share, time_limit);
             // A call with a single request just wastes memory until the request arrives, so it gets a timeout. A stream
             // of requests may be idle at first.
             framed.set_due(method.kind() != Kind::BidiStream);

@@ -11,7 +11,7 @@ use prost::{Message, encoding::encode_varint};
 use serve::{
     exchange::End,
     message::{self, PREFIX_LEN},
-    patience::Patience,
+    stall_timeout::StallTimeout,
 };
 
 use super::Call;
@@ -203,8 +203,8 @@ impl Call {
         if last && self.takes_answer(part.len()) {
             return self.exchange.answer(part.len(), |out| out.extend_from_slice(&part));
         }
-        let mut patience = Patience::new(self.thread.common.limits.reader_patience);
-        match patience.wait(pin!(self.exchange.send_part(part, last))).await {
+        let mut timeout = StallTimeout::new(self.thread.common.limits.reader_timeout);
+        match timeout.wait(pin!(self.exchange.send_part(part, last))).await {
             Some(sent) => sent,
             None => Err(Reason::Timeout.into()),
         }

@@ -113,7 +113,7 @@ pub(crate) async fn run(thread: &Rc<Thread>, peer: &Peer, opening: Opening, stre
     let len_max = thread.common.message_bytes_max().saturating_mul(JSON_FACTOR);
     let limits = &thread.common.limits;
     let reader = (&early[..]).chain(reader);
-    let mut frames = Frames::new(reader, len_max, Rc::clone(&thread.net.share), limits.sender_patience);
+    let mut frames = Frames::new(reader, len_max, Rc::clone(&thread.net.share), limits.sender_timeout);
     let (requests, inbound) = mpsc::channel(1);
     let (pongs, mut pongs_due) = mpsc::channel(1);
     let (pieces, mut pieces_due) = mpsc::channel(1);
@@ -135,12 +135,12 @@ pub(crate) async fn run(thread: &Rc<Thread>, peer: &Peer, opening: Opening, stre
     let answering = async {
         let response = serve(thread, peer, &opening.request, Inbound::Socket(inbound)).await;
         let in_time = response.extensions().get::<InTime>().is_some();
-        let patience = if in_time { limits.reader_patience } else { Duration::MAX };
+        let time_limit = if in_time { limits.reader_timeout } else { Duration::MAX };
         let mut body = pin!(response.into_body());
         while let Some(frame) = body.frame().await {
             let piece = frame.map(|frame| frame.into_data().unwrap_or_default());
             // An error means that the writer has exited.
-            if timeout(patience, pieces.send(piece)).await.is_err() {
+            if timeout(time_limit, pieces.send(piece)).await.is_err() {
                 return;
             }
         }

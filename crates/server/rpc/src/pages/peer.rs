@@ -22,7 +22,7 @@ const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 /// Longest request body (upstream: `maxLeaseHTTPRequestSize`).
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// Timeout for receiving a body.
-const BODY_PATIENCE: Duration = Duration::from_secs(5);
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The unread body of a request.
 pub(super) struct PeerBody(pub(super) RequestBody);
@@ -45,7 +45,7 @@ impl BodyError {
 impl PeerBody {
     async fn collect(self) -> Result<Bytes, BodyError> {
         let whole = Limited::new(self.0, BODY_BYTES_MAX).collect();
-        match tokio::time::timeout(BODY_PATIENCE, whole).await {
+        match tokio::time::timeout(BODY_TIMEOUT, whole).await {
             Ok(Ok(whole)) => Ok(whole.to_bytes()),
             Ok(Err(error)) if error.is::<LengthLimitError>() => Err(BodyError::TooLarge),
             Ok(Err(_)) | Err(_) => Err(BodyError::Broken),

@@ -47,11 +47,11 @@ async fn acquire(
     // It contains the holder's key, which may be long.
     drop(reply);
     let claim = Claim::new(inner, key, revision);
-    let turn = async {
+    let acquired = async {
         inner.wait_for_older(prefix, revision).await?;
         inner.range(own).await
     };
-    match turn.await {
+    match acquired.await {
         Ok(now) => {
             claim.keep();
             // The key may have been deleted meanwhile. A new key with the same name is not the oldest.

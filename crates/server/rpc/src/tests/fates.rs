@@ -13,7 +13,7 @@ use types::MemberId;
 
 use super::{
     Harness,
-    client::{Client, Inbox, Outcome, PATIENCE, framed, soon},
+    client::{Client, Inbox, Outcome, TIMEOUT, framed, soon},
     config, denied,
     fake::{self, Knobs},
     http::ask,
@@ -151,7 +151,7 @@ async fn a_forwarded_promotion_is_not_refused_after_an_attempt_without_an_answer
     let member = fake::member(&Arc::new(Knobs::default()));
     for (lost, reason) in [(0, Reason::MemberNotLearner), (1, Reason::TimeoutConnectionLost)] {
         let forward =
-            Forward { ask: Arc::new(Promoting(lost.into())), patience: PATIENCE, member_id: MemberId(1) };
+            Forward { ask: Arc::new(Promoting(lost.into())), timeout: TIMEOUT, member_id: MemberId(1) };
         let own = async || Err(Error::NotLeader);
         let promote = |ask: &dyn AskLeader, leader| ask.promote(leader, 3, None);
         assert_eq!(forward.run(&member.summary, Repeat::Harmful, own, promote).await, Err(reason));

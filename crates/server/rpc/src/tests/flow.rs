@@ -7,7 +7,7 @@ use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
 use super::{
     Harness,
-    client::{Client, Inbox, PATIENCE, collect, framed, soon},
+    client::{Client, Inbox, TIMEOUT, collect, framed, soon},
     config,
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn until(mut holds: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect("the condition becomes true in time");
+    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition becomes true in time");
 }
 
 #[tokio::test]
@@ -79,7 +79,7 @@ async fn large_ranges_fit_small_windows() {
 #[tokio::test]
 async fn a_client_that_does_not_read_gets_no_further_pieces() {
     let mut config = config();
-    config.limits.reader_patience = Duration::from_millis(200);
+    config.limits.reader_timeout = Duration::from_millis(200);
     let harness = Harness::start(config);
     let client = harness.client().await;
     let (mut send, response) = client.open(RANGE, &[]).await;
@@ -123,7 +123,7 @@ async fn a_reply_that_has_begun_is_completed_after_the_deadline() {
 #[tokio::test]
 async fn a_client_that_stops_reading_a_large_range_loses_the_call() {
     let mut config = config();
-    config.limits.reader_patience = Duration::from_millis(200);
+    config.limits.reader_timeout = Duration::from_millis(200);
     let harness = Harness::start(config);
     let client = harness.client().await;
     let list = range("rows:5000");
@@ -159,7 +159,7 @@ async fn a_client_that_stops_reading_a_large_range_loses_the_call() {
 #[tokio::test]
 async fn a_client_that_reads_no_reply_loses_the_call() {
     let mut config = config();
-    config.limits.reader_patience = Duration::from_millis(50);
+    config.limits.reader_timeout = Duration::from_millis(50);
     let harness = Harness::start(config);
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(0);
@@ -177,7 +177,7 @@ async fn a_client_that_reads_no_reply_loses_the_call() {
 async fn a_message_must_be_finished_in_time() {
     let mut config = config();
     config.limits.bytes_in_flight_max = 15_000;
-    config.limits.sender_patience = Duration::from_millis(100);
+    config.limits.sender_timeout = Duration::from_millis(100);
     let harness = Harness::start(config);
     let client = harness.client().await;
     let create = pb::WatchCreateRequest { key: "k".into(), ..Default::default() };
@@ -210,7 +210,7 @@ async fn a_message_must_be_finished_in_time() {
 #[tokio::test]
 async fn a_single_request_must_begin_in_time() {
     let mut config = config();
-    config.limits.sender_patience = Duration::from_millis(50);
+    config.limits.sender_timeout = Duration::from_millis(50);
     let harness = Harness::start(config);
     let client = harness.client().await;
     let (mut watch, watching) = client.open(WATCH, &[]).await;

@@ -7,7 +7,7 @@ use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Membe
 use types::MemberId;
 
 use super::{
-    client::PATIENCE,
+    client::TIMEOUT,
     denied,
     fake::{self, Knobs},
 };
@@ -40,7 +40,7 @@ impl AskLeader for Leader {
 async fn the_leaders_keys_need_permission_too() {
     let knobs = Arc::new(Knobs::default());
     knobs.auth.store(true, SeqCst);
-    let forward = Forward { ask: Arc::new(Leader), patience: PATIENCE, member_id: MemberId(1) };
+    let forward = Forward { ask: Arc::new(Leader), timeout: TIMEOUT, member_id: MemberId(1) };
     let member = MemberClient { forward: Some(forward), ..fake::member(&knobs) };
     let request = LeaseTimeToLiveRequest { id: 5, keys: true };
     *knobs.lease_errors.lock().unwrap() = vec![denied(), Error::NotPrimary];

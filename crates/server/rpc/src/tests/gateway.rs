@@ -82,7 +82,7 @@ async fn a_disconnected_client_cancels_its_call() {
 #[tokio::test]
 async fn a_client_that_does_not_read_blocks_no_others() {
     let mut config = config();
-    config.limits.reader_patience = Duration::from_millis(100);
+    config.limits.reader_timeout = Duration::from_millis(100);
     let harness = Harness::start(config);
     // An endless watch may wait for its client, and only a limited number of frames is produced
     // meanwhile.
@@ -109,7 +109,7 @@ async fn a_client_that_does_not_read_blocks_no_others() {
 #[tokio::test]
 async fn a_request_must_be_finished_in_time() {
     let mut config = config();
-    config.limits.sender_patience = Duration::from_millis(100);
+    config.limits.sender_timeout = Duration::from_millis(100);
     let harness = Harness::start(config);
     let head = |path: &str| format!("POST {path} HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n");
     let chunk = |text: &str| format!("{:x}\r\n{text}\r\n", text.len());

@@ -84,15 +84,15 @@ async fn requests_are_not_read_while_replies_are_queued() {
         send.send_data(create("no events"), false).unwrap();
     }
     let mut inbox = Inbox::open(response).await;
-    let most = u64::from(ANSWERS_WAITING_MAX);
-    until(|| harness.knobs.watch_requests.load(SeqCst) >= most).await;
+    let max = u64::from(ANSWERS_WAITING_MAX);
+    until(|| harness.knobs.watch_requests.load(SeqCst) >= max).await;
     for _ in 0..10 {
         assert_eq!(client.call("/none/none", &[], framed(&[])).await.outcome.0, 12);
     }
     // Allow for the answers that have already left the queue: enough to fill one window and one batch.
     let answer = pb::WatchResponse { header: fake::header(), created: true, ..Default::default() };
     let sent = (1000 + (16 << 10)) / (5 + answer.encoded_len()) + 2;
-    assert!(harness.knobs.watch_requests.load(SeqCst) <= most + sent as u64);
+    assert!(harness.knobs.watch_requests.load(SeqCst) <= max + sent as u64);
     for _ in 0..REQUESTS {
         assert!(inbox.next::<pb::WatchResponse>().await.unwrap().created);
     }

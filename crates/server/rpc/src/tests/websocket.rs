@@ -59,7 +59,7 @@ async fn a_failed_list_is_not_a_complete_message() {
 #[tokio::test]
 async fn an_unread_list_is_aborted() {
     let mut config = config();
-    config.limits.reader_patience = Duration::from_millis(100);
+    config.limits.reader_timeout = Duration::from_millis(100);
     let harness = Harness::start(config);
     let _stream = ask(&harness, "rows:50000").await;
     until(|| harness.server.connections()[0] == 0).await;

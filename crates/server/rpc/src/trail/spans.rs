@@ -26,7 +26,7 @@ type Attributes = Vec<(&'static str, Attribute)>;
 pub(super) struct Trace {
     tracer: Arc<Tracer>,
     method: Method,
-    place: SpanIds,
+    ids: SpanIds,
     parent: Parent,
     start: SystemTime,
     /// The local address of the connection, if known.
@@ -48,11 +48,11 @@ struct Work {
 impl Trace {
     /// Returns `None` when the call is not traced.
     pub(super) fn begin(tracer: &Arc<Tracer>, method: Method, origin: &Origin<'_>) -> Option<Trace> {
-        let (place, parent) = tracer.follow(origin.traceparent)?;
+        let (ids, parent) = tracer.follow(origin.traceparent)?;
         Some(Trace {
             tracer: Arc::clone(tracer),
             method,
-            place,
+            ids,
             parent,
             start: SystemTime::now(),
             local: origin.local.to_owned(),
@@ -79,13 +79,13 @@ impl Trace {
     }
 
     fn finish(&self, work: Work, answered: bool) {
-        let (place, parent) = within(self.place);
+        let (ids, parent) = within(self.ids);
         let end = SystemTime::now();
         let proposed = work.proposes.then_some(("Send raft proposal", work.start));
         let applied = (work.proposes && answered).then_some(("Receive raft result", end));
         self.tracer.finish(Span {
             scope: Scope::Member,
-            place,
+            ids,
             parent,
             name: work.name.into(),
             start: work.start,
@@ -111,7 +111,7 @@ impl Trace {
         let error = is_fault(code).then(|| error.unwrap_or_default().to_owned());
         self.tracer.finish(Span {
             scope: Scope::Calls,
-            place: self.place,
+            ids: self.ids,
             parent: self.parent,
             name,
             start: self.start,
@@ -296,7 +296,7 @@ mod tests {
         let spans: Vec<Span> = finished.iter().collect();
         let [inner, outer] = &spans[..] else { panic!("{spans:?}") };
         assert_eq!((inner.name.as_str(), outer.name.as_str()), ("put", "etcdserverpb.KV/Put"));
-        assert_eq!(inner.parent, Parent::Local(outer.place.span));
+        assert_eq!(inner.parent, Parent::Local(outer.ids.span));
         assert_eq!(inner.events.len(), 2);
         for (name, value) in [
             ("server.address", Attribute::Text("::1".into())),

@@ -109,12 +109,12 @@ mod tests {
         fn agrees_with_a_map(ops in proptest::collection::vec((any::<bool>(), 1_u64..60, 0_usize..1000), 1..300)) {
             let mut index = PageIndex::default();
             let mut model = BTreeMap::new();
-            for (insert, id, place) in ops {
+            for (insert, id, position) in ops {
                 if !insert {
                     prop_assert_eq!(index.remove(id), model.remove(&id));
                 } else if let std::collections::btree_map::Entry::Vacant(vacant) = model.entry(id) {
-                    index.insert(id, place);
-                    vacant.insert(place);
+                    index.insert(id, position);
+                    vacant.insert(position);
                 }
                 prop_assert!((1..60).all(|id| index.find(id).copied() == model.get(&id).copied()));
             }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use e2e::{
-    PATIENCE, binary,
+    TIMEOUT, binary,
     client::Client,
     http1::{self, Answer},
     server::{Server, poll},
@@ -118,7 +118,7 @@ impl Ghost {
     /// Opens a stream. Returns its headers and a reader of its body.
     fn open(&self, kind: &str) -> (String, Body) {
         let mut socket = TcpStream::connect(self.peer).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut request = format!("GET {} HTTP/1.1\r\nHost: peer\r\n", self.stream(kind));
         for (name, value) in self.headers(&[]) {
             request += &format!("{name}: {value}\r\n");

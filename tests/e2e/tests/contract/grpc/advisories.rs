@@ -198,7 +198,7 @@ fn headers_without_an_end() {
     let frame = |kind: u8| [&[0, 0x40, 0, kind, 0, 0, 0, 0, 1][..], &[0x82; 0x4000]].concat();
     let server = server();
     let mut socket = TcpStream::connect(server.address()).unwrap();
-    socket.set_write_timeout(Some(e2e::PATIENCE)).unwrap();
+    socket.set_write_timeout(Some(e2e::TIMEOUT)).unwrap();
     socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
     socket.write_all(&frame(HEADERS)).unwrap();
     // 64 MiB, which is more than the buffers of the sockets hold.

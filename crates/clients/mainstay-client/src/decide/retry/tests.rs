@@ -44,7 +44,7 @@ fn a_final_error_leaves_doubt_unless_it_proves_that_nothing_was_written() {
         (refused(8, "etcdserver: mvcc: database space exceeded"), false),
         (refused(8, "mainstay: the transaction was applied, but its reply is not sent"), true),
         (refused(2, "storage: page 7 has a wrong checksum"), true),
-        (Failure::ReplyTooLarge { bytes: 2, most: 1 }, true),
+        (Failure::ReplyTooLarge { bytes: 2, max: 1 }, true),
         // Through etcd's proxy, which changes the code.
         (refused(2, "etcdserver: permission denied"), false),
         (refused(2, "etcdserver: request timed out"), true),
@@ -97,22 +97,22 @@ fn a_call_ends_when_waiting_does_not_help() {
         tally
     };
     let gone = || Failure::NotSent("x".into());
-    let some = Patience { unreached: secs(3), refusals: 2, ..Patience::NONE };
-    for (failures, patience, over) in [
+    let some = RetryLimits { unreached: secs(3), refusals: 2, ..RetryLimits::NONE };
+    for (failures, retry_limits, over) in [
         (vec![gone(), gone()], some, false),
-        (vec![gone(), gone()], Patience::NONE, true),
+        (vec![gone(), gone()], RetryLimits::NONE, true),
         (vec![refused(14, "x"), gone()], some, false),
         (vec![refused(14, "x"), refused(14, "x")], some, true),
-        (vec![refused(14, "x"), refused(14, "x")], Patience::ENDLESS, false),
-        (vec![refused(9, LEARNER), refused(9, LEARNER)], Patience::ENDLESS, true),
-        (vec![refused(9, LEARNER), gone()], Patience::ENDLESS, false),
+        (vec![refused(14, "x"), refused(14, "x")], RetryLimits::ENDLESS, false),
+        (vec![refused(9, LEARNER), refused(9, LEARNER)], RetryLimits::ENDLESS, true),
+        (vec![refused(9, LEARNER), gone()], RetryLimits::ENDLESS, false),
         // A new leader is expected soon.
-        (vec![refused(14, "etcdserver: leader changed").of_question(), gone()], Patience::NONE, false),
+        (vec![refused(14, "etcdserver: leader changed").of_question(), gone()], RetryLimits::NONE, false),
     ] {
-        assert_eq!(after(&failures).is_over(2, patience, secs(1)), over, "{failures:?} {patience:?}");
+        assert_eq!(after(&failures).is_over(2, retry_limits, secs(1)), over, "{failures:?} {retry_limits:?}");
     }
     assert!(after(&[gone()]).is_over(1, some, secs(4)));
-    assert!(after(&[]).is_over(0, Patience::ENDLESS, secs(0)), "there is nobody to ask");
+    assert!(after(&[]).is_over(0, RetryLimits::ENDLESS, secs(0)), "there is nobody to ask");
 }
 
 #[test]

@@ -84,11 +84,11 @@ impl Matches {
     }
 
     /// Adds an event to the groups that watch its key.
-    fn add(&mut self, place: (usize, usize), key: &[u8], index: &Index) {
+    fn add(&mut self, position: (usize, usize), key: &[u8], index: &Index) {
         if self.groups.len() <= COMPARED_RANGES_MAX {
             for (id, group) in &mut self.groups {
                 if index.group(*id).range.contains(key) {
-                    group.found.push(place);
+                    group.found.push(position);
                 }
             }
             return;
@@ -97,7 +97,7 @@ impl Matches {
             if !group.lagging.is_empty()
                 && let Some(group) = self.groups.get_mut(&id)
             {
-                group.found.push(place);
+                group.found.push(position);
             }
         });
     }
@@ -128,14 +128,14 @@ impl Matches {
     pub(in crate::hub) fn next(&mut self, watcher: &Watcher, slice: &Slice, limits: ReplyLimits) -> Next {
         let group = self.groups.get_mut(&watcher.group).expect("the group of a served watcher was matched");
         let main = |(batch, _): &(usize, usize)| slice.batches[*batch].main;
-        let start = group.found.partition_point(|place| main(place) < watcher.next_rev);
-        let Some(place) = group.found.get(start) else { return Next::Nothing };
-        let first = main(place);
+        let start = group.found.partition_point(|index| main(index) < watcher.next_rev);
+        let Some(index) = group.found.get(start) else { return Next::Nothing };
+        let first = main(index);
         let reply = match group.replies.entry((watcher.options, start, limits)) {
             Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(place) => {
+            Entry::Vacant(index) => {
                 let reply = Reply::new(&group.found, start, slice, watcher.options, limits);
-                place.insert(reply).clone()
+                index.insert(reply).clone()
             }
         };
         if reply.end == start {
@@ -160,7 +160,7 @@ impl Reply {
         for revision in found[start..].chunk_by(|a, b| a.0 == b.0) {
             let main = slice.batches[revision[0].0].main;
             let wanted =
-                || revision.iter().map(|place| event_at(slice, place)).filter(|e| options.wants(e.kind));
+                || revision.iter().map(|index| event_at(slice, index)).filter(|e| options.wants(e.kind));
             if options.prev_kv() && wanted().any(|event| event.prev == Prev::Unknown) {
                 break;
             }
@@ -175,10 +175,10 @@ impl Reply {
             }
         }
         let mut body = Vec::with_capacity(len);
-        for place in &found[start..end] {
-            let event = event_at(slice, place);
+        for index in &found[start..end] {
+            let event = event_at(slice, index);
             if options.wants(event.kind) {
-                event.encode_entry(slice.batches[place.0].main, options.prev_kv(), &mut body);
+                event.encode_entry(slice.batches[index.0].main, options.prev_kv(), &mut body);
             }
         }
         Reply { end, body: body.into(), events }

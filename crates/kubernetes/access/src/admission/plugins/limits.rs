@@ -148,39 +148,39 @@ impl Consumer<'_> {
         let kind = self.kind;
         let of =
             |name: &str| (self.requests.get(name), self.limits.as_ref().and_then(|limits| limits.get(name)));
-        for (name, least) in item.min() {
-            let rule = format!("minimum {name} usage per {kind} is {}", least.text());
+        for (name, min) in item.min() {
+            let rule = format!("minimum {name} usage per {kind} is {}", min.text());
             match of(name) {
                 (None, _) => faults.push(format!("{rule}.  No request is specified")),
-                (Some((request, text)), _) if *request < least.get() => {
+                (Some((request, text)), _) if *request < min.get() => {
                     faults.push(format!("{rule}, but request is {text}"));
                 }
-                (_, Some((limit, text))) if *limit < least.get() => {
+                (_, Some((limit, text))) if *limit < min.get() => {
                     faults.push(format!("{rule}, but limit is {text}"));
                 }
                 _ => {}
             }
         }
-        for (name, most) in item.max() {
-            let rule = format!("maximum {name} usage per {kind} is {}", most.text());
+        for (name, max) in item.max() {
+            let rule = format!("maximum {name} usage per {kind} is {}", max.text());
             match of(name) {
                 (_, None) if self.limits.is_some() => faults.push(format!("{rule}.  No limit is specified")),
                 (None, None) => faults.push(format!("{rule}.  No request is specified")),
-                (_, Some((limit, text))) if *limit > most.get() => {
+                (_, Some((limit, text))) if *limit > max.get() => {
                     faults.push(format!("{rule}, but limit is {text}"));
                 }
-                (Some((request, text)), _) if *request > most.get() => {
+                (Some((request, text)), _) if *request > max.get() => {
                     faults.push(format!("{rule}, but request is {text}"));
                 }
                 _ => {}
             }
         }
-        for (name, most) in item.max_limit_request_ratio().iter().filter(|_| self.limits.is_some()) {
-            let rule = format!("{name} max limit to request ratio per {kind} is {}", most.text());
+        for (name, max) in item.max_limit_request_ratio().iter().filter(|_| self.limits.is_some()) {
+            let rule = format!("{name} max limit to request ratio per {kind} is {}", max.text());
             match <[_; 2]>::from(of(name)).map(|own| own.map_or(0, |(amount, _)| *amount)) {
                 [0, _] => faults.push(format!("{rule}, but no request is specified or request is 0")),
                 [_, 0] => faults.push(format!("{rule}, but no limit is specified or limit is 0")),
-                [request, limit] if limit.saturating_mul(ONE) > request.saturating_mul(most.get()) => {
+                [request, limit] if limit.saturating_mul(ONE) > request.saturating_mul(max.get()) => {
                     faults
                         .push(format!("{rule}, but provided ratio is {:.6}", limit as f64 / request as f64));
                 }

@@ -81,7 +81,7 @@ impl Keys {
         if let Some(claims) = verify(&known).filter(|_| !known.is_older(AGE_MAX)) {
             return Some(claims);
         }
-        let _turn = self.fetching.lock().await;
+        let _guard = self.fetching.lock().await;
         if self.known().is_older(PAUSE) {
             self.known().asked = Some(Instant::now());
             match self.fetch().await {

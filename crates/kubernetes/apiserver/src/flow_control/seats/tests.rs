@@ -159,12 +159,12 @@ fn random_requests_and_changes_keep_the_rules() {
                     let level = NAMES[below(3)];
                     let before = hall.used(level);
                     let _ = hall.ask(level, NAMES[below(3)], 1);
-                    let most = hall
+                    let max = hall
                         .seats
                         .levels
                         .get(level)
                         .map_or(0, |own| own.limits.nominal + own.limits.borrowable);
-                    assert!(hall.used(level) <= most.max(before), "seed {seed}");
+                    assert!(hall.used(level) <= max.max(before), "seed {seed}");
                 }
             }
             for (name, level) in &hall.seats.levels {

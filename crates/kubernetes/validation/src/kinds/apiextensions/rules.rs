@@ -14,7 +14,7 @@ use crate::{
 const RULE_MAX: u64 = 10_000_000;
 const ALL_MAX: u64 = 100_000_000;
 /// Maximum number of expensive rules in an error. Rules are only listed if they use at least 1% of the total limit.
-const TOLD_MAX: usize = 4;
+const REPORTED_MAX: usize = 4;
 const REASONS: [&str; 4] =
     ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
@@ -48,7 +48,7 @@ pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
     walk.schema(root, Position { is_root: true, is_stray: false, often: Some(1), unpaired: None });
     if walk.total > ALL_MAX {
         walk.expensive.sort_by_key(|(cost, _)| std::cmp::Reverse(*cost));
-        for (_, path) in walk.expensive.iter().take(TOLD_MAX) {
+        for (_, path) in walk.expensive.iter().take(REPORTED_MAX) {
             walk.e.forbidden(
                 path,
                 "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema",

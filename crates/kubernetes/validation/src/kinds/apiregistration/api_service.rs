@@ -40,9 +40,9 @@ impl Strategy for ApiServices {
         }
         e.check(spec.group()).optional().format(Format::DnsSubdomain);
         e.check(spec.version()).format(Format::Dns1035Label);
-        for (priority, most) in [(spec.group_priority_minimum(), 20_000), (spec.version_priority(), 1000)] {
+        for (priority, max) in [(spec.group_priority_minimum(), 20_000), (spec.version_priority(), 1000)] {
             e.check(priority)
-                .that((1..=most).contains(&priority.get()), format!("must be positive and less than {most}"));
+                .that((1..=max).contains(&priority.get()), format!("must be positive and less than {max}"));
         }
         let (bundle, skips) = (spec.ca_bundle(), spec.insecure_skip_tls_verify());
         if let Some(service) = spec.service().given() {

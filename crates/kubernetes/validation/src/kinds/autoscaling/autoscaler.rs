@@ -41,9 +41,9 @@ impl Strategy for Autoscalers {
 
     fn validate_create(autoscaler: Autoscaler<'_>, _: &Context<'_>, e: &mut Errors) {
         let spec = autoscaler.spec();
-        let (least, most, target) = (spec.min_replicas(), spec.max_replicas(), spec.scale_target_ref());
-        e.check(most).that(
-            least.opt().is_none_or(|least| least <= most.get()),
+        let (min, max, target) = (spec.min_replicas(), spec.max_replicas(), spec.scale_target_ref());
+        e.check(max).that(
+            min.opt().is_none_or(|min| min <= max.get()),
             "must be greater than or equal to `minReplicas`",
         );
         if metrics::reference(target, e) && target.kind() != "ReplicationController" {
@@ -54,7 +54,7 @@ impl Strategy for Autoscalers {
         for metric in spec.metrics() {
             metrics::validate(metric, e);
         }
-        if least.opt() == Some(0)
+        if min.opt() == Some(0)
             && !spec.metrics().iter().any(|metric| metric.r#type().is_any(&["Object", "External"]))
         {
             e.forbidden(
@@ -68,8 +68,8 @@ impl Strategy for Autoscalers {
         {
             rules(direction, e);
         }
-        e.check(least).not_negative();
-        e.check(most).required().at_least(1);
+        e.check(min).not_negative();
+        e.check(max).required().at_least(1);
     }
 
     fn validate_update(autoscaler: Autoscaler<'_>, _: Autoscaler<'_>, cx: &Context<'_>, e: &mut Errors) {

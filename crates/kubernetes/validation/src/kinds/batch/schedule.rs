@@ -40,22 +40,22 @@ pub(super) fn problem(schedule: &str) -> Option<String> {
 }
 
 /// Checks a part of a field, such as `5`, `1-5` or `*/2`.
-fn check(part: &str, (least, most, names): (u64, u64, &[&str])) -> Result<(), String> {
+fn check(part: &str, (min, max, names): (u64, u64, &[&str])) -> Result<(), String> {
     let value = |text: &str| {
         names
             .iter()
             .position(|name| name.eq_ignore_ascii_case(text))
-            .map_or_else(|| number(text), |at| Ok(least + u64::try_from(at).unwrap_or_default()))
+            .map_or_else(|| number(text), |at| Ok(min + u64::try_from(at).unwrap_or_default()))
     };
     let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
     let (low, high) = range.split_once('-').map_or((range, None), |(low, high)| (low, Some(high)));
     let (first, last) = match (low, high) {
-        ("*" | "?", _) => (least, most),
+        ("*" | "?", _) => (min, max),
         (_, Some(high)) if high.contains('-') => return Err(format!("too many hyphens: {part}")),
         (_, Some(high)) => (value(low)?, value(high)?),
         (_, None) => {
             let first = value(low)?;
-            (first, if step.is_some() { most } else { first })
+            (first, if step.is_some() { max } else { first })
         }
     };
     let step = match step {
@@ -63,11 +63,11 @@ fn check(part: &str, (least, most, names): (u64, u64, &[&str])) -> Result<(), St
         Some(step) => number(step)?,
         None => 1,
     };
-    if first < least {
-        return Err(format!("beginning of range ({first}) below minimum ({least}): {part}"));
+    if first < min {
+        return Err(format!("beginning of range ({first}) below minimum ({min}): {part}"));
     }
-    if last > most {
-        return Err(format!("end of range ({last}) above maximum ({most}): {part}"));
+    if last > max {
+        return Err(format!("end of range ({last}) above maximum ({max}): {part}"));
     }
     if first > last {
         return Err(format!("beginning of range ({first}) beyond end of range ({last}): {part}"));

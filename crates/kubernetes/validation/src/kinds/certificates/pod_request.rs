@@ -85,10 +85,10 @@ fn annotations(annotations: Map<'_, Text<'_>>, e: &mut Errors) {
 fn lifetime(spec: PodCertificateRequestSpec<'_>, e: &mut Errors) {
     let domain = spec.signer_name().get().split('/').next().unwrap_or_default();
     let is_built_in = domain == "kubernetes.io" || domain.ends_with(".kubernetes.io");
-    let most = if is_built_in { BUILT_IN_LIFETIME_SECONDS_MAX } else { LIFETIME_SECONDS_MAX };
-    let fits = (LIFETIME_SECONDS_MIN..=most).contains(&spec.max_expiration_seconds().get());
+    let max = if is_built_in { BUILT_IN_LIFETIME_SECONDS_MAX } else { LIFETIME_SECONDS_MAX };
+    let fits = (LIFETIME_SECONDS_MIN..=max).contains(&spec.max_expiration_seconds().get());
     e.check(spec.max_expiration_seconds())
-        .that(fits, format!("must be in the range [{LIFETIME_SECONDS_MIN}, {most}]"));
+        .that(fits, format!("must be in the range [{LIFETIME_SECONDS_MIN}, {max}]"));
 }
 
 fn stub(stub: Bytes<'_>, e: &mut Errors) {

@@ -70,17 +70,17 @@ fn anchors(text: Text<'_>, e: &mut Errors) {
     }
     let blocks = x509::blocks(text.get().as_bytes());
     let mut refuse = |why: String| e.invalid_value(text, "<value omitted>", why);
-    let mut places: BTreeMap<&[u8], Vec<String>> = BTreeMap::new();
+    let mut indexes: BTreeMap<&[u8], Vec<String>> = BTreeMap::new();
     for (index, block) in blocks.iter().enumerate() {
         match problem(block) {
             Some(why) => refuse(format!("entry {index} {why}")),
-            None => places.entry(block.contents()).or_default().push(index.to_string()),
+            None => indexes.entry(block.contents()).or_default().push(index.to_string()),
         }
     }
     if blocks.is_empty() {
         refuse("at least one trust anchor must be provided".to_owned());
     }
-    for indices in places.values().filter(|indices| indices.len() > 1) {
+    for indices in indexes.values().filter(|indices| indices.len() > 1) {
         refuse(format!("duplicate trust anchor (indices [{}])", indices.join(" ")));
     }
 }

@@ -30,7 +30,7 @@ fn syntax_error(text: &str, error: &serde_json::Error) -> String {
     let found =
         line.get(error.column().saturating_sub(1)..).and_then(|rest| rest.chars().next()).unwrap_or(' ');
     let reason = error.to_string();
-    let place = match reason.split(" at line").next().unwrap_or_default() {
+    let location = match reason.split(" at line").next().unwrap_or_default() {
         "expected value" => "looking for beginning of value",
         "key must be a string" => "looking for beginning of object key string",
         "trailing characters" => "after top-level value",
@@ -39,5 +39,5 @@ fn syntax_error(text: &str, error: &serde_json::Error) -> String {
         "expected `,` or `]`" => "after array element",
         _ => "in literal",
     };
-    format!("invalid character {} {place}", golang::value::quoted_char(found))
+    format!("invalid character {} {location}", golang::value::quoted_char(found))
 }

@@ -167,8 +167,8 @@ fn add_members(ty: &'static Type, tree: &Value, add: &mut dyn FnMut(&str, &Kind,
 fn declared(ty: &'static Type) -> Vec<&'static Field> {
     let mut fields: Vec<&Field> = ty.fields.iter().collect();
     for (_, name, before) in MOVED.iter().filter(|(of, ..)| *of == ty.short_name()) {
-        let place = |fields: &[&Field], name: &str| fields.iter().position(|field| field.name == name);
-        if let (Some(from), Some(before)) = (place(&fields, name), place(&fields, before)) {
+        let index = |fields: &[&Field], name: &str| fields.iter().position(|field| field.name == name);
+        if let (Some(from), Some(before)) = (index(&fields, name), index(&fields, before)) {
             let field = fields.remove(from);
             fields.insert(before + usize::from(before < from), field);
         }

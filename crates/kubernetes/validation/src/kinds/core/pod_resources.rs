@@ -48,8 +48,8 @@ fn of_containers(spec: PodSpec<'_>, part: Part) -> Amounts {
                 add(&mut running, name, amount);
             } else {
                 let together = amount.saturating_add(running.get(&name).copied().unwrap_or_default());
-                let most = peak.entry(name).or_default();
-                *most = together.max(*most);
+                let max = peak.entry(name).or_default();
+                *max = together.max(*max);
             }
         }
     }
@@ -57,8 +57,8 @@ fn of_containers(spec: PodSpec<'_>, part: Part) -> Amounts {
         add(&mut running, name, amount);
     }
     for (name, amount) in peak {
-        let most = running.entry(name).or_default();
-        *most = amount.max(*most);
+        let max = running.entry(name).or_default();
+        *max = amount.max(*max);
     }
     running
 }
@@ -167,12 +167,12 @@ pub(super) fn validate(spec: PodSpec<'_>, e: &mut Errors) {
     }
     for (index, container) in spec.containers().iter().enumerate() {
         for (name, limit) in container.resources().limits() {
-            if let Some(most) = own.limits().get(name).given().filter(|most| limit.get() > most.get()) {
+            if let Some(max) = own.limits().get(name).given().filter(|max| limit.get() > max.get()) {
                 let at = own.field_path().child("containers").index(index).key(name).child("limits");
                 e.invalid_value(
                     at,
                     limit,
-                    format!("must be less than or equal to pod limits of {}", most.text()),
+                    format!("must be less than or equal to pod limits of {}", max.text()),
                 );
             }
         }

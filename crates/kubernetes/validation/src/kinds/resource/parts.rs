@@ -33,10 +33,10 @@ static DEVICE: LazyLock<Value> = LazyLock::new(|| {
 /// The entries of a list. A list that is too long gets a single error, and its entries are skipped.
 pub(super) fn bounded<'a, T: View<'a>>(
     list: List<'a, T>,
-    most: usize,
+    max: usize,
     e: &mut Errors,
 ) -> impl Iterator<Item = T> + Clone + use<'a, T> {
-    let entries: Vec<T> = if e.check(list).max_items(most).ok() { list.iter().collect() } else { Vec::new() };
+    let entries: Vec<T> = if e.check(list).max_items(max).ok() { list.iter().collect() } else { Vec::new() };
     entries.into_iter()
 }
 

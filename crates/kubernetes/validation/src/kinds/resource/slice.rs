@@ -121,8 +121,8 @@ fn nodes(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
 
 fn devices(spec: ResourceSliceSpec<'_>, old: Option<ResourceSliceSpec<'_>>, e: &mut Errors) {
     let is_large = |device: Device<'_>| device.taints().is_set() || device.consumes_counters().is_set();
-    let most = if spec.devices().iter().any(is_large) { LARGE_DEVICES_MAX } else { DEVICES_MAX };
-    let devices = bounded(spec.devices(), most, e);
+    let max = if spec.devices().iter().any(is_large) { LARGE_DEVICES_MAX } else { DEVICES_MAX };
+    let devices = bounded(spec.devices(), max, e);
     let stored: BTreeMap<&str, Device<'_>> = old
         .into_iter()
         .flat_map(ResourceSliceSpec::devices)

@@ -187,8 +187,8 @@ mod tests {
             _ => None,
         });
         assert_eq!(deltas.collect::<Vec<_>>(), [11, 21, 31, 41, 51, 61]);
-        let place = |wanted: fn(&Name) -> bool| names.iter().position(wanted);
-        assert!(place(|name| matches!(name, Name::Seal(_))) < place(|name| matches!(name, Name::Full(..))));
+        let index = |wanted: fn(&Name) -> bool| names.iter().position(wanted);
+        assert!(index(|name| matches!(name, Name::Seal(_))) < index(|name| matches!(name, Name::Full(..))));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Builder, MOMENTS, PACKED, Record, TOLD, numbers, parse_moments, read, records};
+use super::{Builder, MOMENTS, PACKED, Record, SUMS, numbers, parse_moments, read, records};
 use crate::decide::{
     feed::PROOF,
     follow::{Mask, RevisionSum},
@@ -48,8 +48,8 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     }
     if let Some(mask) = mask {
         for (revision, rows) in last {
-            let told = mask.told(RevisionSum::new(revision, rows));
-            file.numbers(&[revision.cast_unsigned(), told.sum.into()], TOLD);
+            let told = mask.apply(RevisionSum::new(revision, rows));
+            file.numbers(&[revision.cast_unsigned(), told.sum.into()], SUMS);
         }
     }
     let at = file.begin();
@@ -71,7 +71,7 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
     for (kind, payload) in records(file, VERSION)? {
         let is_known = match kind {
             MOMENTS => parse_moments(payload).map(|found| outside.push(found)),
-            TOLD => numbers(payload).and_then(|[revision, sum]| {
+            SUMS => numbers(payload).and_then(|[revision, sum]| {
                 told.push(RevisionSum { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
                 Some(())
             }),
@@ -111,7 +111,7 @@ mod tests {
             (form, &b"body"[..], &[Record::Moments(moments)][..])
         );
         let last = RevisionSum::new(20, [(false, &b"secret"[..])].into_iter());
-        assert_eq!((packed.told.len(), packed.told.last()), (PROOF, Some(&mask.told(last))));
+        assert_eq!((packed.told.len(), packed.told.last()), (PROOF, Some(&mask.apply(last))));
         assert_ne!(packed.told.last(), Some(&last));
         assert!(open(&write(&delta, form, b"body", None).unwrap()).unwrap().unwrap().told.is_empty());
         for at in 8..file.len() {

@@ -287,9 +287,9 @@ impl Objects {
     }
 }
 
-/// Reads up to `most` bytes of a file; fewer only at end of file.
-fn read_piece(file: &mut Stream, most: u64) -> io::Result<Bytes> {
+/// Reads up to `max` bytes of a file; fewer only at end of file.
+fn read_piece(file: &mut Stream, max: u64) -> io::Result<Bytes> {
     let mut piece = Vec::new();
-    file.take(most).read_to_end(&mut piece)?;
+    file.take(max).read_to_end(&mut piece)?;
     Ok(piece.into())
 }

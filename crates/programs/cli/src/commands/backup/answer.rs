@@ -4,7 +4,7 @@
 use backup::{Archive, Coverage, Depth, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
 use serde_json::{Value, json};
 
-use super::{location, target, told::ProgressPrinter};
+use super::{location, progress::ProgressPrinter, target};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -95,21 +95,21 @@ pub(crate) async fn show(context: Context) -> Done {
         )
     });
     output::rows(context.format, &["FIRST REVISION", "LAST", "SAFE UNTIL", "LINEAGE"], rows.collect())?;
-    tell_damage(&coverage);
+    print_damage(&coverage);
     match context.format {
         Format::Plain => output::say(format!("\n{}", full_text(&coverage))),
         _ => {
             if coverage.verdict != Verdict::Current {
-                output::tell(&format!("Warning: {}\n", coverage.summary().headline));
+                output::eprint_text(&format!("Warning: {}\n", coverage.summary().headline));
             }
             Ok(())
         }
     }
 }
 
-fn tell_damage(coverage: &Coverage) {
+fn print_damage(coverage: &Coverage) {
     for (name, reason) in &coverage.damaged {
-        output::tell(&format!("{name} is damaged: {}\n", shown(reason.as_bytes())));
+        output::eprint_text(&format!("{name} is damaged: {}\n", shown(reason.as_bytes())));
     }
 }
 
@@ -121,10 +121,10 @@ pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     let found = inspector.look(Depth::All, None, backup::clock(), &progress);
     told.wipe();
     let found = found?;
-    tell_damage(&found.coverage);
+    print_damage(&found.coverage);
     // A read-only backup can be verified too.
     if let Err(error) = inspector.note_damage(&found) {
-        output::tell(&format!("Warning: the result was not recorded: {error}\n"));
+        output::eprint_text(&format!("Warning: the result was not recorded: {error}\n"));
     }
     Ok(found)
 }

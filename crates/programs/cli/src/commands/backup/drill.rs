@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// Timeout for startup and for each request. Both take a long time with a large database.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(50);
 const NAME: &str = "drill";
 
@@ -101,7 +101,7 @@ pub(crate) async fn run(context: Context) -> Done {
     // The restore has only read what the newest state needs.
     let coverage = answer::read_all(&target)?.coverage;
     let Shown { restored, keys, built, served } =
-        shown.inspect_err(|_| output::tell(&answer::full_text(&coverage)))?;
+        shown.inspect_err(|_| output::eprint_text(&answer::full_text(&coverage)))?;
     let compared = restored.compared.map(|hash| hash.revision);
     let row = Row::new(
         [
@@ -143,7 +143,7 @@ fn note(target: &Target, shown: &Done<Shown>) {
     };
     // A drill also works if the backup is read-only.
     if let Err(error) = Archive::read(target).and_then(|archive| archive.note_drill(&drill)) {
-        output::tell(&format!("Warning: the result was not recorded: {error}\n"));
+        output::eprint_text(&format!("Warning: the result was not recorded: {error}\n"));
     }
 }
 
@@ -173,9 +173,9 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         .map_err(|failure| Failed::misused(failure.text))?,
     };
     let begun = Instant::now();
-    let restored = backup::restore(&restore, &|line| output::tell(&format!("{line}\n")))?;
+    let restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
     let built = begun.elapsed();
-    output::tell("starting a member on the restored data\n");
+    output::eprint_text("starting a member on the restored data\n");
     scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key)?);
     let keys = ask(scratch, &clients, &restored).await?;
     if keys != restored.keys {
@@ -211,7 +211,7 @@ fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &Drill
 /// Waits for the member, and compares its hash. Returns its number of keys.
 async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<u64> {
     // Counting and hashing take longer the more keys there are.
-    let request_timeout = Some(PATIENCE);
+    let request_timeout = Some(TIMEOUT);
     let endpoints = vec![address.to_owned()];
     let client = Client::open(&Settings { endpoints, request_timeout, ..Settings::default() }).await?;
     let begun = Instant::now();
@@ -231,7 +231,7 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
             return Ok(restored.keys);
         }
         let ended = scratch.member.as_mut().is_some_and(|member| !matches!(member.try_wait(), Ok(None)));
-        if ended || begun.elapsed() > PATIENCE {
+        if ended || begun.elapsed() > TIMEOUT {
             let log = std::fs::read_to_string(scratch.path.join("log")).unwrap_or_default();
             let last = log.lines().last().unwrap_or_default();
             return Err(Failed::new(format!("the member does not serve: {last}")));

@@ -8,7 +8,7 @@ use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
 
 /// Timeout for fetching a member's HTTP pages. It is short because `status` must also work while members are down.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Lag in milliseconds above which a backup counts as late, for members that run Mainstay's first release.
 const LAG_MAX: u64 = 60_000;
 
@@ -20,7 +20,7 @@ pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Opti
         asked.spawn(async move {
             let endpoint = Endpoint::parse(&place, settings.secure).ok()?;
             let page = async |path| {
-                tokio::time::timeout(PATIENCE, fetch(&endpoint, &settings, path)).await.ok()?.ok()
+                tokio::time::timeout(TIMEOUT, fetch(&endpoint, &settings, path)).await.ok()?.ok()
             };
             match page(MemberAnswer::PATH).await {
                 Some(text) => serde_json::from_str::<Option<MemberAnswer>>(&text).ok()?,

@@ -9,7 +9,7 @@ use backup::{
 use client::{Client, Interrupt};
 use cmdline::words;
 
-use super::{target, told::ProgressPrinter, until};
+use super::{progress::ProgressPrinter, target, until};
 use crate::{
     context::Context,
     fail::{Done, Failed, INCOMPLETE},
@@ -40,7 +40,7 @@ pub(crate) async fn run(context: Context) -> Done {
         };
         drop(progress);
         // The error's own remedy is printed after this message.
-        written.inspect_err(|_| output::tell(&format!("The undo is unfinished: {RESUME}.\n")))?;
+        written.inspect_err(|_| output::eprint_text(&format!("The undo is unfinished: {RESUME}.\n")))?;
     }
     let totals = changes.totals()?;
     listing::result(context.format, &changes, &totals, is_dry)?;
@@ -129,14 +129,14 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     }
     let totals = changes.totals()?;
     if flags.get(flag::RESUME) {
-        output::tell(&format!("resuming: {}\n", listing::summary(&changes, &totals)));
+        output::eprint_text(&format!("resuming: {}\n", listing::summary(&changes, &totals)));
         return Ok((client, changes));
     }
     listing::preview(&changes, &totals)?;
     if totals.with(Outcome::Pending) > 0 {
         let (yes, summary) = (flags.get(flag::YES), listing::summary(&changes, &totals));
         if yes {
-            output::tell(&format!("{summary}\n"));
+            output::eprint_text(&format!("{summary}\n"));
         }
         // On another thread, so that a signal can interrupt the prompt.
         let asked = tokio::task::spawn_blocking(move || output::confirm(yes, &summary)).await;

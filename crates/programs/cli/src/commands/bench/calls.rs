@@ -26,7 +26,7 @@ const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 #[derive(Clone)]
 pub(super) struct Caller {
     client: load_client::Client,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Caller {
@@ -40,7 +40,7 @@ impl Caller {
                 Ok(caller) => callers.push(caller),
                 Err(failed) if endpoints.len() == 1 => return Err(failed),
                 Err(failed) => {
-                    output::tell(&format!(
+                    output::eprint_text(&format!(
                         "Warning: {} is left out: {}\n",
                         endpoints.remove(next),
                         failed.what
@@ -61,7 +61,7 @@ impl Caller {
         if let Some(token) = first.token() {
             client = client.with_token(&token);
         }
-        let caller = Caller { client, patience: settings.request_timeout.unwrap_or(Duration::MAX) };
+        let caller = Caller { client, timeout: settings.request_timeout.unwrap_or(Duration::MAX) };
         // A learner refuses this, and so does a member without a leader.
         caller.send(RANGE, &Load::get(load.key(0))).await?;
         Ok(caller)
@@ -99,13 +99,12 @@ impl Caller {
 
     /// Makes a call, and discards its reply.
     async fn send(&self, path: &'static str, request: &impl Message) -> Done {
-        checked(timeout(self.patience, self.client.count(path, &request.encode_to_vec())).await.ok())
-            .map(drop)
+        checked(timeout(self.timeout, self.client.count(path, &request.encode_to_vec())).await.ok()).map(drop)
     }
 
     async fn ask<R: Message + Default>(&self, path: &'static str, request: &impl Message) -> Done<R> {
         let mut reply =
-            checked(timeout(self.patience, self.client.call(path, &request.encode_to_vec())).await.ok())?;
+            checked(timeout(self.timeout, self.client.call(path, &request.encode_to_vec())).await.ok())?;
         reply.advance(load_client::PREFIX.min(reply.len()));
         R::decode(reply).map_err(|error| Failed::new(format!("the reply to {path} is invalid: {error}")))
     }

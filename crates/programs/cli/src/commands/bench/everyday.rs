@@ -56,7 +56,7 @@ pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) ->
         watchers.spawn_local(follow(watch_from_now(&client, request).await?, has_ended.clone()));
         clients.push(client);
     }
-    output::tell(&format!(
+    output::eprint_text(&format!(
         "{rate} updates a second and half as many gets, watched at {}, below {:?}\n",
         output::count(clients.len() as i64, "endpoint"),
         load.prefix

@@ -89,7 +89,7 @@ pub(super) fn print(context: &Context, load: &Load, spent: Spent) -> Done {
         &["KIND", "REQUESTS", "PER SECOND", "P50 ms", "P90 ms", "P99 ms", "MAX ms"],
         rows,
     )?;
-    spent.warning().iter().for_each(|warning| output::tell(warning));
+    spent.warning().iter().for_each(|warning| output::eprint_text(warning));
     Ok(())
 }
 

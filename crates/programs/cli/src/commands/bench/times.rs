@@ -25,8 +25,8 @@ impl Times {
             self.micros.sort_unstable();
             self.sorted = true;
         }
-        let place = ((self.micros.len() as f64 * share) as usize).min(self.micros.len().saturating_sub(1));
-        Duration::from_micros(self.micros.get(place).copied().unwrap_or(0).into())
+        let index = ((self.micros.len() as f64 * share) as usize).min(self.micros.len().saturating_sub(1));
+        Duration::from_micros(self.micros.get(index).copied().unwrap_or(0).into())
     }
 
     /// Milliseconds, rounded to two decimal places.

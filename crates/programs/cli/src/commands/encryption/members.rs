@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::{fail::Failed, output::shown};
 
 /// Timeout for `status` and `doctor`. It is short because they must also work while members are down.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member with its report, or the reason why there is none.
 #[derive(Clone, Debug)]
@@ -41,12 +41,12 @@ impl Member {
 
 /// The reports of the members that answer.
 pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Vec<Member> {
-    ask(settings, seen.iter().map(Member::of).collect(), PATIENCE).await
+    ask(settings, seen.iter().map(Member::of).collect(), TIMEOUT).await
 }
 
 /// Fetches a new report from each member, except those for which an error is already recorded.
-pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, patience: Duration) -> Vec<Member> {
-    let settings = Settings { dial_timeout: patience, request_timeout: Some(patience), ..settings.clone() };
+pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, timeout: Duration) -> Vec<Member> {
+    let settings = Settings { dial_timeout: timeout, request_timeout: Some(timeout), ..settings.clone() };
     let mut asked = JoinSet::new();
     for (at, member) in members.iter().enumerate().filter(|(_, member)| member.report.is_ok()) {
         let (settings, place) = (settings.clone(), member.endpoint.clone());

@@ -12,7 +12,7 @@ use backup::{Coverage, Depth, Inspector, Target};
 use tokio::{task::spawn_blocking, time::timeout};
 
 /// Timeout for an inspection.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The first bytes of compressed or encrypted files, which may hold a snapshot: gzip, zstd, xz, bzip2, zip, age, openssl and
 /// armoured age or OpenPGP.
 const PACKED: [&[u8]; 9] = [
@@ -59,7 +59,7 @@ impl Backups {
 
     pub(super) async fn look(&self) -> Found {
         let backups = self.clone();
-        in_time(PATIENCE, move || backups.read()).await.unwrap_or_else(|error| Found::Snapshots(Err(error)))
+        in_time(TIMEOUT, move || backups.read()).await.unwrap_or_else(|error| Found::Snapshots(Err(error)))
     }
 
     fn read(&self) -> io::Result<Found> {
@@ -77,10 +77,10 @@ impl Backups {
 /// Reads files on a dedicated thread. A network file system may never answer, and the other clusters must not
 /// wait for it.
 async fn in_time<T: Send + 'static>(
-    patience: Duration,
+    time_limit: Duration,
     read: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    match timeout(patience, spawn_blocking(read)).await {
+    match timeout(time_limit, spawn_blocking(read)).await {
         Ok(done) => done.map_err(io::Error::other)?,
         Err(_) => Err(io::ErrorKind::TimedOut.into()),
     }
@@ -142,7 +142,7 @@ mod tests {
         let refused = runtime.block_on(in_time(Duration::from_millis(1), read)).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::TimedOut);
         drop(answers);
-        assert_eq!(runtime.block_on(in_time(PATIENCE, || Ok(7))).unwrap(), 7);
+        assert_eq!(runtime.block_on(in_time(TIMEOUT, || Ok(7))).unwrap(), 7);
     }
 
     #[test]

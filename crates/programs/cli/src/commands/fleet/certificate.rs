@@ -55,6 +55,6 @@ async fn end(endpoint: &Endpoint, settings: &Settings) -> io::Result<Option<i64>
             .and_then(|certificate| end_of(certificate))
             .ok_or_else(|| io::Error::other("its certificate cannot be read"))
     };
-    let patience = settings.dial_timeout.max(Duration::from_millis(1));
-    timeout(patience, shown).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(Some)
+    let time_limit = settings.dial_timeout.max(Duration::from_millis(1));
+    timeout(time_limit, shown).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(Some)
 }

@@ -251,11 +251,12 @@ impl Trouble {
 /// The targets for Prometheus: the members' client URLs, or the endpoints from the file if the URLs are unknown.
 fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
     let members = look.members.iter().flatten().map(|one| one.endpoint.clone());
-    let mut places: Vec<String> = members.filter(|endpoint| !endpoint.is_empty()).collect();
-    if places.is_empty() {
-        places.clone_from(&cluster.settings.endpoints);
+    let mut addresses: Vec<String> = members.filter(|endpoint| !endpoint.is_empty()).collect();
+    if addresses.is_empty() {
+        addresses.clone_from(&cluster.settings.endpoints);
     }
-    let endpoints = places.iter().filter_map(|place| Endpoint::parse(place, cluster.settings.secure).ok());
+    let endpoints =
+        addresses.iter().filter_map(|address| Endpoint::parse(address, cluster.settings.secure).ok());
     endpoints.map(|Endpoint { authority, secure, .. }| Target { authority, secure }).collect()
 }
 

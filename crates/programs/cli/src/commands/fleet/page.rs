@@ -208,7 +208,7 @@ mod tests {
         let mut changing = report("a");
         changing.targets.push(Target { authority: "db2:2379".into(), secure: false });
         let groups = discovery(&[changing]);
-        let each = |place: usize| (&groups[place]["targets"][0], &groups[place]["labels"]["__scheme__"]);
+        let each = |index: usize| (&groups[index]["targets"][0], &groups[index]["labels"]["__scheme__"]);
         assert_eq!(each(0), (&json!("db1:2379"), &json!("https")));
         assert_eq!(each(1), (&json!("db2:2379"), &json!("http")));
     }

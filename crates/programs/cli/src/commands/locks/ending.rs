@@ -36,7 +36,7 @@ pub(super) async fn end(command: Pid, waited: JoinHandle<io::Result<ExitStatus>>
     if timeout(GRACE, waited).await.is_err() {
         grow(&mut family, &processes());
         if let Err(error) = kill_process(command, Signal::KILL) {
-            output::tell(&format!(
+            output::eprint_text(&format!(
                 "Error: the command still runs without the lock, and cannot be killed: {error}\n"
             ));
         }

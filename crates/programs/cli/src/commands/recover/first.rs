@@ -30,7 +30,9 @@ pub(super) async fn advise(context: &Context) -> Done {
         match place::ask(&endpoint, context).await {
             Ok(member) if live.iter().any(|known| known.id == member.id) => {}
             Ok(member) => live.push(member),
-            Err(failed) => output::tell(&format!("Warning: {endpoint} cannot be asked: {}\n", failed.what)),
+            Err(failed) => {
+                output::eprint_text(&format!("Warning: {endpoint} cannot be asked: {}\n", failed.what))
+            }
         }
     }
     if !live.is_empty() {

@@ -11,7 +11,7 @@ use crate::{output::shown, table::Screen};
 
 const PATH: &str = "/mainstay/events";
 /// Timeout for a member's page. It is short because `status` must also work while members are down.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits on the number and age of the events in the text.
 const LINES_MAX: usize = 8;
 const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -23,7 +23,7 @@ pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>
         let (settings, address) = (settings.clone(), one.endpoint.clone());
         asked.spawn(async move {
             let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
-            let page = timeout(PATIENCE, fetch(&endpoint, &settings, PATH)).await.ok()?.ok()?;
+            let page = timeout(TIMEOUT, fetch(&endpoint, &settings, PATH)).await.ok()?.ok()?;
             serde_json::from_str::<Value>(&page).ok()
         });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::{Endpoint, Settings, fetch};
 
 const SERIES: &str = "process_resident_memory_bytes";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the resident memory of the server at an endpoint.
 ///
@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// When the metrics cannot be read, with the reason.
 pub(super) async fn resident(endpoint: &str, settings: &Settings) -> Result<f64, String> {
     let endpoint = Endpoint::parse(endpoint, false).map_err(|error| format!("fetch error: {error}"))?;
-    let page = match tokio::time::timeout(PATIENCE, fetch(&endpoint, settings, "/metrics")).await {
+    let page = match tokio::time::timeout(TIMEOUT, fetch(&endpoint, settings, "/metrics")).await {
         Ok(Ok(page)) => page,
         Ok(Err(error)) => return Err(format!("fetch error: {error}")),
         Err(_) => return Err("fetch error: no answer in time".to_owned()),

@@ -142,7 +142,7 @@ impl Client {
     }
 
     /// Queues a reply without events.
-    pub(crate) fn tell(&mut self, header: &ResponseHeader, watch_id: i64, reply: WatchResponse) {
+    pub(crate) fn send(&mut self, header: &ResponseHeader, watch_id: i64, reply: WatchResponse) {
         self.push(&WatchResponse { header: Some(*header), watch_id, ..reply }, Bytes::new());
     }
 

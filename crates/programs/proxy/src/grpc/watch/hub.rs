@@ -129,7 +129,7 @@ impl Hub {
                     cancel_reason: DUPLICATE.to_owned(),
                     ..WatchResponse::default()
                 };
-                return client.tell(&header.unwrap_or_default(), NO_WATCHER, refusal);
+                return client.send(&header.unwrap_or_default(), NO_WATCHER, refusal);
             }
             free => free,
         };
@@ -151,7 +151,7 @@ impl Hub {
         client.watchers.remove(&watcher);
         let known = self.sessions.get(&client.session).map(|session| session.header);
         let header = reply.header.or(known).unwrap_or_default();
-        client.tell(&header, watcher, reply);
+        client.send(&header, watcher, reply);
     }
 
     /// Returns the `Notify` that signals the end of a session, or `None` if the session has already ended. Members keep

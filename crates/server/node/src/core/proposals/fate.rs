@@ -34,8 +34,8 @@ pub(super) struct Fates {
 impl Proposals {
     /// Raft gets proposal `id` in `term`.
     pub(in crate::core) fn sent(&mut self, id: u64, term: u64, copy: Option<Bytes>) {
-        let place = RequestIds::distance(self.first_id, id);
-        if let Some(Some(waiter)) = place.and_then(|place| self.waiters.get_mut(place)) {
+        let index = RequestIds::distance(self.first_id, id);
+        if let Some(Some(waiter)) = index.and_then(|index| self.waiters.get_mut(index)) {
             waiter.send(term, copy);
         }
     }
@@ -55,8 +55,8 @@ impl Proposals {
         self.fates.applied_term = applied_term;
         let newer = std::mem::take(&mut self.gathered);
         let mut id = self.first_id;
-        for place in 0..self.waiters.len() {
-            if let Some(waiter) = &mut self.waiters[place]
+        for index in 0..self.waiters.len() {
+            if let Some(waiter) = &mut self.waiters[index]
                 && waiter.was_sent_before(applied_term)
             {
                 if let Some(data) = waiter.take_lost(applied_term) {

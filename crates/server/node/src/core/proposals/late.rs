@@ -27,12 +27,12 @@ impl Proposals {
 
     /// Refuses the proposals that have timed out.
     pub(in crate::core) fn expire(&mut self, raft: &Raft, contact: Contact<'_>, outbox: &mut Outbox) {
-        let patience = contact.local.config.request_timeout();
+        let timeout = contact.local.config.request_timeout();
         let now = contact.local.now;
         let waiting = self.waiting;
         // All timeouts are equal, so the first client is the one that waits longest.
         while let Some(Some(first)) = self.waiters.front()
-            && first.since + patience <= now
+            && first.since + timeout <= now
         {
             let id = self.first_id;
             let Some(waiter) = self.take_waiter(id) else { break };
@@ -47,8 +47,8 @@ impl Proposals {
             // The queue grows when one client keeps waiting while many later clients are answered.
             self.waiters.shrink_to(WAITERS_KEPT);
         }
-        self.forwarded.expire(now, patience);
-        self.changes.expire(now, patience);
+        self.forwarded.expire(now, timeout);
+        self.changes.expire(now, timeout);
     }
 
     /// Drops the queued proposals whose clients have given up.

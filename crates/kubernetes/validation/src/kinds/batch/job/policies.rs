@@ -94,12 +94,12 @@ pub(super) fn success(policy: SuccessPolicy<'_>, completions: Int<'_>, e: &mut E
         e.check(indexes).max_bytes(INDEXES_BYTES_MAX);
         let listed = indexes.given().map(|indexes| Indexes::read(indexes, completions, e).count());
         e.check(count).not_negative();
-        for (most, what) in [
+        for (max, what) in [
             (Some(completions), "specified completions"),
             (listed, "indexes in the specified succeededIndexes field"),
         ] {
-            if let Some(most) = most.filter(|most| count.is_set() && count.get() > *most) {
-                e.invalid(count, format!("must be less than or equal to {most} (the number of {what})"));
+            if let Some(max) = max.filter(|max| count.is_set() && count.get() > *max) {
+                e.invalid(count, format!("must be less than or equal to {max} (the number of {what})"));
             }
         }
     }

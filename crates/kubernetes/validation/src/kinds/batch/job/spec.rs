@@ -73,9 +73,9 @@ pub(crate) fn validate(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
 fn indexed(spec: JobSpec<'_>, e: &mut Errors) {
     let (completions, parallelism, failed_max) =
         (spec.completions(), spec.parallelism(), spec.max_failed_indexes());
-    let at_most = |number: Int<'_>, most: i64, when: &str, e: &mut Errors| {
-        if number.get() > most {
-            e.invalid(number, format!("must be less than or equal to {most}{when}"));
+    let at_most = |number: Int<'_>, max: i64, when: &str, e: &mut Errors| {
+        if number.get() > max {
+            e.invalid(number, format!("must be less than or equal to {max}{when}"));
         }
     };
     e.check(completions).required_because("when completion mode is Indexed");

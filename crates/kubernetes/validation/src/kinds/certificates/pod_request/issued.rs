@@ -29,13 +29,13 @@ pub(super) fn validate(request: Request<'_>, now: Moment, e: &mut Errors) {
         return e.invalid(chain, "leaf certificate was not issued to the requested public key");
     }
     if times_are_those_of(&leaf, request.status(), now, e) {
-        let (lifetime, most) =
+        let (lifetime, max) =
             (leaf.not_after - leaf.not_before, request.spec().max_expiration_seconds().get());
         let nanoseconds = lifetime.saturating_mul(1_000_000_000);
         if lifetime < LIFETIME_SECONDS_MIN {
             e.invalid_value(chain, nanoseconds, "leaf certificate lifetime must be >= 1 hour");
-        } else if lifetime > most {
-            let why = format!("leaf certificate lifetime must be <= spec.maxExpirationSeconds ({most})");
+        } else if lifetime > max {
+            let why = format!("leaf certificate lifetime must be <= spec.maxExpirationSeconds ({max})");
             e.invalid_value(chain, nanoseconds, why);
         } else {
             refresh(request.status().begin_refresh_at(), &leaf, e);

@@ -71,10 +71,10 @@ fn label_keys(keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Err
 /// A key may occur once in the selector, because the pod's own label has already been added there. A second occurrence
 /// is an error.
 fn selected_once(holder: Node<'_>, keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Errors) {
-    let places: BTreeMap<&str, usize> = keys.texts().enumerate().map(|(index, key)| (key, index)).collect();
+    let indexes: BTreeMap<&str, usize> = keys.texts().enumerate().map(|(index, key)| (key, index)).collect();
     let mut selected: BTreeSet<&str> = selector.match_labels().keys().collect();
     for key in selector.match_expressions().iter().map(|expression| expression.key().get()) {
-        if let (false, Some(index)) = (selected.insert(key), places.get(key)) {
+        if let (false, Some(index)) = (selected.insert(key), indexes.get(key)) {
             e.invalid_value(
                 holder.field_path().index(*index),
                 key,

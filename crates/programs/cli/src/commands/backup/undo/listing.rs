@@ -92,12 +92,15 @@ pub(super) fn preview(changes: &Changes, totals: &Totals) -> Done {
         }
     }
     for (count, lines) in kinds {
-        output::tell(&lines);
+        output::eprint_text(&lines);
         if count > PREVIEW_KEYS {
-            output::tell(&format!("             and {} more; --dry-run lists all\n", count - PREVIEW_KEYS));
+            output::eprint_text(&format!(
+                "             and {} more; --dry-run lists all\n",
+                count - PREVIEW_KEYS
+            ));
         }
     }
-    output::tell(&about_leases(totals));
+    output::eprint_text(&about_leases(totals));
     Ok(())
 }
 
@@ -128,7 +131,7 @@ fn plain(changes: &Changes, totals: &Totals, is_dry: bool) -> Done {
         }
     }
     if is_dry {
-        output::tell(&format!("{}dry run: {}\n", about_leases(totals), summary(changes, totals)));
+        output::eprint_text(&format!("{}dry run: {}\n", about_leases(totals), summary(changes, totals)));
         return Ok(());
     }
     let [brought, changed, deleted] = ACTIONS.map(|action| totals.of(action, Outcome::Written));

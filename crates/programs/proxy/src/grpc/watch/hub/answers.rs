@@ -56,7 +56,7 @@ impl Hub {
                 watcher.next = source.next;
             }
             if !std::mem::replace(&mut watcher.acknowledged, true) {
-                client.tell(header, *watcher_id, WatchResponse { created: true, ..WatchResponse::default() });
+                client.send(header, *watcher_id, WatchResponse { created: true, ..WatchResponse::default() });
             }
         }
         self.join_main(id);
@@ -76,7 +76,7 @@ impl Hub {
             }
             client.watchers.remove(&watcher_id);
             let reply = WatchResponse { events: Vec::new(), ..head.clone() };
-            client.tell(&head.header.unwrap_or_default(), NO_WATCHER, reply);
+            client.send(&head.header.unwrap_or_default(), NO_WATCHER, reply);
         }
     }
 
@@ -145,7 +145,7 @@ impl Hub {
             let Some(watcher) = client.watchers.get_mut(watcher_id) else { continue };
             watcher.next = watcher.next.max(header.revision + 1);
             if watcher.progress {
-                client.tell(header, *watcher_id, WatchResponse::default());
+                client.send(header, *watcher_id, WatchResponse::default());
             }
         }
         self.join_main(id);
@@ -164,7 +164,7 @@ impl Hub {
             let ready = client.lagging.is_empty()
                 && (creating.is_empty() || !client.watchers.values().any(begins_anew));
             if ready {
-                client.tell(header, NO_WATCHER, WatchResponse::default());
+                client.send(header, NO_WATCHER, WatchResponse::default());
             }
             !ready
         });

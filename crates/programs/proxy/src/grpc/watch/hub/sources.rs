@@ -118,7 +118,7 @@ impl Hub {
             if source.created && !watcher.acknowledged {
                 watcher.acknowledged = true;
                 let created = WatchResponse { created: true, ..WatchResponse::default() };
-                client.tell(&session.header, watcher_id, created);
+                client.send(&session.header, watcher_id, created);
             }
             return;
         }

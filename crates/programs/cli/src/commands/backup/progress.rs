@@ -46,7 +46,7 @@ impl ProgressPrinter {
     /// Prints a permanent line.
     pub(super) fn line(&self, text: &str) {
         self.wipe();
-        output::tell(&format!("{text}\n"));
+        output::eprint_text(&format!("{text}\n"));
     }
 
     /// Updates the progress. Has no effect without a terminal.

@@ -55,7 +55,7 @@ impl Shape {
 
 /// An open call. Dropping it cancels the call on the server.
 #[derive(Debug)]
-pub(crate) struct Talk {
+pub(crate) struct Exchange {
     /// `None` if a task of the caller sends the requests.
     requests: Option<Requests>,
     /// The task of the caller that sends the requests.
@@ -131,10 +131,10 @@ impl Requests {
 /// A message is sent once the flow-control window has room for all of it, or for this many bytes.
 const WAITING_MAX: usize = 16 << 10;
 
-impl Talk {
+impl Exchange {
     /// # Errors
     /// `NotSent` if the call cannot be started.
-    pub(crate) async fn open(connection: Connection, head: Head, first: Bytes) -> Result<Talk, Failure> {
+    pub(crate) async fn open(connection: Connection, head: Head, first: Bytes) -> Result<Exchange, Failure> {
         let under_way = UnderWay::new(connection, head.shape.stays_open());
         let not_sent = |error: h2::Error| Failure::NotSent(error.to_string());
         let mut request = Request::new(());
@@ -148,7 +148,7 @@ impl Talk {
         if ended || !first.is_empty() {
             requests.send_data(first, ended).map_err(not_sent)?;
         }
-        Ok(Talk {
+        Ok(Exchange {
             requests: Some(Requests(requests)),
             sender: None,
             head: Some(answer),
@@ -170,13 +170,13 @@ impl Talk {
         self.sender = self.requests.take().map(|requests| Sender(send(requests)));
     }
 
-    /// Sends another request. If the call has ended, the request is lost, and [`Talk::next`] returns the
+    /// Sends another request. If the call has ended, the request is lost, and [`Exchange::next`] returns the
     /// reason.
     pub(crate) fn send(&mut self, message: &impl Message) {
         self.send_frames(framed(message));
     }
 
-    /// Like [`Talk::send`], for encoded frames.
+    /// Like [`Exchange::send`], for encoded frames.
     pub(crate) fn send_frames(&mut self, frames: Bytes) {
         if let Some(requests) = &mut self.requests {
             let _ = requests.0.send_data(frames, false);
@@ -218,7 +218,7 @@ impl Talk {
         Ok(Some((decoded(&message)?, message.len())))
     }
 
-    /// Like [`Talk::next`], without decoding the message.
+    /// Like [`Exchange::next`], without decoding the message.
     pub(crate) async fn next_message(&mut self) -> Result<Option<Bytes>, Failure> {
         self.begun().await?;
         let Some(replies) = &mut self.replies else { return Ok(None) };

@@ -1,18 +1,17 @@
 //! URLs.
 
 use golang::quote;
-use golang::url::Url;
 use kube_model::query::{Query, decode};
 
 use super::{
     meter::{Outcome, Trouble},
-    value::{Link, Val, count},
+    value::{Url, Val, count},
 };
 
 /// Parses an absolute URL or an absolute path.
-fn link(text: &str) -> Option<Link> {
-    let url = Url::parse(text).ok().filter(|_| Url::is_request_target(text))?;
-    Some(Link {
+fn link(text: &str) -> Option<Url> {
+    let url = golang::url::Url::parse(text).ok().filter(|_| golang::url::Url::is_request_target(text))?;
+    Some(Url {
         text: text.to_owned(),
         scheme: url.scheme,
         host: url.host.to_owned(),
@@ -35,7 +34,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     let link = match (name, args) {
         ("isURL", [Val::Text(text)]) => return Some(Ok(Val::Bool(link(text).is_some()))),
         ("url", [Val::Text(text)]) => {
-            let made = link(text).map(|link| Val::Link(link.into()));
+            let made = link(text).map(|link| Val::Url(link.into()));
             return Some(made.ok_or_else(|| {
                 format!(
                     "URL parse error during conversion from string: parse {}: invalid URI for request",
@@ -44,7 +43,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
                 .into()
             }));
         }
-        (_, [Val::Link(link)]) => link,
+        (_, [Val::Url(link)]) => link,
         _ => return None,
     };
     // The port follows the brackets of an IPv6 address.

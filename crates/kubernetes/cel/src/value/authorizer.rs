@@ -17,7 +17,7 @@ pub enum Verdict {
 
 /// A check that is being built, such as `authorizer.group("apps").resource("deployments")`.
 #[derive(Clone)]
-pub struct Authority<'v> {
+pub struct Authorizer<'v> {
     pub(crate) judge: &'v Judge<'v>,
     pub(crate) account: Option<(String, String)>,
     pub(crate) target: Target,
@@ -25,19 +25,19 @@ pub struct Authority<'v> {
     own: &'v Target,
 }
 
-impl fmt::Debug for Authority<'_> {
+impl fmt::Debug for Authorizer<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority").field("target", &self.target).finish_non_exhaustive()
+        f.debug_struct("Authorizer").field("target", &self.target).finish_non_exhaustive()
     }
 }
 
-impl<'v> Authority<'v> {
-    pub fn new(judge: &'v Judge<'v>, own: &'v Target) -> Authority<'v> {
-        Authority { judge, account: None, target: Target::default(), own }
+impl<'v> Authorizer<'v> {
+    pub fn new(judge: &'v Judge<'v>, own: &'v Target) -> Authorizer<'v> {
+        Authorizer { judge, account: None, target: Target::default(), own }
     }
 
     /// `authorizer.requestResource`.
-    pub(crate) fn of_request(&self) -> Authority<'v> {
+    pub(crate) fn of_request(&self) -> Authorizer<'v> {
         let own = self.own;
         let target = Target {
             subresource: own.subresource.clone(),
@@ -45,6 +45,6 @@ impl<'v> Authority<'v> {
             name: own.name.clone(),
             ..Target::of_resource(own.verb.clone(), &own.group, "*", &own.resource)
         };
-        Authority { target, ..self.clone() }
+        Authorizer { target, ..self.clone() }
     }
 }

@@ -15,7 +15,7 @@ const HEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The timer for an incomplete block of headers.
 #[derive(Debug)]
-pub(crate) struct HeaderPatience {
+pub(crate) struct HeaderTimeout {
     /// Timeout from the block's first byte to its last.
     time: Duration,
     /// The sequence number of the incomplete header block, and its deadline. Most blocks arrive complete and
@@ -23,13 +23,13 @@ pub(crate) struct HeaderPatience {
     waiting: Option<(u32, Pin<Box<Sleep>>)>,
 }
 
-impl Default for HeaderPatience {
+impl Default for HeaderTimeout {
     fn default() -> Self {
-        HeaderPatience { time: HEADERS_TIMEOUT, waiting: None }
+        HeaderTimeout { time: HEADERS_TIMEOUT, waiting: None }
     }
 }
 
-impl HeaderPatience {
+impl HeaderTimeout {
     /// Ready when block number `unfinished` has been incomplete for too long.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, unfinished: Option<u32>) -> Poll<()> {
         let Some(block) = unfinished else {
@@ -54,7 +54,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_an_unfinished_header_block_times_out() {
-        let mut endless = HeaderPatience { time: Duration::from_millis(1), waiting: None };
+        let mut endless = HeaderTimeout { time: Duration::from_millis(1), waiting: None };
         poll_fn(|cx| endless.poll(cx, Some(1))).await;
         // Each block has its own timeout.
         assert!(poll_fn(|cx| Poll::Ready(endless.poll(cx, Some(2)))).await.is_pending());

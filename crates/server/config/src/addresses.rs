@@ -15,7 +15,7 @@ use crate::url::Url;
 ///
 /// # Errors
 /// Returns the reason, as the text that etcd appends to its own errors in parentheses.
-pub fn same_places(
+pub fn same_addresses(
     a: &[Url],
     b: &[Url],
     resolve: &dyn Fn(&str) -> io::Result<SocketAddr>,
@@ -46,9 +46,9 @@ fn normal(urls: &[Url]) -> Vec<String> {
 }
 
 fn resolved(urls: &[Url], resolve: &dyn Fn(&str) -> io::Result<SocketAddr>) -> Result<Vec<String>, String> {
-    let mut places = Vec::new();
+    let mut addresses = Vec::new();
     for url in urls {
-        places.push(if url.scheme().is_unix() || url.host() == "localhost" {
+        addresses.push(if url.scheme().is_unix() || url.host() == "localhost" {
             url.to_string()
         } else {
             let address = resolve(url.address())
@@ -56,8 +56,8 @@ fn resolved(urls: &[Url], resolve: &dyn Fn(&str) -> io::Result<SocketAddr>) -> R
             format!("{}://{address}", url.scheme())
         });
     }
-    places.sort();
-    Ok(places)
+    addresses.sort();
+    Ok(addresses)
 }
 
 #[cfg(test)]
@@ -69,7 +69,7 @@ mod tests {
         let resolve = |address: &str| {
             address.replace("one.test", "10.0.0.1").parse().map_err(|_| io::Error::other("no such host"))
         };
-        same_places(&url::parse_list(a).unwrap(), &url::parse_list(b).unwrap(), &resolve)
+        same_addresses(&url::parse_list(a).unwrap(), &url::parse_list(b).unwrap(), &resolve)
     }
 
     #[test]

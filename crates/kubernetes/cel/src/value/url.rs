@@ -1,7 +1,7 @@
 //! A URL as a value.
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Link {
+pub struct Url {
     pub(crate) text: String,
     pub(crate) scheme: String,
     /// The host with its port.

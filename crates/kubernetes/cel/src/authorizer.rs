@@ -27,8 +27,8 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             _ => return None,
         }));
     }
-    let [Val::Authority(authority), rest @ ..] = args else { return None };
-    let mut next = (**authority).clone();
+    let [Val::Authorizer(authorizer), rest @ ..] = args else { return None };
+    let mut next = (**authorizer).clone();
     match (name, rest) {
         ("check", [Val::Text(verb)]) => {
             let target = Target { verb: (&**verb).into(), ..next.target };
@@ -60,7 +60,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("name", [Val::Text(text)]) => next.target.name = text.to_string(),
         _ => return None,
     }
-    Some(Ok(Val::Authority(Rc::new(next))))
+    Some(Ok(Val::Authorizer(Rc::new(next))))
 }
 
 fn refuse<'v>(why: &str) -> Option<Outcome<'v>> {

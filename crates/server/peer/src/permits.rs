@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use node::Turn;
+use node::BatchPermit;
 use tokio::sync::Semaphore;
 
 /// Permission for a connection to pass on its next batch.
 #[derive(Debug)]
-pub(crate) struct Turns(Arc<Semaphore>);
+pub(crate) struct BatchPermits(Arc<Semaphore>);
 
-impl Turns {
-    pub(crate) fn new() -> Turns {
-        Turns(Arc::new(Semaphore::new(1)))
+impl BatchPermits {
+    pub(crate) fn new() -> BatchPermits {
+        BatchPermits(Arc::new(Semaphore::new(1)))
     }
 
     /// Waits until the core has taken the previous batch.
@@ -23,9 +23,9 @@ impl Turns {
         }
     }
 
-    /// The turn to pass on with the next batch. [`Turns::come`] must be called first.
-    pub(crate) fn next(&self) -> Turn {
-        let turns = Arc::clone(&self.0);
-        Turn::new(move || turns.add_permits(1))
+    /// The turn to pass on with the next batch. [`BatchPermits::come`] must be called first.
+    pub(crate) fn next(&self) -> BatchPermit {
+        let permits = Arc::clone(&self.0);
+        BatchPermit::new(move || permits.add_permits(1))
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::{Sleep, sleep};
 /// The timeout for one transfer. It starts when the server first has to wait for the client. Until then it
 /// costs nothing, not even a clock read.
 #[derive(Debug)]
-pub struct Patience {
+pub struct StallTimeout {
     time: Duration,
     alarm: Option<Pin<Box<Sleep>>>,
     /// Bytes transferred since the timer was last restarted.
@@ -23,10 +23,10 @@ pub struct Patience {
 /// The timer restarts after this many bytes, so that a long message may take longer on a slow connection.
 const PROGRESS: usize = 256 << 10;
 
-impl Patience {
+impl StallTimeout {
     /// A timeout that has not started.
-    pub fn new(time: Duration) -> Patience {
-        Patience { time, alarm: None, bytes: 0 }
+    pub fn new(time: Duration) -> StallTimeout {
+        StallTimeout { time, alarm: None, bytes: 0 }
     }
 
     /// Restarts the timeout, for another message or reply.
@@ -67,19 +67,19 @@ mod tests {
 
     #[tokio::test]
     async fn parts_share_their_time() {
-        let mut patience = Patience::new(Duration::from_millis(1));
-        assert_eq!(patience.wait(pin!(async { 1 })).await, Some(1));
-        assert!(patience.alarm.is_none(), "the timer has not started");
-        assert_eq!(patience.wait(pin!(pending::<()>())).await, None);
+        let mut timeout = StallTimeout::new(Duration::from_millis(1));
+        assert_eq!(timeout.wait(pin!(async { 1 })).await, Some(1));
+        assert!(timeout.alarm.is_none(), "the timer has not started");
+        assert_eq!(timeout.wait(pin!(pending::<()>())).await, None);
         // An available part is returned at once and does not change the timer.
-        assert_eq!(patience.wait(pin!(async { 2 })).await, Some(2));
-        assert!(poll_fn(|cx| Poll::Ready(patience.poll_alarm(cx))).await.is_ready());
-        patience.renew();
-        assert!(patience.alarm.is_none());
-        assert_eq!(patience.wait(pin!(pending::<()>())).await, None);
-        patience.came(PROGRESS - 1);
-        assert!(patience.alarm.is_some(), "a small part does not renew the time");
-        patience.came(1);
-        assert!(patience.alarm.is_none());
+        assert_eq!(timeout.wait(pin!(async { 2 })).await, Some(2));
+        assert!(poll_fn(|cx| Poll::Ready(timeout.poll_alarm(cx))).await.is_ready());
+        timeout.renew();
+        assert!(timeout.alarm.is_none());
+        assert_eq!(timeout.wait(pin!(pending::<()>())).await, None);
+        timeout.came(PROGRESS - 1);
+        assert!(timeout.alarm.is_some(), "a small part does not renew the time");
+        timeout.came(1);
+        assert!(timeout.alarm.is_none());
     }
 }

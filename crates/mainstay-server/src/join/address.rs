@@ -23,7 +23,7 @@ const NOTE_BYTES_MAX: u64 = 1 << 16;
 /// etcd's default port for clients. The peer port is this port plus one.
 const CLIENT_PORT: u16 = 2379;
 /// Maximum number of members on one machine whose ports are chosen automatically.
-const PLACES: u16 = 7;
+const PORT_CHOICES: u16 = 7;
 /// The distance between the ports of two members.
 const STEP: u16 = 10_000;
 
@@ -59,23 +59,23 @@ pub(crate) fn settle(settings: &mut Settings) -> Result<Held> {
         }
         return Ok(Held::new());
     }
-    let (place, held) = place(settings, peers)?;
+    let (address, held) = address(settings, peers)?;
     let url = |secure: bool, port: u16| {
         let scheme = if secure { "https" } else { "http" };
-        Url::parse(&format!("{scheme}://{}", SocketAddr::new(place.ip, port)))
+        Url::parse(&format!("{scheme}://{}", SocketAddr::new(address.ip, port)))
     };
     if peers {
         let secure = !settings.peer_tls.is_empty() || settings.peer_tls.auto;
-        let url = url(secure, place.client_port + 1)?;
+        let url = url(secure, address.client_port + 1)?;
         (settings.listeners.peer, settings.cluster.advertise_peer) = (vec![url.clone()], vec![url]);
     }
     if clients {
         let secure = !settings.client_tls.is_empty() || settings.client_tls.auto;
-        let url = url(secure, place.client_port)?;
+        let url = url(secure, address.client_port)?;
         (settings.listeners.client, settings.cluster.advertise_client) = (vec![url.clone()], vec![url]);
     }
     if unnamed {
-        settings.member.name = place.name;
+        settings.member.name = address.name;
     }
     Ok(held)
 }
@@ -122,7 +122,7 @@ impl ChosenAddress {
 
     /// The first address whose ports are free.
     fn choose(host: &str, ip: IpAddr, take: impl FnMut(&u16) -> bool) -> Option<ChosenAddress> {
-        let client_port = (0..PLACES).map(|place| CLIENT_PORT + place * STEP).find(take)?;
+        let client_port = (0..PORT_CHOICES).map(|address| CLIENT_PORT + address * STEP).find(take)?;
         let name = match client_port {
             CLIENT_PORT => host.to_owned(),
             port => format!("{host}-{port}"),
@@ -158,18 +158,18 @@ fn hold(ip: IpAddr, client_port: u16) -> Option<Held> {
 
 /// The stored address of this member, or a newly chosen address. `peers` is true if the address will also be used for
 /// the peer URLs.
-fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
+fn address(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     let member = &settings.member;
     let config =
         node::Config { wal_dir: member.wal_dir.clone(), ..node::Config::new(&member.name, &member.data_dir) };
     let path = member.data_dir.join(NOTE);
-    if let Some(place) = read(&path).with_context(|| format!("cannot read {}", path.display()))? {
+    if let Some(address) = read(&path).with_context(|| format!("cannot read {}", path.display()))? {
         if !node::is_new(&config, &RealDisk)? {
-            return Ok((place, Held::new()));
+            return Ok((address, Held::new()));
         }
         // Without a log, the member may still change its address, and must do so if another program uses the ports.
-        if let Some(held) = hold(place.ip, place.client_port) {
-            return Ok((place, held));
+        if let Some(held) = hold(address.ip, address.client_port) {
+            return Ok((address, held));
         }
     }
     let ip = own_address(&settings.cluster.join)?;
@@ -182,8 +182,10 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
         && !ip.is_loopback()
         && let Some(member) = stopped_on(ip, &members, |port| TcpListener::bind((ip, port)).is_ok())
     {
-        let place = ChosenAddress::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
-        let Some((held, place)) = place.and_then(|place| Some((hold(ip, place.client_port)?, place))) else {
+        let address = ChosenAddress::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
+        let Some((held, address)) =
+            address.and_then(|address| Some((hold(ip, address.client_port)?, address)))
+        else {
             anyhow::bail!(
                 "member {} of the cluster belongs to this machine, at {}, and is not running. If that is this member and it has lost its data directory, either start with --replace-lost-member and its old addresses, or remove the member with `mainstay member remove {:x}` and start this member again. To add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
                 member.name,
@@ -191,8 +193,8 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
                 member.id
             );
         };
-        write(&path, &place).with_context(|| format!("cannot write {}", path.display()))?;
-        return Ok((place, held));
+        write(&path, &address).with_context(|| format!("cannot write {}", path.display()))?;
+        return Ok((address, held));
     }
     let others = ports_on(ip, &members);
     let mut held = Held::new();
@@ -201,13 +203,13 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
             && !others.contains(&(port + 1))
             && hold(ip, *port).map(|ports| held = ports).is_some()
     };
-    let place = ChosenAddress::choose(&host(), ip, take).ok_or_else(|| {
+    let address = ChosenAddress::choose(&host(), ip, take).ok_or_else(|| {
         anyhow!("the usual member ports are in use on {ip}: choose others with --listen-peer-urls, --initial-advertise-peer-urls, --listen-client-urls and --advertise-client-urls")
     })?;
-    write(&path, &place).with_context(|| format!("cannot write {}", path.display()))?;
-    log!(Info, "chose name and ports for this member", "name" => place.name.clone(),
-        "ip" => place.ip.to_string(), "client-port" => place.client_port, "peer-port" => place.client_port + 1);
-    Ok((place, held))
+    write(&path, &address).with_context(|| format!("cannot write {}", path.display()))?;
+    log!(Info, "chose name and ports for this member", "name" => address.name.clone(),
+        "ip" => address.ip.to_string(), "client-port" => address.client_port, "peer-port" => address.client_port + 1);
+    Ok((address, held))
 }
 
 fn read(path: &Path) -> io::Result<Option<ChosenAddress>> {
@@ -217,14 +219,14 @@ fn read(path: &Path) -> io::Result<Option<ChosenAddress>> {
     let file = RealDisk.open(path, OpenMode::Read)?;
     let mut bytes = vec![0; file.len()?.min(NOTE_BYTES_MAX) as usize];
     file.read_exact_at(&mut bytes, 0)?;
-    let place = serde_json::from_slice(&bytes).ok().and_then(|note| ChosenAddress::parse(&note));
-    place.map(Some).ok_or_else(|| {
+    let address = serde_json::from_slice(&bytes).ok().and_then(|note| ChosenAddress::parse(&note));
+    address.map(Some).ok_or_else(|| {
         io::Error::other("the file does not hold the name and addresses saved by --join; remove it, or set all addresses by flags")
     })
 }
 
-fn write(path: &Path, place: &ChosenAddress) -> io::Result<()> {
-    vfs::replace_file(&RealDisk, path, format!("{}\n", place.note()).as_bytes())?;
+fn write(path: &Path, address: &ChosenAddress) -> io::Result<()> {
+    vfs::replace_file(&RealDisk, path, format!("{}\n", address.note()).as_bytes())?;
     // The data directory may have just been created, so sync its parent too.
     let above = path.ancestors().nth(2).filter(|above| !above.as_os_str().is_empty());
     above.map_or(Ok(()), |above| vfs::sync_dir_above(&RealDisk, above))
@@ -233,17 +235,17 @@ fn write(path: &Path, place: &ChosenAddress) -> io::Result<()> {
 /// The address of this machine for connections to the cluster. No packet is sent.
 fn own_address(places: &[String]) -> Result<IpAddr> {
     let mut last = None;
-    for place in places {
-        match way_to(place) {
+    for address in places {
+        match way_to(address) {
             Ok(ip) => return Ok(ip),
-            Err(error) => last = Some(error.context(format!("--join: {place}"))),
+            Err(error) => last = Some(error.context(format!("--join: {address}"))),
         }
     }
     Err(last.unwrap_or_else(|| anyhow!("--join names no member")))
 }
 
-fn way_to(place: &str) -> Result<IpAddr> {
-    let endpoint = Endpoint::parse(&with_usual_port(place), false)?;
+fn way_to(chosen: &str) -> Result<IpAddr> {
+    let endpoint = Endpoint::parse(&with_usual_port(chosen), false)?;
     let address = endpoint.authority.to_socket_addrs()?.next().context("it has no address")?;
     Ok(config::source_address(address)?)
 }
@@ -269,18 +271,18 @@ mod tests {
     fn places_are_stored_and_used_ports_are_not_taken() {
         let dir = tempfile::tempdir().unwrap();
         let note = dir.path().join("data").join(NOTE);
-        let place = ChosenAddress { name: "m".into(), ip: [127, 0, 0, 1].into(), client_port: 1 };
+        let address = ChosenAddress { name: "m".into(), ip: [127, 0, 0, 1].into(), client_port: 1 };
         assert_eq!(read(&note).unwrap(), None);
-        write(&note, &place).unwrap();
-        assert_eq!(read(&note).unwrap(), Some(place));
+        write(&note, &address).unwrap();
+        assert_eq!(read(&note).unwrap(), Some(address));
         std::fs::write(&note, "x").unwrap();
         assert!(read(&note).is_err());
         let other = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = other.local_addr().unwrap().port();
-        assert!(hold(place_ip(), port).is_none(), "somebody listens there");
+        assert!(hold(chosen_ip(), port).is_none(), "somebody listens there");
     }
 
-    fn place_ip() -> IpAddr {
+    fn chosen_ip() -> IpAddr {
         [127, 0, 0, 1].into()
     }
 
@@ -288,7 +290,7 @@ mod tests {
     fn members_that_are_stopped_keep_their_ports() {
         let urls = ["http://localhost:1", "http://127.0.0.1:2", "http://10.0.0.1:3"].map(String::from);
         let member = pb::Member { peer_ur_ls: urls.to_vec(), ..Default::default() };
-        assert_eq!(ports_on(place_ip(), &[member]), [1, 2]);
+        assert_eq!(ports_on(chosen_ip(), &[member]), [1, 2]);
     }
 
     #[test]
@@ -304,22 +306,22 @@ mod tests {
             member("c", "http://127.0.0.1:3"),
         ];
         let found = |free: u16| {
-            stopped_on(place_ip(), &members, |port| port == free).map(|member| member.name.as_str())
+            stopped_on(chosen_ip(), &members, |port| port == free).map(|member| member.name.as_str())
         };
         assert_eq!([1, 2, 3].map(found), [None, None, Some("c")]);
         let with = |url: &str| pb::Member { client_ur_ls: vec![url.into()], ..members[2].clone() };
-        let place = ChosenAddress { name: "c".into(), ip: place_ip(), client_port: 2 };
+        let address = ChosenAddress { name: "c".into(), ip: chosen_ip(), client_port: 2 };
         assert_eq!(
-            ChosenAddress::of(&with("http://127.0.0.1:2"), place_ip()),
-            Some(place),
+            ChosenAddress::of(&with("http://127.0.0.1:2"), chosen_ip()),
+            Some(address),
             "its replacement"
         );
-        assert_eq!(ChosenAddress::of(&with("http://127.0.0.1:9"), place_ip()), None);
+        assert_eq!(ChosenAddress::of(&with("http://127.0.0.1:9"), chosen_ip()), None);
     }
 
     #[test]
     fn the_local_address_is_the_one_that_reaches_the_cluster() {
-        assert_eq!(own_address(&["127.0.0.1".into()]).unwrap(), place_ip());
+        assert_eq!(own_address(&["127.0.0.1".into()]).unwrap(), chosen_ip());
         assert!(own_address(&["http://".into()]).unwrap_err().to_string().contains("--join"));
     }
 }
