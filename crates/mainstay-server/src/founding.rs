@@ -12,16 +12,18 @@ use std::{
 use anyhow::{Context, Result};
 use cluster::InitialCluster;
 use config::Settings;
-use node::{BootError, RunningCluster};
+use node::BootError;
 use peer::Presence;
 use serve::Traffic;
 use telemetry::log;
 use vfs::RealDisk;
 
-use crate::{peer_port, peers, plan, spelling};
+use crate::{
+    peer_port,
+    peers::{self, LOOK_AROUND},
+    plan, spelling,
+};
 
-/// How long a new member waits for the answers of the others. A busy member with data must not count as absent.
-const LOOK_AROUND: Duration = Duration::from_secs(3);
 /// Pause between two rounds of requests.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Interval between two warnings.
@@ -29,23 +31,6 @@ const REMINDER: Duration = Duration::from_secs(10);
 /// How long a member with an explicit `--initial-cluster-token` waits for another cluster to shut down. etcd allows
 /// a new cluster to take over the addresses of an old cluster member by member.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The most relevant answer from the other members. An answer that forbids a new cluster takes priority.
-///
-/// # Errors
-/// Fails if no request can be made at all.
-pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Result<Option<RunningCluster>> {
-    let answers = peer::survey(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
-    let clusters = answers.into_iter().filter_map(Presence::listing).map(|listing| listing.cluster);
-    Ok(clusters.min_by_key(|running| match node::check_founding(config, running) {
-        Err(error) if error.needs_replacement() => 0,
-        Err(BootError::OtherCluster { .. }) => 1,
-        Ok(()) if !running.started.is_empty() => 2,
-        Ok(()) => 3,
-        // A member that is still catching up reports an incomplete member list.
-        Err(_) => 4,
-    }))
-}
 
 /// Why a member must ask all others before it creates a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -47,7 +47,6 @@ mod corruption;
 mod directory;
 mod discover;
 mod donor;
-mod encryption;
 mod error;
 mod founding;
 mod join;

@@ -12,7 +12,8 @@ use std::{
 use anyhow::{Context, Result};
 use cluster::Rejection;
 use config::{Gate, Settings};
-use node::{NodeHandle, Peers};
+use node::{BootError, NodeHandle, Peers, RunningCluster};
+use peer::Presence;
 use proto::etcdserverpb as pb;
 use routes::{Mount, Route};
 use rpc::errors::Reason;
@@ -23,7 +24,7 @@ use tls::{CertNames, ClientTls};
 use types::MemberId;
 use vfs::{Disk, RealDisk};
 
-use crate::{donor::Donation, founding, peer_port, spelling};
+use crate::{donor::Donation, peer_port, spelling};
 
 /// Connecting may take this much longer than an election timeout (upstream: `config.PeerDialTimeout`).
 const DIAL_SLACK: Duration = Duration::from_secs(1);
@@ -107,7 +108,7 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
         return Ok(());
     }
     if !config.join_existing {
-        config.running_cluster = founding::look_around(config, &plan.way)?;
+        config.running_cluster = look_around(config, &plan.way)?;
         return Ok(());
     }
     let timeout = config.tick * config.election_ticks + DIAL_SLACK;
@@ -233,6 +234,26 @@ impl rpc::AskLeader for ToLeader {
             }))
         })
     }
+}
+
+/// How long a new member waits for the answers of the others. A busy member with data must not count as absent.
+pub(crate) const LOOK_AROUND: Duration = Duration::from_secs(3);
+
+/// The most relevant answer from the other members. An answer that forbids a new cluster takes priority.
+///
+/// # Errors
+/// Fails if no request can be made at all.
+pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Result<Option<RunningCluster>> {
+    let answers = peer::survey(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
+    let clusters = answers.into_iter().filter_map(Presence::listing).map(|listing| listing.cluster);
+    Ok(clusters.min_by_key(|running| match node::check_founding(config, running) {
+        Err(error) if error.needs_replacement() => 0,
+        Err(BootError::OtherCluster { .. }) => 1,
+        Ok(()) if !running.started.is_empty() => 2,
+        Ok(()) => 3,
+        // A member that is still catching up reports an incomplete member list.
+        Err(_) => 4,
+    }))
 }
 
 #[cfg(test)]

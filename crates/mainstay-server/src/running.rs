@@ -12,7 +12,6 @@ use telemetry::{log, span::Tracer};
 
 use crate::{
     corruption,
-    encryption::{self, KeyThread},
     lookout::{Lookout, Phase},
     network::{Network, announce, rpc_config, serve},
     pause::Threads,
@@ -23,7 +22,10 @@ use crate::{
     setup::{Embedded, Setup},
     site,
     stop::{Stop, WATCH_INTERVAL},
-    storage::Storage,
+    storage::{
+        Storage,
+        encryption::{self, KeyThread},
+    },
 };
 
 /// After a stop, open calls may continue for this long plus two election timeouts. The sum is the request timeout.

@@ -11,7 +11,7 @@ use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
-use crate::{checks, encryption, setup::Setup};
+use crate::{checks, setup::Setup, storage::encryption};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const TIMEOUT: Duration = Duration::from_millis(800);

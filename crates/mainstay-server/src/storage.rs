@@ -2,6 +2,8 @@
 //! same `Disk`, which holds the encryption keys if the directory is encrypted. Code that only checks whether files
 //! exist, or writes marker files without user data, may use the unencrypted `Disk`.
 
+pub(crate) mod encryption;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -15,7 +17,7 @@ use node::BootError;
 use telemetry::log;
 use vfs::{Disk, RealDisk};
 
-use crate::encryption::{self, Encryption};
+use self::encryption::Encryption;
 
 /// The initial and the maximum backoff between attempts to get a key.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -1,6 +1,6 @@
 //! Completion scripts for shells. They contain a table with the possible words after each command.
 
-use crate::{Command, Program, parse::known};
+use crate::{Command, Program, path::known};
 
 /// A shell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use crate::{
     Call, Command, Flag, Program,
-    parse::{Path, known},
+    path::{Path, known},
     typed,
 };
 

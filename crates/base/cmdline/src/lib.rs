@@ -14,6 +14,7 @@ mod flag;
 mod flags;
 mod help;
 mod parse;
+mod path;
 mod problem;
 mod suggest;
 pub mod text;

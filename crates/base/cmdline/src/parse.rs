@@ -2,6 +2,7 @@
 
 use crate::{
     Action, Call, Command, Flag, Flags, Kind, Positional, Program, help,
+    path::{Path, known},
     problem::{Problem, quote_letter},
     suggest, typed,
     words::quote,
@@ -50,8 +51,6 @@ impl Failure {
     }
 }
 
-/// The commands from the root to the selected one.
-pub(crate) type Path<R> = Vec<&'static Command<R>>;
 /// The path of the selected command, and the remaining words.
 type Found<R> = (Path<R>, Vec<String>);
 
@@ -200,19 +199,6 @@ fn no_command<R>(path: &Path<R>, word: &str) -> Failure {
     }
 }
 
-/// The flags of a command, including the persistent flags of its parents.
-pub(crate) fn known<R>(path: &Path<R>) -> Flags {
-    let mut flags = Flags::default();
-    let above = if path.last().is_some_and(|command| command.alone) { 1 } else { path.len() };
-    for (up, command) in path.iter().rev().enumerate().take(above) {
-        if up == 0 {
-            command.flags.iter().for_each(|flag| flags.declare(flag, false));
-        }
-        command.persistent.iter().for_each(|flag| flags.declare(flag, up > 0));
-    }
-    flags
-}
-
 fn check_args<R>(command: &Command<R>, path: &Path<R>, args: &[String]) -> Result<(), Problem> {
     let name = || quote(&help::path_name(path));
     let fits = match command.positional {
@@ -343,7 +329,7 @@ fn read_words(flags: &mut Flags, words: &[String]) -> Result<Vec<String>, Proble
                 Some((name, value)) => (name, Some(value)),
                 None => (text, None),
             };
-            let Some(entry) = flags.find(name) else { return Err(Problem::unknown_flag(flags, name)) };
+            let Some(entry) = flags.find(name) else { return Err(unknown_flag(flags, name)) };
             let value = match value {
                 Some(value) => value,
                 None if !entry.flag.takes_word() => "true",
@@ -401,4 +387,9 @@ fn read_letters<'a>(
 fn raw_quote(word: &str) -> String {
     let plain = |c: char| c != '`' && (c == '\t' || !c.is_control());
     if word.chars().all(plain) { format!("`{word}`") } else { quote(word) }
+}
+
+fn unknown_flag(flags: &Flags, name: &str) -> Problem {
+    let names = flags.iter().filter(|entry| !entry.flag.hidden).map(|entry| entry.flag.name);
+    Problem::UnknownFlag(name.to_owned(), suggest::near(name, true, names))
 }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::{Flag, Flags, Kind, Positional, suggest, words::quote};
+use crate::{Flag, Kind, Positional, words::quote};
 
 /// An error in flags or arguments.
 #[derive(Clone, Debug)]
@@ -27,11 +27,6 @@ pub(crate) enum Problem {
 }
 
 impl Problem {
-    pub(crate) fn unknown_flag(flags: &Flags, name: &str) -> Problem {
-        let names = flags.iter().filter(|entry| !entry.flag.hidden).map(|entry| entry.flag.name);
-        Problem::UnknownFlag(name.to_owned(), suggest::near(name, true, names))
-    }
-
     /// The plain text.
     pub(crate) fn plain(&self) -> String {
         match self {

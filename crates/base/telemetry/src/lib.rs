@@ -7,6 +7,7 @@
 //!
 //! The spans of traces have their own queue ([`span`]), and the crate `traces` sends them.
 
+mod level;
 pub mod log;
 mod metric;
 mod metrics;
@@ -16,7 +17,9 @@ pub mod profile;
 mod render;
 pub mod scope;
 pub mod span;
+mod thread_metrics;
 
 pub use metric::{Counter, Family, Gauge, Histogram};
-pub use metrics::{Described, Metrics, ThreadMetrics, metrics, page};
+pub use metrics::{Described, Metrics};
 pub use process::{fd_limit, open_fds};
+pub use thread_metrics::{ThreadMetrics, metrics, page};

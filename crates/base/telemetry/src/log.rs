@@ -24,12 +24,14 @@ use std::{
 use serde_json::Value;
 
 use self::journal::Journal;
+pub use crate::level::Level;
+use crate::scope::Scope;
+
 pub use self::{
     rotate::{RotatingFile, Rotation},
     text::{duration, size, timestamp},
     zone::local_timestamp,
 };
-use crate::scope::Scope;
 
 /// Maximum number of queued lines.
 const QUEUE_LINES: usize = 8192;
@@ -39,45 +41,6 @@ const QUEUE_BYTES: usize = 16 << 20;
 const FLUSH_TIME: Duration = Duration::from_secs(10);
 /// Time between two attempts to queue a flush request while the queue is full.
 const FLUSH_PAUSE: Duration = Duration::from_millis(10);
-
-/// The severity of a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// Details for debugging.
-    Debug,
-    /// Normal events.
-    Info,
-    /// Events that may need attention.
-    Warn,
-    /// An operation failed.
-    Error,
-    /// The process is about to exit.
-    Fatal,
-}
-
-impl Level {
-    fn name(self) -> &'static str {
-        match self {
-            Level::Debug => "debug",
-            Level::Info => "info",
-            Level::Warn => "warn",
-            Level::Error => "error",
-            Level::Fatal => "fatal",
-        }
-    }
-
-    /// The level with this name in `--log-level`. `panic` is the same as `fatal`.
-    pub fn from_name(name: &str) -> Option<Level> {
-        Some(match name {
-            "debug" => Level::Debug,
-            "info" => Level::Info,
-            "warn" => Level::Warn,
-            "error" => Level::Error,
-            "panic" | "fatal" | "dpanic" => Level::Fatal,
-            _ => return None,
-        })
-    }
-}
 
 /// The format of lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,12 +1,8 @@
 //! All metrics of a member: field, type, name, help text, labels and buckets (contract/metrics.tsv).
 
-use std::{ops::Deref, sync::OnceLock};
-
 use crate::{
     metric::{Counter, Family, Gauge, Histogram},
-    process,
     render::{Render, render},
-    scope::Scope,
 };
 
 const BUCKETS_0_1_TO_51_2: &[f64] = &[0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2];
@@ -96,7 +92,7 @@ macro_rules! metrics {
             }
 
             /// All metrics in the text format of Prometheus.
-            fn rendered(&self) -> Vec<(&'static str, String)> {
+            pub(crate) fn rendered(&self) -> Vec<(&'static str, String)> {
                 let mut parts = Vec::new();
                 $({
                     let mut text = String::new();
@@ -250,30 +246,4 @@ metrics! {
     backup_drill_timestamp_seconds: Gauge = "mainstay_backup_drill_timestamp_seconds", "Unix time of the last drill; 0 if there was none or it failed.", [], &[];
     backup_failures_total: Counter = "mainstay_backup_failures_total", "Backup failures that were retried, and losses that were found.", [], &[];
     promhttp_metric_handler_requests_in_flight: Gauge = "promhttp_metric_handler_requests_in_flight", "Scrapes in flight.", [], &[];
-}
-
-/// The metrics of this thread's scope, or those of the process if it has none.
-pub fn metrics() -> ThreadMetrics {
-    ThreadMetrics(Scope::current())
-}
-
-/// See [`metrics()`].
-#[derive(Debug)]
-pub struct ThreadMetrics(Option<Scope>);
-
-impl Deref for ThreadMetrics {
-    type Target = Metrics;
-
-    fn deref(&self) -> &Metrics {
-        static PROCESS: OnceLock<Metrics> = OnceLock::new();
-        self.0.as_ref().map_or_else(|| PROCESS.get_or_init(Metrics::new), Scope::metrics)
-    }
-}
-
-/// The whole page of `/metrics`: Mainstay's metrics and those of the process, sorted by name.
-pub fn page() -> String {
-    let mut parts = metrics().rendered();
-    parts.extend(process::rendered());
-    parts.sort_by_key(|(name, _)| *name);
-    parts.into_iter().map(|(_, text)| text).collect()
 }

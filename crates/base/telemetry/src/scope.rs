@@ -6,7 +6,7 @@
 
 use std::{cell::RefCell, fmt, sync::Arc};
 
-use crate::{Metrics, log::Level, panics};
+use crate::{Metrics, level::Level, panics};
 
 /// Receives lines of JSON, on the thread that logs them.
 pub type Sink = Arc<dyn Fn(&str) + Send + Sync>;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use mainstay_client::raw::{self, Kind, Refusal};
 use prost::Message;
 
-use crate::{Client, Code, Error, Status};
+use crate::{Client, Error, Status, error::status};
 
 impl Client {
     pub(crate) async fn call<Q, A>(&self, path: &'static str, request: Q, kind: Kind) -> Result<A, Error>
@@ -33,8 +33,4 @@ impl From<Refusal> for Error {
             Refusal::TimeUp(last) => Error::TimeUp(last),
         }
     }
-}
-
-pub(crate) fn status(code: u32, message: String) -> Status {
-    Status::new(Code::from(i32::try_from(code).unwrap_or_default()), message)
 }

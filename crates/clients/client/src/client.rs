@@ -1,14 +1,14 @@
 //! The client and its calls.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use mainstay_client::raw::{
-    self, BadEndpoint, Demands,
+    self, BadEndpoint,
     Kind::{Read, Repeatable, Write},
 };
 use proto::etcdserverpb as pb;
 
-use crate::{Error, KeepAlive, Replies, Settings, Watch};
+use crate::{Error, Settings};
 
 /// A client of a cluster. Clones share connections.
 #[derive(Clone, Debug)]
@@ -138,58 +138,5 @@ impl Client {
         role_grant_permission, "Auth/RoleGrantPermission", AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse, Write;
         /// Revokes a permission from a role.
         role_revoke_permission, "Auth/RoleRevokePermission", AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse, Write;
-    }
-
-    /// Streams a snapshot of a member's database.
-    ///
-    /// # Errors
-    /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
-    pub async fn snapshot(&self) -> Result<Replies<pb::SnapshotResponse>, Error> {
-        self.replies("/etcdserverpb.Maintenance/Snapshot", pb::SnapshotRequest {}).await
-    }
-
-    /// Streams a range of keys in chunks.
-    ///
-    /// # Errors
-    /// Like [`Client::snapshot`].
-    pub async fn range_stream(
-        &self,
-        request: pb::RangeRequest,
-    ) -> Result<Replies<pb::RangeStreamResponse>, Error> {
-        self.replies("/etcdserverpb.KV/RangeStream", request).await
-    }
-
-    /// Opens a watch. Unlike [`crate::Watches`], it does not resume: [`Watch::next`] reports when it ends.
-    ///
-    /// # Errors
-    /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
-    pub async fn watch(&self, create: pb::WatchCreateRequest) -> Result<Watch, Error> {
-        Watch::open(self, create, Demands::default()).await
-    }
-
-    /// Opens a watch whose events may be batched at this interval. This is cheaper for a Mainstay member
-    /// under heavy writes. Other servers send events immediately.
-    ///
-    /// # Errors
-    /// Like [`Client::watch`].
-    pub async fn watch_gathered(
-        &self,
-        create: pb::WatchCreateRequest,
-        interval: Duration,
-    ) -> Result<Watch, Error> {
-        Watch::open(self, create, Demands { gather: Some(interval), ..Demands::default() }).await
-    }
-
-    /// Renews a lease once.
-    ///
-    /// # Errors
-    /// Returns `TimeUp` or `Refused`. An unknown lease counts as `Refused`.
-    pub async fn keep_alive_once(&self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
-        KeepAlive::once(self, id).await
-    }
-
-    /// Keeps a lease alive for as long as the caller keeps polling for replies.
-    pub fn keep_alive(&self, id: i64) -> KeepAlive {
-        KeepAlive::new(self.clone(), id)
     }
 }

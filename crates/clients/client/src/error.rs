@@ -3,10 +3,11 @@
 use std::{error::Error as _, sync::Arc};
 
 use http::StatusCode;
-// The released API of `Error` and `Relay` exposes these types. Nothing else here depends on `tonic`.
-pub use tonic::{Code, Status};
 
 use crate::Reason;
+
+// The released API of `Error` and `Relay` exposes these types. Nothing else here depends on `tonic`.
+pub use tonic::{Code, Status};
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
@@ -97,7 +98,7 @@ impl From<mainstay_client::Error> for Error {
         use mainstay_client::Error as Typed;
         let (code, message) = match error {
             Typed::Lost { what } => return Error::Lost(what),
-            Typed::Refused { code, message } => return crate::call::status(code, message).into(),
+            Typed::Refused { code, message } => return crate::error::status(code, message).into(),
             Typed::PermissionDenied => (Code::PermissionDenied, "etcdserver: permission denied".to_owned()),
             Typed::LeaseNotFound => (Code::NotFound, "etcdserver: requested lease not found".to_owned()),
             Typed::NoSpace => {
@@ -110,4 +111,8 @@ impl From<mainstay_client::Error> for Error {
         };
         tonic::Status::new(code, message).into()
     }
+}
+
+pub(crate) fn status(code: u32, message: String) -> Status {
+    Status::new(Code::from(i32::try_from(code).unwrap_or_default()), message)
 }

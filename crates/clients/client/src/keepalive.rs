@@ -110,3 +110,18 @@ impl KeepAlive {
 fn breaks(error: &Error) -> bool {
     error.status().is_some_and(|status| matches!(status.code(), Code::Unavailable | Code::Internal))
 }
+
+impl Client {
+    /// Keeps a lease alive for as long as the caller keeps polling for replies.
+    pub fn keep_alive(&self, id: i64) -> KeepAlive {
+        KeepAlive::new(self.clone(), id)
+    }
+
+    /// Renews a lease once.
+    ///
+    /// # Errors
+    /// Returns `TimeUp` or `Refused`. An unknown lease counts as `Refused`.
+    pub async fn keep_alive_once(&self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
+        KeepAlive::once(self, id).await
+    }
+}

@@ -8,7 +8,7 @@ use mainstay_client::raw::{self, Passed, Refusal, Requests};
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Status, metadata::MetadataMap};
 
-use crate::{Client, call::status};
+use crate::{Client, error::status};
 
 /// The method of a forwarded call.
 #[derive(Clone, Debug)]

@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 
 use mainstay_client::raw;
 use prost::Message;
+use proto::etcdserverpb as pb;
 
 use crate::{
     Client, Error,
@@ -54,5 +55,26 @@ impl Client {
         let first = first.iter().map(framed).collect::<Vec<_>>().concat();
         let stream = self.raw.stream(path, demands, first.into()).await?;
         Ok(Replies { stream, replies: PhantomData })
+    }
+}
+
+impl Client {
+    /// Streams a snapshot of a member's database.
+    ///
+    /// # Errors
+    /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
+    pub async fn snapshot(&self) -> Result<Replies<pb::SnapshotResponse>, Error> {
+        self.replies("/etcdserverpb.Maintenance/Snapshot", pb::SnapshotRequest {}).await
+    }
+
+    /// Streams a range of keys in chunks.
+    ///
+    /// # Errors
+    /// Like [`Client::snapshot`].
+    pub async fn range_stream(
+        &self,
+        request: pb::RangeRequest,
+    ) -> Result<Replies<pb::RangeStreamResponse>, Error> {
+        self.replies("/etcdserverpb.KV/RangeStream", request).await
     }
 }

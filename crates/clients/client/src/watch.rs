@@ -1,5 +1,7 @@
 //! A watch of one range on its own stream.
 
+use std::time::Duration;
+
 use mainstay_client::raw::Demands;
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
@@ -30,5 +32,28 @@ impl Watch {
             Some(reply) if reply.canceled => Err(Error::WatchCanceled(reply.cancel_reason)),
             reply => Ok(reply),
         }
+    }
+}
+
+impl Client {
+    /// Opens a watch. Unlike [`crate::Watches`], it does not resume: [`Watch::next`] reports when it ends.
+    ///
+    /// # Errors
+    /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
+    pub async fn watch(&self, create: pb::WatchCreateRequest) -> Result<Watch, Error> {
+        Watch::open(self, create, Demands::default()).await
+    }
+
+    /// Opens a watch whose events may be batched at this interval. This is cheaper for a Mainstay member
+    /// under heavy writes. Other servers send events immediately.
+    ///
+    /// # Errors
+    /// Like [`Client::watch`].
+    pub async fn watch_gathered(
+        &self,
+        create: pb::WatchCreateRequest,
+        interval: Duration,
+    ) -> Result<Watch, Error> {
+        Watch::open(self, create, Demands { gather: Some(interval), ..Demands::default() }).await
     }
 }

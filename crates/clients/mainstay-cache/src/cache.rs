@@ -1,5 +1,8 @@
 //! The cache and its read methods.
 
+mod feed;
+pub(crate) mod follower;
+
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -15,10 +18,12 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{
-    Follower, Progress, Snapshot,
+use self::{
     feed::{begin, feed},
     follower::Readers,
+};
+use crate::{
+    Follower, Progress, Snapshot,
     history::{Bounds, History},
 };
 

@@ -32,8 +32,6 @@
 
 mod cache;
 mod configuration;
-mod feed;
-mod follower;
 mod history;
 #[doc(hidden)]
 pub mod panics;
@@ -41,7 +39,7 @@ pub mod panics;
 pub mod simulated;
 mod snapshot;
 
+pub use cache::follower::{Follower, Progress};
 pub use cache::{Cache, Options};
 pub use configuration::{Configuration, Refused};
-pub use follower::{Follower, Progress};
 pub use snapshot::Snapshot;

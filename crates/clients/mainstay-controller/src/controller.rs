@@ -1,5 +1,9 @@
 //! Controllers: their options, and the election of the process that does the work.
 
+mod term;
+
+pub(crate) mod attempt;
+
 use std::{
     fmt,
     pin::pin,
@@ -10,12 +14,14 @@ use std::{
 use mainstay_client::{Client, Error, Key, Leader, Value};
 use tokio::time::sleep;
 
+use self::{
+    attempt::Limits,
+    term::{End, Term, ended},
+};
 use crate::{
     Backoff, Informer, Object, Work,
-    attempt::Limits,
     deletions::Deletions,
     source::{Of, Source},
-    term::{End, Term, ended},
 };
 
 /// Why processing a key failed. This can be any error.

@@ -56,7 +56,6 @@
 //! - **Invalid values** cause errors for their own keys only, and so do panics of a decoder, an index or a reconciler.
 //! - **After a restore** of the store to an earlier revision, all keys are processed again.
 
-mod attempt;
 mod controller;
 mod deletions;
 mod informer;
@@ -64,10 +63,9 @@ mod own;
 mod queue;
 mod source;
 mod store;
-mod term;
 mod work;
 
-pub use attempt::TimedOut;
+pub use controller::attempt::TimedOut;
 pub use controller::{Controller, Failure, Next, Reconcile};
 pub use informer::{Handler, Informer, Options};
 pub use queue::{Backoff, Priority, Queue};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{KeyRange, LeaseId};
 
-use crate::{Auth, Guarded, RangeSet, Rejection};
+use crate::{Auth, RangeSet, Rejection, state::Right};
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,15 +13,6 @@ pub struct Subject {
     pub user: String,
     /// The auth revision at which the credentials were checked; 0 without credentials.
     pub revision: u64,
-}
-
-/// What a permission allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Right {
-    /// Reading keys and values.
-    Read,
-    /// Writing and deleting.
-    Write,
 }
 
 /// A permission that a request needs. If it needs several, the caller must have all of them.
@@ -148,6 +139,17 @@ impl Auth {
         }
         Err(Rejection::PermissionDenied)
     }
+}
+
+/// A request whose required permissions are known.
+///
+/// For client requests, permissions are checked before the request is executed or proposed ([`crate::METHODS`] shows
+/// which methods need any). For an [`Operation`], they are checked when the entry is applied. The two checks
+/// intentionally differ for entries that the server itself proposes without credentials (contract/semantics.md 7.9):
+/// compactions, alarms and versions.
+pub trait Guarded {
+    /// All required permissions. Empty if everybody may make the request.
+    fn accesses(&self) -> Vec<Access>;
 }
 
 #[cfg(test)]

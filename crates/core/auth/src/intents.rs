@@ -7,18 +7,7 @@ use proto::{
 };
 use types::{KeyRange, LeaseId};
 
-use crate::{Access, Right, WhichLeases};
-
-/// A request whose required permissions are known.
-///
-/// For client requests, permissions are checked before the request is executed or proposed ([`crate::METHODS`] shows
-/// which methods need any). For an [`Operation`], they are checked when the entry is applied. The two checks
-/// intentionally differ for entries that the server itself proposes without credentials (contract/semantics.md 7.9):
-/// compactions, alarms and versions.
-pub trait Guarded {
-    /// All required permissions. Empty if everybody may make the request.
-    fn accesses(&self) -> Vec<Access>;
-}
+use crate::{Access, Right, WhichLeases, access::Guarded};
 
 impl<T: Guarded> Guarded for &T {
     fn accesses(&self) -> Vec<Access> {

@@ -28,13 +28,14 @@ mod rows;
 mod state;
 mod users;
 
-pub use access::{Access, Authorized, LeaseKeys, Right, Subject, WhichLeases};
+pub use access::Guarded;
+pub use access::{Access, Authorized, LeaseKeys, Subject, WhichLeases};
 pub use applied::{Applied, Tokens};
 pub use error::{AuthError, Rejection};
-pub use intents::Guarded;
 pub use methods::{METHODS, PermissionCheck, permission_check};
 pub use ranges::RangeSet;
 pub use rows::{Rows, check_name};
+pub use state::Right;
 pub use state::{Auth, Credential};
 
 /// The name of the user and the role with all permissions.

@@ -9,7 +9,7 @@ use types::{
 };
 
 use crate::{
-    Applied, AuthError, ROOT, RangeSet, Rejection, Right, Rows, Tokens,
+    Applied, AuthError, ROOT, RangeSet, Rejection, Rows, Tokens,
     rows::{enabled_row, revision_row},
 };
 
@@ -233,3 +233,12 @@ pub(crate) fn has_no_password(user: &authpb::User) -> bool {
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+/// What a permission allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Right {
+    /// Reading keys and values.
+    Read,
+    /// Writing and deleting.
+    Write,
+}

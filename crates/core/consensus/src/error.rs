@@ -1,6 +1,6 @@
 //! Errors, grouped by what the caller must do.
 
-use crate::{MessageKind, StoreError, conf_change::ConfChangeError};
+use crate::{MessageKind, conf_change::ConfChangeError};
 
 /// The reason why an input was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -84,4 +84,24 @@ pub enum StartError {
     /// The store could not be read.
     #[error("raft log store failed: {0}")]
     Store(#[from] StoreError),
+}
+
+/// The reason why the store returns no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The entry is before the first stored one.
+    #[error("requested index is unavailable due to compaction")]
+    Compacted,
+    /// The entry is after the last one.
+    #[error("requested entry at index is unavailable")]
+    Unavailable,
+    /// The snapshot is not ready yet. The caller should retry later.
+    #[error("snapshot is temporarily unavailable")]
+    SnapshotUnavailable,
+    /// The stored snapshot is at least as new.
+    #[error("requested index is older than the existing snapshot")]
+    SnapshotOutOfDate,
+    /// Reading has failed. The node then accepts no more inputs.
+    #[error("{0}")]
+    Failed(String),
 }

@@ -85,6 +85,7 @@
 mod conf_change;
 mod config;
 pub mod describe;
+mod entry_id;
 mod error;
 mod journal;
 mod log;
@@ -93,7 +94,6 @@ mod prng;
 pub mod quorum;
 mod raft;
 mod raw_node;
-mod ready;
 mod status;
 pub mod tracker;
 
@@ -101,11 +101,12 @@ pub use conf_change::{
     AnyConfChange, Change, ChangeKind, CodecError, ConfChange, ConfChangeError, ConfChangeV2, Transition,
 };
 pub use config::{Config, ReadMode};
-pub use error::{Divergence, Error, StartError};
+pub use entry_id::EntryId;
+pub use error::{Divergence, Error, StartError, StoreError};
 pub use journal::{Level, LogLine};
-pub use log::{LogStore, MemLog, StoreError};
+pub use log::{LogStore, MemLog};
 pub use message::{Message, MessageKind, NO_NODE};
+pub use raft::ready::{AppendWork, ApplyWork, ReadState, Ready, SoftState};
 pub use raft::{AppendAck, ApplyAck, RoleKind};
 pub use raw_node::RawNode;
-pub use ready::{AppendWork, ApplyWork, EntryId, ReadState, Ready, SoftState};
 pub use status::{BasicStatus, Status};

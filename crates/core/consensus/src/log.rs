@@ -10,16 +10,17 @@ mod unstable;
 
 use std::fmt;
 
-pub use mem_log::MemLog;
 use size::encoded_len_sum;
-pub use store::{LogStore, StoreError};
 use types::raft::{Entry, EntryKind, Snapshot};
 use unstable::Unstable;
 
 use crate::{
-    Divergence, EntryId,
+    Divergence, EntryId, StoreError,
     journal::{Journal, note},
 };
+
+pub use mem_log::MemLog;
+pub use store::LogStore;
 
 /// The log of one node.
 ///

@@ -6,6 +6,7 @@ mod core;
 mod election;
 mod follower;
 mod leader;
+pub(crate) mod ready;
 mod reconfigure;
 mod replicate;
 mod role;

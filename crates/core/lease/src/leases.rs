@@ -1,5 +1,7 @@
 //! The leases and their attached keys.
 
+pub(crate) mod primary;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound::{Included, Unbounded},
@@ -12,7 +14,8 @@ use prost::Message;
 use proto::leasepb;
 use types::{LeaseId, Write, bucket};
 
-use crate::{Config, Key, LeaseError, TTL_SECS_MAX, keys::Keys, primary::Primary};
+use self::primary::Primary;
+use crate::{Config, Key, LeaseError, TTL_SECS_MAX, keys::Keys};
 
 /// All leases. This type reads no clock: the leader's methods take the current time as an argument.
 #[derive(Debug, Default)]

@@ -20,13 +20,12 @@ mod config;
 mod error;
 mod keys;
 mod leases;
-mod primary;
 mod promotion;
 mod timers;
 
 pub use config::{Config, TTL_SECS_MAX, ttl_min_secs};
 pub use error::LeaseError;
 pub use keys::Key;
+pub use leases::primary::TimeToLive;
 pub use leases::{Granted, LeaseInfo, Leases, Revoked};
-pub use primary::TimeToLive;
 pub use timers::Checkpoint;

@@ -22,7 +22,8 @@ use crate::{
     applied::{Applied, AuthReply, Effect, PutReply, Reply},
     kv::{self, KvTxn},
     partial::{Large, Partial},
-    txn::{self, header},
+    response::header,
+    txn,
     unread::Unread,
     users,
 };

@@ -13,8 +13,8 @@ use crate::{
     compare::{ValueCheck, holds_in_memory, holds_without_keys},
     job::{Job, Step, Task},
     rejection::Failure,
+    response::{header, respond},
     row_options::RowOptions,
-    txn::{header, respond},
     unread::Unread,
 };
 

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{
 };
 use types::KeyRange;
 
-use crate::{Limits, job::STEP_BYTES, read::fields, rejection::Failure};
+use crate::{Limits, limits::STEP_BYTES, read::fields, rejection::Failure};
 
 /// Evaluates a comparison against the current state. `None` if it has many keys, or needs rows that are not in memory.
 pub(crate) fn holds_at_once(

@@ -6,9 +6,6 @@ use mvcc::Rows;
 
 use crate::{compare::ValueCheck, rejection::Failure, sort::Sorter};
 
-/// A step of a job ends after this many bytes of rows.
-pub(crate) const STEP_BYTES: usize = 1 << 20;
-
 /// The result of a step.
 #[derive(Debug)]
 pub enum Step<T> {

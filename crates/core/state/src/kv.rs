@@ -19,7 +19,7 @@ use crate::{
     limits::RANGE_COST,
     read,
     rejection::{Failure, Rejection},
-    txn::header,
+    response::header,
     unread::{Unread, View},
 };
 

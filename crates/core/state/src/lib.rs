@@ -30,6 +30,7 @@ mod open;
 mod partial;
 mod read;
 mod rejection;
+mod response;
 mod row_options;
 mod seal;
 mod sort;

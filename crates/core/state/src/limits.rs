@@ -94,6 +94,9 @@ impl Drop for Charge {
     }
 }
 
+/// A step of a job ends after this many bytes of rows.
+pub(crate) const STEP_BYTES: usize = 1 << 20;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,7 +22,7 @@ use crate::{
     limits::RANGE_COST,
     read::decode,
     rejection::Failure,
-    txn::{header, respond},
+    response::{header, respond},
     unread::Unread,
 };
 

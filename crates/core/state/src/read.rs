@@ -5,7 +5,7 @@ use mvcc::{MvccError, Rows};
 use prost::Message;
 use proto::{etcdserverpb::RangeResponse, mvccpb::KeyValue};
 
-use crate::{RangeAnswer, State, rejection::Failure, txn::header};
+use crate::{RangeAnswer, State, rejection::Failure, response::header};
 
 /// Decodes a row.
 pub(crate) fn decode(row: Bytes) -> Result<KeyValue, Failure> {

@@ -6,7 +6,12 @@ use std::{cmp::Ordering, collections::BinaryHeap, vec::IntoIter};
 use bytes::Bytes;
 use mvcc::{RowRef, Rows};
 
-use crate::{job::STEP_BYTES, limits::Charge, read::fields, rejection::Failure, row_options::RowOptions};
+use crate::{
+    limits::{Charge, STEP_BYTES},
+    read::fields,
+    rejection::Failure,
+    row_options::RowOptions,
+};
 
 /// Memory of a row while it is sorted, besides its key and its value.
 const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Chosen>();

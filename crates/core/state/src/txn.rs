@@ -17,6 +17,7 @@ use crate::{
     kv::{self, KvTxn},
     limits::RANGE_COST,
     rejection::Failure,
+    response::{header, respond},
     unread::{Unread, View},
 };
 
@@ -194,13 +195,4 @@ fn execute(kv_txn: &mut KvTxn<'_>, txn: &TxnRequest, path: &Path) -> Result<TxnR
         responses.push(respond(response));
     }
     Ok(TxnResponse { header: Some(ResponseHeader::default()), succeeded: path.succeeded, responses })
-}
-
-pub(crate) fn respond(response: Response) -> ResponseOp {
-    ResponseOp { response: Some(response) }
-}
-
-/// A header with only a revision. The caller fills the other fields for clients.
-pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
-    Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }

@@ -19,8 +19,8 @@ use crate::{
     limits::RANGE_COST,
     listing::{Listing, short_answer},
     rejection::Failure,
+    response::header,
     row_options::RowOptions,
-    txn::header,
 };
 
 /// This many bytes of a row cost as much time as one additional row.

@@ -22,14 +22,14 @@ use types::{
 
 use self::{catch_up::Job, gather::Gathering, notify::Fresh};
 use crate::{
-    effect::{Effect, JobId},
+    effect::Effect,
     frame::{Frame, HeaderFacts},
     lagging::Wait,
     limits::Limits,
     registry::Registry,
     request::StreamId,
     slab::Slot,
-    slice::Recent,
+    slice::{JobId, Recent},
     stream::{Outbox, Stream},
     watcher::{Lag, State},
 };

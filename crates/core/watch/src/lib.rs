@@ -41,10 +41,11 @@ mod slice;
 mod stream;
 mod watcher;
 
-pub use effect::{Effect, Extent, HistoryQuery, JobId};
+pub use effect::Effect;
 pub use frame::{FanOut, Frame, HeaderFacts};
 pub use hub::{Behind, Hub, Stats};
 pub use limits::Limits;
 pub use request::{Create, Request, StreamId};
 pub use rows::PrevRows;
+pub use slice::{Extent, HistoryQuery, JobId};
 pub use slice::{HistoryChunk, HistoryError};

@@ -9,43 +9,17 @@ use std::{
 use http::HeaderValue;
 
 use crate::{
+    fault::Fault,
     frame::{self, Code, Head as FrameHead, WINDOW_DEFAULT, WINDOW_MAX},
     heads::{Head, Heads, Refusal},
     hpack::Malformed,
     input::{Counts, Input},
+    limits::Limits,
     output::Output,
     probes::Probes,
     reply::{Body, Reply},
     shared::{OUT_MAX, Shared},
 };
-
-/// Limits for a client.
-#[derive(Clone, Debug)]
-pub struct Limits {
-    /// How many bytes of a request may arrive before its handler reads them.
-    pub stream_window: u32,
-    /// The same limit for all requests of a connection combined; at least 65,535.
-    pub connection_window: u32,
-    /// Maximum total size of a request's header fields, counting 32 extra bytes per field.
-    pub header_bytes_max: u32,
-    /// Concurrent requests; `u32::MAX` for no limit.
-    pub streams_max: u32,
-}
-
-/// A protocol error by the client that makes the rest of the connection unreadable. The client has been informed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct Fault {
-    pub(crate) code: Code,
-    pub(crate) text: &'static str,
-}
-
-impl Fault {
-    /// The error code for the client, and a description.
-    pub fn new(code: Code, text: &'static str) -> Fault {
-        Fault { code, text }
-    }
-}
 
 /// A request of the client.
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Splits received bytes into frames, and counts the cost of control frames.
 
 use crate::{
-    connection::Fault,
+    fault::Fault,
     frame::{self, Code, HEAD_LEN, Head},
 };
 

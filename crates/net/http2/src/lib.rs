@@ -19,10 +19,12 @@
 
 mod blocks;
 mod connection;
+mod fault;
 pub mod frame;
 mod heads;
 pub mod hpack;
 mod input;
+mod limits;
 mod numbers;
 mod output;
 mod probes;
@@ -33,9 +35,11 @@ mod streams;
 mod tests;
 
 pub use blocks::Fields;
-pub use connection::{Connection, Fault, Limits, Request};
+pub use connection::{Connection, Request};
+pub use fault::Fault;
 pub use frame::{Code, PREFACE};
 pub use heads::Head;
 pub use input::{Counts, Input};
+pub use limits::Limits;
 pub use output::Output;
 pub use reply::{Body, Gone, Reply};

@@ -2,8 +2,6 @@
 
 use std::collections::VecDeque;
 
-use crate::streams::Slot;
-
 /// The list may hold as many closed streams as open ones, plus this many.
 const CLOSED_MAX: usize = 32;
 
@@ -65,6 +63,9 @@ impl Numbers {
         found.or_else(|| self.entries.binary_search_by_key(&id, |(known, _)| *known).ok())
     }
 }
+
+/// Index of a stream in `Streams::slots`. A slot is reused when no handle refers to the stream any more.
+pub(crate) type Slot = u32;
 
 #[cfg(test)]
 mod tests {

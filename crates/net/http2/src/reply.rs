@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 
-use crate::{blocks::Fields, frame::Code, hpack::Encoder, output::SHARED_MIN, shared::Shared, streams::Slot};
+use crate::{blocks::Fields, frame::Code, hpack::Encoder, numbers::Slot, output::SHARED_MIN, shared::Shared};
 
 /// The client has reset the stream, or its connection has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

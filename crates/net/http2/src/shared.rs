@@ -6,11 +6,13 @@ use bytes::Bytes;
 
 use crate::{
     blocks::{Blocks, Fields},
-    connection::{Fault, Limits},
+    fault::Fault,
     frame::{self, Code, WINDOW_DEFAULT, WINDOW_MAX},
     hpack::Encoder,
+    limits::Limits,
+    numbers::Slot,
     output::Output,
-    streams::{Slot, Stream, Streams, Turn},
+    streams::{Stream, Streams, Turn},
 };
 
 /// If this many bytes are waiting to be written, replies must wait. A reply that was woken for its turn may fill the

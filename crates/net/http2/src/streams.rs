@@ -4,10 +4,7 @@ use std::task::Waker;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::numbers::Numbers;
-
-/// Index of a stream in `Streams::slots`. A slot is reused when no handle refers to the stream any more.
-pub(crate) type Slot = u32;
+use crate::numbers::{Numbers, Slot};
 
 /// A reply's place in the queue for the send capacity that all streams share. Lower numbers come first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 //! `--initial-cluster` (contract/semantics.md 8.11, 8.12). [`client_endpoints`] looks up the addresses for clients.
 
 mod clients;
+mod error;
 #[doc(hidden)]
 pub mod fuzzing;
 mod registry;
@@ -12,5 +13,6 @@ mod service;
 mod srv;
 
 pub use clients::{ClientEndpoint, client_endpoints};
-pub use service::{DiscoveryError, join};
+pub use error::DiscoveryError;
+pub use service::join;
 pub use srv::{Found, Names, Service, SystemNames, from_dns, preferred};

@@ -10,33 +10,16 @@ use proto::{
 use telemetry::log;
 use types::MemberId;
 
-use crate::registry::{self, Keys, Registry};
+use crate::{
+    error::DiscoveryError,
+    registry::{self, Keys, Registry},
+};
 
 /// How many times the backoff between attempts doubles: it grows to 2^8 seconds. The number of attempts is unlimited,
 /// because the service may start later.
 const BACKOFF_DOUBLINGS_MAX: u32 = 8;
 /// Delay after a watch ends, before the members are read again.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
-
-/// The reason why discovery has failed.
-#[derive(Debug, thiserror::Error)]
-pub enum DiscoveryError {
-    /// The entry of a registered member is not `name=url`.
-    #[error("discovery: invalid peer URL")]
-    InvalidUrl,
-    /// The size is not a positive number.
-    #[error("discovery: size key is bad")]
-    BadSize,
-    /// The token has no size, so it does not exist.
-    #[error("discovery: size key not found")]
-    SizeNotFound,
-    /// Earlier members have already filled the cluster.
-    #[error("discovery: cluster is full")]
-    Full,
-    /// The settings for the service are invalid.
-    #[error(transparent)]
-    Client(#[from] Error),
-}
 
 /// Registers the member `id` and its URLs (`name=url,..`) under `token`, and waits until all members have registered.
 /// Returns them in the format of `--initial-cluster`.

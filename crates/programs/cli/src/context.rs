@@ -2,6 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
+    pin::Pin,
     time::Duration,
 };
 
@@ -13,7 +14,6 @@ use crate::{
     fail::{Done, Failed},
     flag,
     output::{self, Format},
-    tree::Run,
 };
 
 /// Prefixes of environment variables that set flags. Many users already have etcdctl's variables.
@@ -202,6 +202,9 @@ fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
     tls.key = Some(identity.key.clone());
     Ok(is_login)
 }
+
+/// The function of a command.
+pub(crate) type Run = fn(Context) -> Pin<Box<dyn Future<Output = Done>>>;
 
 #[cfg(test)]
 mod tests {

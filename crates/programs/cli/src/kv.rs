@@ -9,7 +9,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{Row, shown},
+    output::shown,
+    table::Row,
 };
 
 pub(crate) const HEADS: &[&str] = &["KEY", "VALUE", "REVISION", "VERSION", "LEASE"];

@@ -4,12 +4,10 @@
 //! Exit codes: 0 success, 1 failure, 2 invalid command line, 3 unhealthy cluster.
 
 mod commands;
-mod completion;
 mod context;
 mod fail;
 pub mod flag;
 mod kv;
-mod man;
 mod output;
 mod progress;
 mod table;
@@ -78,7 +76,7 @@ pub fn check_words(words: &[String]) -> Result<(), String> {
     }
 }
 
-fn parse(words: &[String]) -> Result<Call<tree::Run>, ExitCode> {
+fn parse(words: &[String]) -> Result<Call<context::Run>, ExitCode> {
     match tree::PROGRAM.parse(words) {
         Outcome::Run(call) => Ok(call),
         Outcome::Print { stdout, stderr } => {

@@ -2,15 +2,15 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use serde_json::{Map, Value};
-
-pub(crate) use cmdline::text::{shown, size};
 use cmdline::words;
+use serde_json::Value;
 
 use crate::{
     fail::{CLOSED_PIPE, Done, Failed},
-    table::{self, Tone},
+    table::{self, Row},
 };
+
+pub(crate) use cmdline::text::{shown, size};
 
 /// An output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,23 +41,6 @@ impl Format {
             "name" => Format::Name,
             _ => return None,
         })
-    }
-}
-
-/// A row: its fields for JSON and YAML, and its cells for tables. Control characters in cells are escaped.
-#[derive(Clone, Debug)]
-pub(crate) struct Row {
-    pub(crate) fields: Map<String, Value>,
-    pub(crate) cells: Vec<String>,
-    /// The column and colour of a cell that is coloured on terminals.
-    pub(crate) tone: Option<(usize, Tone)>,
-}
-
-impl Row {
-    pub(crate) fn new<const N: usize>(fields: [(&str, Value); N], cells: Vec<String>) -> Row {
-        let fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let cells = cells.iter().map(|cell| shown(cell.as_bytes())).collect();
-        Row { fields, cells, tone: None }
     }
 }
 

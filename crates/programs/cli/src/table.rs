@@ -3,7 +3,8 @@
 
 use std::io::{self, IsTerminal};
 
-use crate::output::Row;
+use cmdline::text::shown;
+use serde_json::{Map, Value};
 
 /// A colour, named by its meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,6 +146,23 @@ fn cut(cell: &str, width: usize) -> String {
         return cell.to_owned();
     }
     cell.chars().take(width.saturating_sub(1)).chain(['\u{2026}']).collect()
+}
+
+/// A row: its fields for JSON and YAML, and its cells for tables. Control characters in cells are escaped.
+#[derive(Clone, Debug)]
+pub(crate) struct Row {
+    pub(crate) fields: Map<String, Value>,
+    pub(crate) cells: Vec<String>,
+    /// The column and colour of a cell that is coloured on terminals.
+    pub(crate) tone: Option<(usize, Tone)>,
+}
+
+impl Row {
+    pub(crate) fn new<const N: usize>(fields: [(&str, Value); N], cells: Vec<String>) -> Row {
+        let fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        let cells = cells.iter().map(|cell| shown(cell.as_bytes())).collect();
+        Row { fields, cells, tone: None }
+    }
 }
 
 #[cfg(test)]

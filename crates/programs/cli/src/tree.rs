@@ -10,13 +10,13 @@ macro_rules! run {
 mod backup;
 mod cert;
 mod cluster;
+mod completion;
 mod encryption;
 mod keys;
+mod man;
 mod recover;
 mod tools;
 mod undo;
-
-use std::pin::Pin;
 
 use cmdline::{Command, Flag, Group, Program};
 
@@ -33,10 +33,7 @@ use self::{
     },
     undo::UNDO,
 };
-use crate::{context::Context, fail::Done, flag, output::Format};
-
-/// The function of a command.
-pub(crate) type Run = fn(Context) -> Pin<Box<dyn Future<Output = Done>>>;
+use crate::{context::Run, flag, output::Format};
 
 const KEYS: &str = "keys";
 const CLUSTER: &str = "cluster";

@@ -6,16 +6,14 @@ use client::{Client, Endpoint, Settings, Tls, endpoint_entries};
 use cmdline::{Notice, typed, variable_name, words};
 use config::certs_dir::CertsDir;
 use discovery::SystemNames;
-use telemetry::{
-    log,
-    log::{Format as Layout, Level, Output},
-};
+use telemetry::log;
+use telemetry::log::{Format as Layout, Level, Output};
 
 use crate::{
     context::Context,
-    fail::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, ERROR, Failed, print_reason},
+    fail::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, ERROR, Failed},
     flag,
-    output::eprint_text,
+    output::{eprint_text, print_reason},
     password,
     print::Printer,
     text,

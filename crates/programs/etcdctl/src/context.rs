@@ -1,10 +1,14 @@
 //! The flags, arguments and environment of a command.
 
-use std::time::Duration;
+use std::{pin::Pin, time::Duration};
 
 use cmdline::{Call, Flags};
 
-use crate::{Usual, fail::Failed, flag, text, tree::Run};
+use crate::{
+    Usual,
+    fail::{Done, Failed},
+    flag, text,
+};
 
 /// One call of a command: its flags, its arguments, and its environment.
 #[derive(Debug)]
@@ -74,3 +78,6 @@ pub(crate) fn serializable(consistency: &str, of_get: &str) -> Result<bool, Fail
         }
     }
 }
+
+/// The function of a command.
+pub(crate) type Run = fn(Context) -> Pin<Box<dyn Future<Output = Done>>>;

@@ -4,8 +4,6 @@ use std::fmt::Display;
 
 use client::{Code, Error};
 
-use crate::output::eprint_text;
-
 /// The request failed.
 pub(crate) const ERROR: u8 = 1;
 /// No connection to a server.
@@ -72,13 +70,6 @@ pub(crate) fn reason(error: &Error) -> Option<&str> {
     match error {
         Error::TimeUp(cause) => cause.as_deref(),
         _ => None,
-    }
-}
-
-/// Prints the cause of an error, for commands that print the error message themselves. etcdctl logs such causes.
-pub(crate) fn print_reason(reason: Option<&str>) {
-    if let Some(reason) = reason {
-        eprint_text(&format!("Warning: {reason}\n"));
     }
 }
 

@@ -1,6 +1,6 @@
 //! etcdctl: etcd's command-line client, with the same output and exit codes.
 //!
-//! `tree` declares the commands, `commands` implements them, and `print` writes replies in the requested
+//! `commands::tree` declares the commands, its siblings implement them, and `print` writes replies in the requested
 //! format. `docs/cli.md` lists the intended differences from the original.
 
 mod commands;
@@ -12,13 +12,16 @@ mod output;
 mod password;
 mod print;
 mod text;
-mod tree;
 
 use std::{path::PathBuf, process::ExitCode};
 
 use cmdline::Outcome;
 
-use crate::{context::Context, output::say};
+use crate::{
+    commands::tree,
+    context::Context,
+    output::{print_reason, say},
+};
 
 /// Settings for what neither the command line nor etcdctl's environment variables set.
 #[derive(Debug, Default)]
@@ -85,7 +88,7 @@ fn end(done: fail::Done) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
-            fail::print_reason(failed.reason.as_deref());
+            print_reason(failed.reason.as_deref());
             if let Some(text) = &failed.text {
                 output::eprint_text(&format!("Error: {text}\n"));
             }

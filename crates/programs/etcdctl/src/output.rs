@@ -26,3 +26,10 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 pub(crate) fn eprint_text(text: &str) {
     let _ = io::stderr().write_all(&words::to_bytes(text));
 }
+
+/// Prints the cause of an error, for commands that print the error message themselves. etcdctl logs such causes.
+pub(crate) fn print_reason(reason: Option<&str>) {
+    if let Some(reason) = reason {
+        eprint_text(&format!("Warning: {reason}\n"));
+    }
+}

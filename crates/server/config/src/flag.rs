@@ -4,6 +4,7 @@ use golang::{NumberError, duration, quote};
 use serde_json::Value as Json;
 
 use crate::{
+    effect::Effect,
     gates::Gates,
     url::{self, Url},
 };
@@ -56,15 +57,6 @@ pub enum Kind {
     Choices(&'static [&'static str]),
     /// Pairs of `Gate=bool` separated by commas. Repeated flags are combined.
     Gates,
-}
-
-/// Whether a flag has an effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// It works as documented.
-    Full,
-    /// No effect, for the given reason. Any value except the default causes a warning.
-    None(&'static str),
 }
 
 /// A value of a flag. Negative durations are kept, because some of them mean "disabled".

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use crate::flag::Effect;
+use crate::effect::Effect;
 
 /// The maturity of a feature. Shown in help texts and in the label `stage` of `etcd_server_feature_enabled`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use crate::{
-    flag::{Effect, Flag, Kind},
+    effect::Effect,
+    flag::{Flag, Kind},
     gates::{GATES, GateFacts},
     table::{FILE_ONLY, GONE, IGNORED, RENAMED, SECTIONS, flags},
 };

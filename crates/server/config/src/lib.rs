@@ -13,6 +13,7 @@
 mod addresses;
 mod argv;
 pub mod certs_dir;
+mod effect;
 mod env;
 mod file;
 mod flag;
@@ -27,8 +28,9 @@ mod values;
 
 pub use addresses::same_addresses;
 pub use argv::{command_line, without_passwords};
+pub use effect::Effect;
 pub use file::read_document;
-pub use flag::{Effect, Flag, Kind};
+pub use flag::{Flag, Kind};
 pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};
 pub use load::{Command, LoadError, Sources, default_host, load, source_address};

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use golang::duration;
 
 use crate::{
-    flag::{Effect, Flag, Kind, Value},
+    effect::Effect,
+    flag::{Flag, Kind, Value},
     gates::{GATES, Gates},
     notice::Notice,
     table::{self, Named, Now, Renamed},

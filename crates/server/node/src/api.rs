@@ -5,10 +5,13 @@
 mod abandoned;
 pub(crate) mod call;
 mod error;
+pub(crate) mod events;
 mod handle;
 pub(crate) mod holders;
+pub(crate) mod input;
 pub(crate) mod mailbox;
 mod outage;
+pub(crate) mod peers;
 pub(crate) mod port;
 pub(crate) mod range_reply;
 mod range_stream;

@@ -13,14 +13,15 @@ use state::State;
 use telemetry::metrics;
 use types::Write;
 
-pub(crate) use self::reencryptor::Reencryptor;
 use crate::{
+    api::input::{BackendDone, Deletes, Input},
     clock::Clock,
     file_size::FileSize,
     inbox::Inbox,
-    input::{BackendDone, Deletes, Input},
     worker::JobHandler,
 };
+
+pub(crate) use self::reencryptor::Reencryptor;
 
 /// Number of pages moved towards the beginning of the file with each commit, while at least half of a large
 /// file is free.

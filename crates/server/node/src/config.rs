@@ -8,7 +8,7 @@ use std::{
 
 use types::{ClusterId, MemberId, defaults};
 
-use crate::{donors::Donors, peers::PeerAddress, release::Release};
+use crate::{api::peers::PeerAddress, donors::Donors, release::Release};
 
 /// Settings of a member. [`Config::new`] has etcd's defaults (contract/flags.tsv).
 #[derive(Clone, Debug)]

@@ -23,7 +23,6 @@ mod change_queue;
 mod compaction;
 mod contact;
 mod defragment;
-mod events;
 mod figures;
 mod first_election;
 mod forwarded;
@@ -39,6 +38,7 @@ mod maintenance;
 mod member_changes;
 mod membership;
 mod meters;
+mod observations;
 mod outage;
 mod outbox;
 mod persist;
@@ -94,14 +94,11 @@ use self::{
     watches::Watches,
 };
 use crate::{
-    api::{Error, MaybeCaller, port::ReplyTo, write::Draft},
-    input::Input,
+    api::{Error, MaybeCaller, input::Input, peers::Peers, port::ReplyTo, write::Draft},
     log_thread::Journal,
-    peers::Peers,
 };
 
 pub(crate) use build::Parts;
-pub use events::{Cause, Event, EventKind, Events};
 pub use figures::RaftFigures;
 pub(crate) use persist::SnapshotBase;
 

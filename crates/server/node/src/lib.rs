@@ -69,16 +69,16 @@
 pub mod api;
 mod backend_thread;
 mod boot;
+mod boot_error;
 mod clock;
 mod config;
 mod core;
 mod database_facts;
+mod donation;
 mod donors;
 mod file_size;
 mod inbox;
-mod input;
 mod log_thread;
-mod peers;
 mod reader_thread;
 mod received;
 mod release;
@@ -87,24 +87,27 @@ mod space;
 pub mod stepping;
 mod worker;
 
+pub use api::SnapshotImage;
+pub use api::events::{Cause, Event, EventKind, Events};
+pub use api::peers::{Alone, BatchPermit, PeerAddress, PeerInput, Peers};
 pub use api::{
     Answered, AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle,
-    Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, SnapshotImage, StreamedReply,
-    Subject, Summary, WatchFrame, WatchInput, WatchOutput,
+    Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, StreamedReply, Subject, Summary,
+    WatchFrame, WatchInput, WatchOutput,
 };
 pub use auth::{ROOT, Rejection as AuthRejection};
 pub use boot::{
-    BootError, Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption,
-    is_new, open_disk, plaintext_files, start, start_among,
+    Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption, is_new,
+    open_disk, plaintext_files, start, start_among,
 };
+pub use boot_error::BootError;
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};
-pub use core::{Cause, Event, EventKind, Events};
 pub use database_facts::DbFacts;
-pub use donors::{Donors, EntryName, RepairRequest, find_entries};
+pub use donation::find_entries;
+pub use donors::{Donors, EntryName, RepairRequest};
 pub use lease::LeaseError;
 pub use mvcc::{KvHash, Totals};
-pub use peers::{Alone, BatchPermit, PeerAddress, PeerInput, Peers};
 pub use received::check_received;
 pub use release::Release;
 pub use state::{Limits as WorkLimits, Rejection, is_read_only};

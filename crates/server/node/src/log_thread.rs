@@ -25,16 +25,16 @@ use types::{
 use vfs::Disk;
 use wal::{SegmentPreparer, Wal};
 
+use crate::{
+    api::input::{Input, LogDone, LogTiming},
+    inbox::{FEW, IfAsleep, Inbox},
+    worker::{JobHandler, Worker},
+};
+
 pub(crate) use self::{
     journal::Journal,
     segments::{SegmentJob, SegmentKeeper},
     side::{SideJob, SideSyncer},
-};
-
-use crate::{
-    inbox::{FEW, IfAsleep, Inbox},
-    input::{Input, LogDone, LogTiming},
-    worker::{JobHandler, Worker},
 };
 
 /// A sync that takes longer is logged (upstream: server/storage/wal/wal.go, `warnSyncDuration`).

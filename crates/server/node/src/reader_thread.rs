@@ -14,9 +14,12 @@ use telemetry::metrics;
 use watch::{HistoryQuery, JobId};
 
 use crate::{
-    api::{call::Reply, port::ReplyTo},
+    api::{
+        call::Reply,
+        input::{BackendDone, Input, JobOwner, ReadDone},
+        port::ReplyTo,
+    },
     inbox::Inbox,
-    input::{BackendDone, Input, ReadDone},
     worker::JobHandler,
 };
 
@@ -54,15 +57,6 @@ pub(crate) enum ReadJob {
     Fill { reply_to: ReplyTo, reply: Box<Reply>, unread: Unread },
     /// Stop, and drop unfinished hashes.
     Stop,
-}
-
-/// The owner of a state machine job.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum JobOwner {
-    /// The entry with this index.
-    Entry(u64),
-    /// A large read. The core has given its job this number.
-    Read(u64),
 }
 
 /// Runs state machine jobs, and hashes, which read all rows. Both proceed in steps, as long as no watcher is waiting

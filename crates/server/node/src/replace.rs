@@ -16,7 +16,7 @@ use proto::etcdserverpb::Member;
 use types::MemberId;
 use vfs::{Disk, OpenMode};
 
-use crate::{boot::BootError, config::Config};
+use crate::{boot_error::BootError, config::Config};
 
 /// The next step of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -29,21 +29,21 @@ use std::{
 };
 
 use telemetry::log;
+use types::mutant::{self, Mutant};
 use vfs::{Disk, File, OpenMode};
 use wal::SegmentPreparer;
+
+use self::{gauge::WaitingWrite, marks::Marks};
+use crate::{
+    api::input::Input,
+    config::Config,
+    inbox::{IfAsleep, Inbox},
+};
 
 pub(crate) use self::{
     disk::RoomyDisk,
     gauge::{Gauge, Level},
     keeper::Keeper,
-};
-use self::{gauge::WaitingWrite, marks::Marks};
-use types::mutant::{self, Mutant};
-
-use crate::{
-    config::Config,
-    inbox::{IfAsleep, Inbox},
-    input::Input,
 };
 
 /// Pause between two attempts of a write that waits for space.

@@ -7,25 +7,30 @@
 
 mod manual_worker;
 
-use std::{collections::BTreeMap, io, sync::Arc, sync::mpsc::Receiver, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, mpsc::Receiver},
+    time::Duration,
+};
 
+use manual_worker::ManualWorker;
 use types::{Moment, Write, raft::Entry};
 use vfs::Disk;
 
-use manual_worker::ManualWorker;
-
 use crate::{
     BootError, Config, NodeHandle, Peers, Repairs,
+    api::input::Input,
     backend_thread::BackendThread,
     boot::{HasPeers, Ready, make_ready},
     clock::Clock,
     core::Core,
     inbox::Inbox,
-    input::Input,
     log_thread::{LogThread, SegmentKeeper, SideSyncer},
     reader_thread::Reader,
     space::Space,
 };
+
 pub use crate::{clock::ManualClock, core::RaftFigures};
 
 /// The workers other than the core.

@@ -13,7 +13,7 @@ use rustls::ClientConfig;
 use types::{ClusterId, MemberId, raft::Entry};
 use vfs::Disk;
 
-use crate::confirm::Secret;
+use crate::secret::Secret;
 
 /// Creates the settings for one TLS connection. It is called for each connection, so that changed
 /// certificates take effect.

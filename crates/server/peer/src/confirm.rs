@@ -5,139 +5,25 @@
 //! itself confirms it. No key is shared, and a receiver cannot use the proof at a third member. This does not protect
 //! against somebody who can read the connections between members, or answer at a member's address.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, sync::Arc};
 
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
-use ring::{digest, hmac, rand::SystemRandom};
 use routes::Route;
-use tokio::{
-    sync::Semaphore,
-    task::JoinSet,
-    time::{Instant, timeout},
-};
+use tokio::{task::JoinSet, time::timeout};
 use types::MemberId;
 
 use crate::{
     Body,
     compat::{self, CONFIRMED, PROOF, SERVER_FROM},
+    confirmations::Confirmation,
     join,
     peer::Peer,
     pipeline::body_of,
     refusal::{no_content, refuse},
+    secret::{Secret, fingerprint},
     shared::Shared,
     urls::Url,
 };
-
-/// How long a member that cannot confirm is not asked again. It may be replaced by one that can.
-const UNSUPPORTED_FOR: Duration = Duration::from_secs(5);
-
-/// The key from which a member derives its proofs.
-#[derive(Clone, Debug)]
-pub struct Secret(hmac::Key);
-
-impl Secret {
-    /// A new random key.
-    ///
-    /// # Errors
-    /// Fails if the system provides no randomness.
-    pub fn generate() -> io::Result<Secret> {
-        let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new());
-        key.map(Secret).map_err(|_| io::Error::other("cannot get random numbers"))
-    }
-
-    /// The proof for requests to `receiver`. It must only be sent to that member's URLs.
-    pub(crate) fn proof(&self, receiver: MemberId) -> HeaderValue {
-        let tag = hmac::sign(&self.0, &receiver.0.to_be_bytes());
-        let mut proof = HeaderValue::try_from(golang::hex(tag.as_ref())).expect("digits are printable ASCII");
-        proof.set_sensitive(true);
-        proof
-    }
-
-    /// Answers a member that asks whether a proof is this member's.
-    pub fn answer(&self, headers: &HeaderMap) -> Response<Body> {
-        let receiver = compat::parse_id(compat::text(headers, SERVER_FROM)).map(MemberId);
-        let is_own = receiver
-            .zip(headers.get(PROOF))
-            .is_some_and(|(receiver, proof)| fingerprint(&self.proof(receiver)) == fingerprint(proof));
-        if !is_own {
-            return refuse(StatusCode::FORBIDDEN, "this member has not sent that request").page();
-        }
-        let mut page = no_content();
-        page.headers_mut().insert(CONFIRMED, HeaderValue::from_static("true"));
-        page
-    }
-}
-
-/// Proofs are compared by their hashes, so that the time of a comparison reveals nothing.
-fn fingerprint(proof: &HeaderValue) -> Vec<u8> {
-    digest::digest(&digest::SHA256, proof.as_bytes()).as_ref().to_vec()
-}
-
-/// What a member says about a request in its name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Confirmation {
-    /// It has sent the request.
-    Confirmed,
-    /// It has not.
-    Denied,
-    /// It is etcd, or an earlier release.
-    Unsupported,
-    /// It does not answer in time. An earlier release does that while it repairs its files.
-    Silent,
-    /// It cannot be asked; holds the reason.
-    Failed(String),
-}
-
-/// The last answer of a member that is worth keeping.
-#[derive(Clone, Debug, Default)]
-enum Known {
-    #[default]
-    Nothing,
-    /// The fingerprint of the proof that it has confirmed.
-    Proof(Vec<u8>),
-    UnsupportedAt(Instant),
-}
-
-/// The confirmations of one other member.
-#[derive(Debug)]
-pub(crate) struct Confirmations {
-    known: std::sync::Mutex<Known>,
-    /// One question at a time, so that false requests cannot flood the member with connections.
-    asking: Semaphore,
-}
-
-impl Confirmations {
-    pub(crate) fn new() -> Confirmations {
-        Confirmations { known: std::sync::Mutex::default(), asking: Semaphore::new(1) }
-    }
-
-    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
-    /// The answer, if the member need not be asked.
-    fn cached(&self, proof: Option<&HeaderValue>) -> Option<Confirmation> {
-        match (&*self.known(), proof) {
-            (Known::Proof(known), Some(proof)) if *known == fingerprint(proof) => {
-                Some(Confirmation::Confirmed)
-            }
-            (Known::UnsupportedAt(at), None) if at.elapsed() < UNSUPPORTED_FOR => {
-                Some(Confirmation::Unsupported)
-            }
-            _ => None,
-        }
-    }
-
-    fn record(&self, answer: &Confirmation, proof: Option<&HeaderValue>) {
-        let mut known = self.known();
-        match (answer, proof) {
-            (Confirmation::Confirmed, Some(proof)) => *known = Known::Proof(fingerprint(proof)),
-            (Confirmation::Unsupported, _) => *known = Known::UnsupportedAt(Instant::now()),
-            (Confirmation::Denied, _) if matches!(*known, Known::UnsupportedAt(_)) => *known = Known::Nothing,
-            _ => {}
-        }
-    }
-}
 
 /// Asks a member whether it has sent a request with this proof, or without one.
 pub(crate) async fn by_member(shared: &Shared, peer: &Peer, proof: Option<&HeaderValue>) -> Confirmation {
@@ -245,9 +131,26 @@ async fn ask(shared: &Shared, url: &Url, proof: Option<&HeaderValue>) -> Confirm
     }
 }
 
+impl Secret {
+    /// Answers a member that asks whether a proof is this member's.
+    pub fn answer(&self, headers: &HeaderMap) -> Response<Body> {
+        let receiver = compat::parse_id(compat::text(headers, SERVER_FROM)).map(MemberId);
+        let is_own = receiver
+            .zip(headers.get(PROOF))
+            .is_some_and(|(receiver, proof)| fingerprint(&self.proof(receiver)) == fingerprint(proof));
+        if !is_own {
+            return refuse(StatusCode::FORBIDDEN, "this member has not sent that request").page();
+        }
+        let mut page = no_content();
+        page.headers_mut().insert(CONFIRMED, HeaderValue::from_static("true"));
+        page
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::confirmations::Confirmations;
 
     #[test]
     fn a_proof_is_only_confirmed_by_its_maker_and_for_its_receiver() {

@@ -14,7 +14,7 @@ use telemetry::metrics;
 use tokio::{sync::mpsc, time::timeout};
 use vfs::{Disk, OpenMode};
 
-use crate::{compat::FILE_SUM, config::SnapshotCheck, server::Posted, shared::Shared};
+use crate::{compat::FILE_SUM, config::SnapshotCheck, posted::Posted, shared::Shared};
 
 /// Maximum number of pieces that wait to be written.
 const PIECES_AHEAD: usize = 4;

@@ -9,7 +9,7 @@ use types::MemberId;
 
 use crate::{
     Stream,
-    confirm::Confirmations,
+    confirmations::Confirmations,
     queue::{Pushed, Queue},
     status::Status,
     stranger::Stranger,

@@ -3,7 +3,7 @@
 
 mod snapshot;
 
-use std::{io, pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use consensus::Message;
@@ -17,18 +17,17 @@ use types::MemberId;
 use crate::{
     Body, Stream,
     compat::{self, CLUSTER_ID, RAFT_TO, SERVER_VERSION},
-    confirm::{self, Confirmation},
+    confirm,
+    confirmations::Confirmation,
     peer::Peer,
     permits::BatchPermits,
+    posted::{Posted, allow_only},
     refusal::{self, Refusal, refuse},
     repair,
     shared::Shared,
     wire::{Decoded, MESSAGE_BYTES_MAX, decode_message},
     writer::Writing,
 };
-
-/// The body of a request, as the listener provides it.
-pub type Posted = Pin<Box<dyn hyper::body::Body<Data = Bytes, Error = io::Error>>>;
 
 /// Answers requests of other members. Clones share their state.
 #[derive(Clone)]
@@ -52,10 +51,6 @@ impl Unread {
             Unread::TooMuch => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
-}
-
-pub(crate) fn allow_only(request: &Parts, method: Method, name: &'static str) -> Result<(), Refusal> {
-    if request.method == method { Ok(()) } else { Err(Refusal::Method(name)) }
 }
 
 impl Server {

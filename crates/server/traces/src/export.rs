@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 
 use crate::{
     collector::Collector,
-    otlp::{self, ExportTraceServiceRequest},
+    otlp::{self, ExportTraceServiceRequest, Identity},
 };
 
 // These limits are the same as in OpenTelemetry's library for Go, which etcd uses.
@@ -40,15 +40,6 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 const FAREWELL: Duration = Duration::from_secs(2);
 /// Interval at which the thread checks whether it must exit.
 const TICK: Duration = Duration::from_millis(200);
-
-/// The identity of the sender.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
-    /// The same on all members.
-    pub service_name: String,
-    /// Unique to each member.
-    pub instance_id: Option<String>,
-}
 
 /// The address of the collector is invalid.
 #[derive(Debug, thiserror::Error)]

@@ -11,4 +11,5 @@ mod collector;
 mod export;
 mod otlp;
 
-pub use export::{AddressError, Exporter, Identity};
+pub use export::{AddressError, Exporter};
+pub use otlp::Identity;

@@ -6,8 +6,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use prost::{Message, Oneof};
 use telemetry::span::{Attribute, Parent, Scope as From, Span as Finished};
 
-use crate::Identity;
-
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ExportTraceServiceRequest {
     #[prost(message, repeated, tag = "1")]
@@ -195,4 +193,13 @@ fn pair(key: &str, value: &Attribute) -> KeyValue {
 fn nanos(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
+}
+
+/// The identity of the sender.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// The same on all members.
+    pub service_name: String,
+    /// Unique to each member.
+    pub instance_id: Option<String>,
 }

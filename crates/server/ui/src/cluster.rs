@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::{sync::Mutex, task::JoinSet, time::Instant};
 use types::MemberId;
 
-use crate::facts::Facts;
+use crate::{events::Event, facts::Facts};
 
 /// How long answers are reused, so that many open pages cost no more than one.
 const FRESH: Duration = Duration::from_millis(400);
@@ -39,6 +39,13 @@ pub struct Seen {
     pub facts: Option<Facts>,
     /// The reason why it did not answer.
     pub error: Option<String>,
+}
+
+impl Seen {
+    /// The events that this member reports.
+    pub(crate) fn events(&self) -> impl Iterator<Item = &Event> {
+        self.facts.iter().flat_map(|facts| &facts.events)
+    }
 }
 
 /// Asks all other members concurrently, and caches their answers for [`FRESH`].

@@ -4,8 +4,6 @@ use node::{Cause, EventKind, Outage};
 use serde::{Deserialize, Serialize};
 use types::MemberId;
 
-use crate::cluster::Seen;
-
 /// Maximum number of events in the merged list.
 const EVENTS_MAX: usize = 50;
 /// Reports of the same event by different members are at most this many milliseconds apart.
@@ -137,9 +135,8 @@ fn succession(cause: Cause) -> &'static str {
 }
 
 /// The newest events of all members, the oldest first. Reports of the same event are merged.
-pub(crate) fn merge(seen: &[Seen]) -> Vec<Event> {
-    let mut reports: Vec<&Event> =
-        seen.iter().flat_map(|one| &one.facts).flat_map(|facts| &facts.events).collect();
+pub(crate) fn merge<'a>(reports: impl IntoIterator<Item = &'a Event>) -> Vec<Event> {
+    let mut reports: Vec<&Event> = reports.into_iter().collect();
     reports.sort_by_key(|report| report.unix_ms);
     let mut merged: Vec<Event> = Vec::new();
     for report in reports {
@@ -162,14 +159,12 @@ pub(crate) fn merge(seen: &[Seen]) -> Vec<Event> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Facts;
 
     /// The texts of the merged reports. A report is (observer, second, member, event kind).
     fn merged(reports: &[(u64, u64, u64, EventKind)]) -> Vec<String> {
         let seen = reports.iter().map(|&(witness, second, member, kind)| {
             let event = node::Event { unix_ms: second * 1000, member: MemberId(member), kind };
-            let facts = Facts { events: vec![Event::of(&event, MemberId(witness))], ..Facts::default() };
-            Seen { id: String::new(), facts: Some(facts), error: None }
+            Event::of(&event, MemberId(witness))
         });
         merge(&seen.collect::<Vec<_>>()).into_iter().map(|event| event.text).collect()
     }

@@ -157,7 +157,8 @@ impl Site {
                 }
                 let seen = site.seen().await;
                 let members = seen.iter().filter(|one| one.facts.is_some()).count();
-                data(&json!({ "members": members, "events": merge(&seen) })).into()
+                data(&json!({ "members": members, "events": merge(seen.iter().flat_map(Seen::events)) }))
+                    .into()
             }
         })
     }
@@ -245,7 +246,7 @@ impl Inner {
                     "auth_enabled": self.summary.auth_enabled(),
                     "unix_ms": now.as_millis() as u64,
                     "members": members,
-                    "events": merge(&seen),
+                    "events": merge(seen.iter().flat_map(Seen::events)),
                     "backups": self.backups.page.is_some(),
                     "backup": (self.backups.answer)(&seen),
                 }))

@@ -307,3 +307,29 @@ fn check_depth(depth: usize, page: &Page) -> Result<(), BoltError> {
     }
     Ok(())
 }
+
+impl Snapshot {
+    /// A cursor before the first key of `bucket`. A missing bucket is treated as an empty one.
+    ///
+    /// # Errors
+    /// Like [`Snapshot::get`].
+    pub fn cursor(&self, bucket: &str) -> Result<Cursor, BoltError> {
+        let root = self.bucket(bucket.as_bytes())?;
+        Ok(Cursor::new(self.clone(), root))
+    }
+
+    /// The names of all top-level buckets, in order. Invalid UTF-8 is shown as replacement characters.
+    ///
+    /// # Errors
+    /// Like [`Snapshot::get`].
+    pub fn buckets(&self) -> Result<Vec<String>, BoltError> {
+        let mut names = Vec::new();
+        let mut cursor = Cursor::new(self.clone(), Some(BucketRoot::Page(self.meta().root)));
+        while let Some((page, index)) = cursor.next_element()? {
+            if page.is_bucket(index) {
+                names.push(String::from_utf8_lossy(page.key(index)).into_owned());
+            }
+        }
+        Ok(names)
+    }
+}

@@ -1,5 +1,9 @@
 //! The writer: applies changes, commits them, and creates snapshots.
 
+pub(crate) mod reencrypt;
+
+pub(crate) mod shrink;
+
 use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
@@ -102,8 +106,8 @@ pub struct Db {
     pub(crate) changed: bool,
     /// Whether the next commit should fill the lowest gaps, see [`Db::shrink_step`].
     pub(crate) packing: bool,
-    pub(crate) shrink: crate::shrink::Progress,
-    pub(crate) sweep: crate::reencrypt::Sweep,
+    pub(crate) shrink: crate::db::shrink::Progress,
+    pub(crate) sweep: crate::db::reencrypt::Sweep,
     pub(crate) poisoned: bool,
     pub(crate) read_only: bool,
 }

@@ -1,12 +1,9 @@
 //! Loads the leaves of a bucket on another thread, for a cursor that reads all of them. Startup with an
 //! encrypted file would otherwise spend a third of its time on decryption.
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        mpsc::{Receiver, SyncSender, sync_channel},
-    },
+use std::sync::{
+    Arc,
+    mpsc::{SyncSender, sync_channel},
 };
 
 use crate::{
@@ -14,14 +11,13 @@ use crate::{
     format::{PageId, TREE_DEPTH_MAX},
     page::Page,
     snapshot::{BucketRoot, Snapshot},
+    store::Batch,
 };
 
 /// Leaves are passed on in batches of about this size.
 const BATCH_BYTES: usize = 128 << 10;
 /// Maximum number of batches that wait for the cursor.
 const BATCHES_MAX: usize = 4;
-
-type Batch = VecDeque<Arc<Page>>;
 
 /// While this exists, cursors on its bucket take leaves from its [`Feeder`], and wait for them.
 #[derive(Debug)]
@@ -36,10 +32,6 @@ pub struct Feeder {
     batch: Batch,
     batch_bytes: usize,
 }
-
-/// The receiving half, with the root page of its bucket.
-#[derive(Debug, Default)]
-pub(crate) struct FeedSlot(Mutex<Option<(PageId, Receiver<Batch>)>>);
 
 impl Snapshot {
     /// Prepares one pass over `bucket` in ascending order. The feeder must be run on another thread, or
@@ -91,21 +83,5 @@ impl Feeder {
     fn pass_on(&mut self) -> Option<()> {
         self.batch_bytes = 0;
         self.batches.send(std::mem::take(&mut self.batch)).ok()
-    }
-}
-
-impl FeedSlot {
-    /// The leaf `id` of the tree with this `root`, and some of the next ones; `None` if no feeder has it.
-    pub(crate) fn leaves_from(&self, root: PageId, id: PageId) -> Option<Batch> {
-        let slot = self.lock();
-        let (_, batches) = slot.as_ref().filter(|(fed, _)| *fed == root)?;
-        batches.iter().find_map(|mut batch| {
-            batch.drain(..batch.iter().position(|leaf| leaf.id() == id)?);
-            Some(batch)
-        })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(PageId, Receiver<Batch>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

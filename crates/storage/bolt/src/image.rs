@@ -99,3 +99,10 @@ impl Image {
         Ok((used, len))
     }
 }
+
+impl Snapshot {
+    /// This state as a separate file, for backups; see [`Image`]. Nothing is read yet.
+    pub fn image(&self) -> Image {
+        Image::new(self.clone())
+    }
+}

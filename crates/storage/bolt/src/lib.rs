@@ -46,9 +46,7 @@ mod node;
 mod open;
 mod page;
 mod page_file;
-mod reencrypt;
 mod settle;
-mod shrink;
 mod side;
 mod snapshot;
 mod space;
@@ -60,6 +58,8 @@ mod walk;
 
 pub use check::{Problem, check, check_file, check_from, check_metas};
 pub use cursor::{Cursor, EntryRef};
+pub use db::reencrypt::Reencryption;
+pub use db::shrink::Shrink;
 pub use db::{CommitStats, Db, Lock, Options};
 pub use error::BoltError;
 pub use feed::{Feed, Feeder};
@@ -68,8 +68,6 @@ pub use group::{GROUP_KEYS_MAX, Group};
 pub use image::Image;
 pub use inspect::{Bucket, BucketStats, Element, Elements, UnusedPages};
 pub use inspect_pages::{BranchItem, LeafItem, MetaFields, PageKind, Pages, RawPage};
-pub use reencrypt::Reencryption;
-pub use shrink::Shrink;
 pub use side::FILE_NAME as SUMS_FILE_NAME;
 pub use snapshot::Snapshot;
 /// A change of one key, for [`Db::apply`].

@@ -7,17 +7,14 @@ use vfs::{Disk, File, LockKind, OpenMode};
 
 use crate::{
     check::check_state,
-    db::{Db, Lock, Options},
+    db::{Db, Lock, Options, reencrypt::Sweep, shrink::Progress},
     error::BoltError,
     format::{
         FIRST_DATA_PAGE, FREELIST_FLAG, LEAF_FLAG, PAGE_HEADER_LEN, PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageHeader,
-        PageId,
     },
-    meta::{META_LEN, Meta, Stamp, stamp_of},
+    meta::{Meta, stamp_of},
     node::Child,
-    page_file::PageFile,
-    reencrypt::Sweep,
-    shrink::Progress,
+    page_file::{Newest, PageFile, newest_meta},
     side::{Found, SideFile, nonce_after},
     snapshot::{BucketRoot, Snapshot},
     space::Space,
@@ -169,39 +166,6 @@ fn initial_image(page_size: usize) -> Vec<u8> {
     image
 }
 
-struct Newest {
-    meta: Meta,
-    slot: PageId,
-    stamp: Option<Stamp>,
-}
-
-/// The valid meta page with the higher txid. The page size is taken from page 0. If page 0 is invalid, page 1
-/// is looked for at every possible position, as in bbolt.
-fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
-    let head = read_head(file)?;
-    let at = |offset: usize| {
-        let page = head.get(offset..).filter(|page| page.len() >= META_LEN)?;
-        Some((Meta::decode(page), stamp_of(page)))
-    };
-    let Some((first, first_stamp)) = at(0) else {
-        return Err(BoltError::Invalid { what: "the file is too short for a meta page" });
-    };
-    let sizes = (PAGE_SIZE_MIN.ilog2()..=PAGE_SIZE_MAX.ilog2()).map(|bits| 1_usize << bits);
-    let second = sizes.filter_map(|size| {
-        let (meta, stamp) = at(size)?;
-        Some((meta.ok().filter(|meta| meta.page_size as usize == size)?, stamp))
-    });
-    let why = first.as_ref().err().copied();
-    let first = first.ok().map(|meta| Newest { meta, slot: 0, stamp: first_stamp });
-    let wanted_size = first.as_ref().map(|newest| newest.meta.page_size);
-    let second = second
-        .filter(|(meta, _)| wanted_size.is_none_or(|size| size == meta.page_size))
-        .map(|(meta, stamp)| Newest { meta, slot: 1, stamp })
-        .next();
-    let newest = [first, second].into_iter().flatten().max_by_key(|newest| newest.meta.txid);
-    newest.ok_or(BoltError::Invalid { what: why.unwrap_or("no valid meta page") })
-}
-
 /// Rewrites the newest meta page to make it durable. After a failed sync, the OS marks the page clean: it is readable
 /// but may not be on disk. If it were lost later, the file would fall back to the previous state, whose pages
 /// would have been overwritten by then.
@@ -218,22 +182,6 @@ fn write_again(file: &PageFile, newest: &Newest) -> Result<(), BoltError> {
     };
     written.map_err(BoltError::io("writing the newest meta page again"))?;
     file.sync_data().map_err(BoltError::io("syncing the database after opening"))
-}
-
-/// The part of the file in which the meta pages can begin.
-fn read_head(file: &PageFile) -> Result<Vec<u8>, BoltError> {
-    match file.read_start(PAGE_SIZE_MAX + PAGE_SIZE_MIN) {
-        Ok((head, _)) => Ok(head),
-        Err(e) if vfs::is_unreadable(&e) => {
-            Err(BoltError::Damaged { page: 0, what: "the disk cannot read the first pages" })
-        }
-        Err(e) => Err(BoltError::io("reading the meta pages")(e)),
-    }
-}
-
-/// Whether `file` is a database that is not encrypted.
-pub(crate) fn has_meta(file: &PageFile) -> bool {
-    newest_meta(file).is_ok()
 }
 
 /// Checks that an older file is a complete copy, for example one that an operator has restored. It could instead be a

@@ -11,8 +11,8 @@ use vfs::{Disk, File};
 
 use crate::{
     error::BoltError,
-    format::{PageId, Run},
-    open::has_meta,
+    format::{PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageId, Run},
+    meta::{META_LEN, Meta, Stamp, stamp_of},
     sums::sum_of,
 };
 
@@ -173,4 +173,53 @@ pub(crate) fn page_versions(
         let of_page = blocks.by_ref().take(page_size / BLOCK_BYTES);
         of_page.reduce(|sum, next| sum.wrapping_mul(31).wrapping_add(next)).map(|version| version.max(1))
     })
+}
+
+pub(crate) struct Newest {
+    pub(crate) meta: Meta,
+    pub(crate) slot: PageId,
+    pub(crate) stamp: Option<Stamp>,
+}
+
+/// The valid meta page with the higher txid. The page size is taken from page 0. If page 0 is invalid, page 1
+/// is looked for at every possible position, as in bbolt.
+pub(crate) fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
+    let head = read_head(file)?;
+    let at = |offset: usize| {
+        let page = head.get(offset..).filter(|page| page.len() >= META_LEN)?;
+        Some((Meta::decode(page), stamp_of(page)))
+    };
+    let Some((first, first_stamp)) = at(0) else {
+        return Err(BoltError::Invalid { what: "the file is too short for a meta page" });
+    };
+    let sizes = (PAGE_SIZE_MIN.ilog2()..=PAGE_SIZE_MAX.ilog2()).map(|bits| 1_usize << bits);
+    let second = sizes.filter_map(|size| {
+        let (meta, stamp) = at(size)?;
+        Some((meta.ok().filter(|meta| meta.page_size as usize == size)?, stamp))
+    });
+    let why = first.as_ref().err().copied();
+    let first = first.ok().map(|meta| Newest { meta, slot: 0, stamp: first_stamp });
+    let wanted_size = first.as_ref().map(|newest| newest.meta.page_size);
+    let second = second
+        .filter(|(meta, _)| wanted_size.is_none_or(|size| size == meta.page_size))
+        .map(|(meta, stamp)| Newest { meta, slot: 1, stamp })
+        .next();
+    let newest = [first, second].into_iter().flatten().max_by_key(|newest| newest.meta.txid);
+    newest.ok_or(BoltError::Invalid { what: why.unwrap_or("no valid meta page") })
+}
+
+/// The part of the file in which the meta pages can begin.
+fn read_head(file: &PageFile) -> Result<Vec<u8>, BoltError> {
+    match file.read_start(PAGE_SIZE_MAX + PAGE_SIZE_MIN) {
+        Ok((head, _)) => Ok(head),
+        Err(e) if vfs::is_unreadable(&e) => {
+            Err(BoltError::Damaged { page: 0, what: "the disk cannot read the first pages" })
+        }
+        Err(e) => Err(BoltError::io("reading the meta pages")(e)),
+    }
+}
+
+/// Whether `file` is a database that is not encrypted.
+pub(crate) fn has_meta(file: &PageFile) -> bool {
+    newest_meta(file).is_ok()
 }

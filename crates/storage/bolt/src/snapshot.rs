@@ -10,10 +10,8 @@ use bytes::Bytes;
 
 use crate::{
     branches::Branches,
-    cursor::Cursor,
     error::BoltError,
     format::{BUCKET_HEADER_LEN, PageId, Run, TREE_DEPTH_MAX, Txid, u64_at},
-    image::Image,
     meta::Meta,
     page::{Page, Span, part_below},
     store::Store,
@@ -171,35 +169,6 @@ impl Snapshot {
             self.pinned.branches.keep(page);
         }
         Err(BoltError::corrupt(id, "tree is too deep"))
-    }
-
-    /// A cursor before the first key of `bucket`. A missing bucket is treated as an empty one.
-    ///
-    /// # Errors
-    /// Like [`Snapshot::get`].
-    pub fn cursor(&self, bucket: &str) -> Result<Cursor, BoltError> {
-        let root = self.bucket(bucket.as_bytes())?;
-        Ok(Cursor::new(self.clone(), root))
-    }
-
-    /// The names of all top-level buckets, in order. Invalid UTF-8 is shown as replacement characters.
-    ///
-    /// # Errors
-    /// Like [`Snapshot::get`].
-    pub fn buckets(&self) -> Result<Vec<String>, BoltError> {
-        let mut names = Vec::new();
-        let mut cursor = Cursor::new(self.clone(), Some(BucketRoot::Page(self.meta().root)));
-        while let Some((page, index)) = cursor.next_element()? {
-            if page.is_bucket(index) {
-                names.push(String::from_utf8_lossy(page.key(index)).into_owned());
-            }
-        }
-        Ok(names)
-    }
-
-    /// This state as a separate file, for backups; see [`Image`]. Nothing is read yet.
-    pub fn image(&self) -> Image {
-        Image::new(self.clone())
     }
 
     pub(crate) fn page(&self, id: PageId) -> Result<Arc<Page>, BoltError> {

@@ -3,18 +3,16 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc::Receiver},
 };
 
 use bytes::Bytes;
 use cipher::Unauthentic;
-
 use types::mutant::{self, Mutant};
 
 use crate::{
     cache::Cache,
     error::{BoltError, UNAUTHENTIC},
-    feed::FeedSlot,
     format::{FIRST_DATA_PAGE, PAGE_HEADER_LEN, PageHeader, PageId, Run, Txid},
     page::{Page, plausible_pages},
     page_file::PageFile,
@@ -242,5 +240,27 @@ impl Store {
     /// The highest high-water mark of all snapshots.
     pub(crate) fn readers_high_water(&self) -> PageId {
         self.readers().values().map(|r| r.high_water).max().unwrap_or(0)
+    }
+}
+
+pub(crate) type Batch = VecDeque<Arc<Page>>;
+
+/// The receiving half, with the root page of its bucket.
+#[derive(Debug, Default)]
+pub(crate) struct FeedSlot(Mutex<Option<(PageId, Receiver<Batch>)>>);
+
+impl FeedSlot {
+    /// The leaf `id` of the tree with this `root`, and some of the next ones; `None` if no feeder has it.
+    pub(crate) fn leaves_from(&self, root: PageId, id: PageId) -> Option<Batch> {
+        let slot = self.lock();
+        let (_, batches) = slot.as_ref().filter(|(fed, _)| *fed == root)?;
+        batches.iter().find_map(|mut batch| {
+            batch.drain(..batch.iter().position(|leaf| leaf.id() == id)?);
+            Some(batch)
+        })
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<(PageId, Receiver<Batch>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -7,10 +7,7 @@ use ring::{
     hkdf::{HKDF_SHA256, Salt},
 };
 
-use crate::{
-    random::{NonceUse, Randomness},
-    wrapper::KeyBytes,
-};
+use crate::random::{NonceUse, Randomness};
 
 /// Length of an authentication tag.
 pub const TAG_BYTES: usize = 16;
@@ -76,3 +73,6 @@ impl Cipher {
         self.key.open_in_place_separate_tag(nonce, Aad::from(aad), Tag::from(tag), data, from).is_ok()
     }
 }
+
+/// A key of 256 bits.
+pub type KeyBytes = [u8; 32];

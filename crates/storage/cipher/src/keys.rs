@@ -14,11 +14,11 @@ use std::{
 use vfs::Disk;
 
 use crate::{
-    aead::{Cipher, derive},
+    aead::{Cipher, KeyBytes, derive},
     error::KeyError,
     key_ring::{KeyRing, StoredKey},
     random::{Randomness, draw, system_randomness},
-    wrapper::{KeyBytes, KeyWrapper, WrapError, WrappedKey},
+    wrapper::{KeyWrapper, WrapError, WrappedKey},
 };
 
 /// The share of a rotation that rewriting the database accounts for, in percent.

@@ -26,6 +26,7 @@ mod records;
 mod tests;
 mod wrapper;
 
+pub use aead::KeyBytes;
 pub use aead::TAG_BYTES;
 pub use disk::{keys_of, open, scratch, with_keys};
 pub use error::{KeyError, Unauthentic};
@@ -34,4 +35,4 @@ pub use key_ring::{copy_ring, has_ring, remove_ring};
 pub use keys::{KeySource, Keys, Rotation, Status, stored_status};
 pub use random::{NonceUse, Randomness, system_randomness};
 pub use records::{RecordKey, RecordKeyName};
-pub use wrapper::{KeyBytes, KeyWrapper, LocalKeys, WrapError, WrappedKey};
+pub use wrapper::{KeyWrapper, LocalKeys, WrapError, WrappedKey};

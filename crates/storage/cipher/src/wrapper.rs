@@ -3,12 +3,9 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use crate::{
-    aead::{Cipher, NONCE_BYTES, TAG_BYTES, derive, fingerprint},
+    aead::{Cipher, KeyBytes, NONCE_BYTES, TAG_BYTES, derive, fingerprint},
     random::{Randomness, draw},
 };
-
-/// A key of 256 bits.
-pub type KeyBytes = [u8; 32];
 
 /// An encrypted data key, with the fields of Kubernetes' KMS v2.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -35,7 +35,6 @@
 
 mod ahead;
 mod collect;
-mod cut;
 mod encryption;
 mod error;
 mod frame;
@@ -51,7 +50,6 @@ mod purge;
 mod record;
 mod rotate;
 mod side;
-mod side_sync;
 pub mod snap;
 mod tail;
 mod wal;
@@ -59,7 +57,6 @@ mod walk;
 mod window;
 
 pub use collect::{Recovered, Report, TornTail};
-pub use cut::exists;
 pub use error::{DamageCause, LostRecord, WalError};
 pub use frame::RecordKind;
 pub use guard::set_guard;
@@ -71,8 +68,9 @@ pub use prepare::SegmentPreparer;
 pub use purge::Retired;
 pub use record::{Metadata, Record, SnapshotRecord};
 pub use rotate::OldSegments;
-pub use side_sync::SideSync;
 pub use wal::Wal;
+pub use wal::cut::exists;
+pub use wal::side_sync::SideSync;
 pub use walk::Located;
 
 /// The log runs on its own thread, and its segments are created and removed on a different thread.

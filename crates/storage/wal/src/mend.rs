@@ -15,16 +15,14 @@ use types::raft::{Entry, HardState};
 use vfs::{Disk, OpenMode};
 
 use crate::{
-    encryption::{SegmentKeys, decode_unverified},
     error::{Context, DamageCause, LostRecord, WalError},
     frame::{Encoder, RecordKind, frame_parts},
-    limits::LOST_RECORDS_MAX,
     next::{Frame, Next, next},
     open::open_segments,
     prepare::lock,
-    record::{Metadata, Record, SnapshotRecord, encode_hard_state},
+    record::{Metadata, Record, SnapshotRecord, decode_unverified, encode_hard_state},
     side::{self, Row},
-    walk::Segment,
+    walk::{Segment, SegmentKeys, lost},
     window::{Window, write_over},
 };
 
@@ -266,24 +264,6 @@ impl<'a> Mending<'a> {
             RecordKind::Metadata | RecordKind::Crc => None,
         }
     }
-}
-
-/// The rows whose frames are missing or different on disk.
-pub(crate) fn lost<'a>(
-    segment: &Segment,
-    window: &mut Window,
-    rows: impl IntoIterator<Item = &'a Row>,
-) -> Result<Vec<LostRecord>, WalError> {
-    let mut lost = Vec::new();
-    for row in rows {
-        let length = u64::from(row.length);
-        let frame = window.bytes(row.offset, length).doing("read", &segment.path)?;
-        if frame.len() as u64 != length || crc32c::crc32c(frame) != row.crc {
-            lost.push(row.lost(segment.name.sequence));
-        }
-    }
-    lost.truncate(LOST_RECORDS_MAX);
-    Ok(lost)
 }
 
 fn damaged(segment: &Segment, offset: u64, cause: DamageCause, lost: Vec<LostRecord>) -> WalError {

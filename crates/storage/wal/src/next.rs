@@ -2,10 +2,11 @@
 
 use std::io;
 
-use cipher::RecordKey;
+use bytes::Bytes;
+use cipher::{RecordKey, TAG_BYTES};
+use types::raft::EntryKind;
 
 use crate::{
-    encryption::decrypt,
     frame::{Head, RecordKind, Word, frame_parts},
     record::{Record, decode_entry},
     side::Row,
@@ -114,4 +115,27 @@ pub(crate) fn row_of(frame: &Frame, offset: u64) -> Row {
     let (index, term) = frame.record.place();
     let length = (frame.end - offset) as u32;
     Row { offset, kind: frame.record.kind(), length, crc: frame.frame_crc, index, term }
+}
+
+/// Verifies and decodes the record with `data` at `offset`; `None` when it is not authentic. Normal entries up
+/// to index `known` are returned without their payload, which is never used and therefore not verified.
+pub(crate) fn decrypt(
+    key: &RecordKey,
+    offset: u64,
+    kind: RecordKind,
+    data: &[u8],
+    known: u64,
+) -> Option<Record> {
+    let (body, tag) = data.split_last_chunk::<TAG_BYTES>()?;
+    if kind != RecordKind::Entry {
+        return key.open(offset, kind as u8, body, &mut [], *tag).then(|| Record::decode(kind, 0, body))?;
+    }
+    let mut entry = decode_entry(body, known)?;
+    let payload = std::mem::take(&mut entry.data);
+    if entry.index > known || entry.kind != EntryKind::Normal {
+        let mut payload = Vec::from(payload);
+        let clear = &body[..body.len() - payload.len()];
+        entry.data = key.open(offset, kind as u8, clear, &mut payload, *tag).then(|| Bytes::from(payload))?;
+    }
+    Some(Record::Entry(entry))
 }

@@ -7,8 +7,6 @@ use vfs::{Disk, File, OpenMode, ZEROS, sync_dir_above};
 use crate::{
     ahead::Ahead,
     collect::{Collector, Recovered, Report, TornTail},
-    cut::make_side_dir,
-    encryption::has_retired_key,
     error::{Context, WalError},
     frame::Encoder,
     guard::set_guard,
@@ -18,9 +16,8 @@ use crate::{
     prepare::{SegmentPreparer, lock},
     record::Record,
     side::{self, Row, SideWriter},
-    side_sync::SideSync,
-    wal::{LiveSegment, Wal, parent},
-    walk::{Located, Segment, Walked, walk},
+    wal::{LiveSegment, Wal, cut::make_side_dir, parent, side_sync::SideSync},
+    walk::{Located, Segment, Walked, has_retired_key, walk},
 };
 
 /// Suffix for the copy of a segment that ended with an incomplete write.

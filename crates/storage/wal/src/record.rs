@@ -1,7 +1,7 @@
 //! The contents of records.
 
 use bytes::Bytes;
-use cipher::RecordKeyName;
+use cipher::{RecordKeyName, TAG_BYTES};
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use types::{
@@ -9,10 +9,7 @@ use types::{
     raft::{ConfState, Entry, EntryKind, HardState},
 };
 
-use crate::{
-    encryption::{decode_key, key_place},
-    frame::{RecordKind, varint},
-};
+use crate::frame::{Head, RecordKind, varint};
 
 /// The member that the log belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,6 +172,31 @@ fn decode_hard_state(data: &[u8]) -> Option<HardState> {
 
 pub(crate) fn encode_hard_state(state: HardState) -> Vec<u8> {
     raftpb::HardState::from(state).encode_to_vec()
+}
+
+/// No protobuf message begins like this, so a corrupted type cannot turn another record into a key record, or the
+/// reverse.
+pub(crate) const KEY_MAGIC: &[u8; 8] = b"\0mstkey2";
+
+pub(crate) fn decode_key(data: &[u8]) -> Option<RecordKeyName> {
+    let (ring, rest) = data.strip_prefix(KEY_MAGIC)?.split_first_chunk()?;
+    let (data_key, salt) = rest.split_first_chunk()?;
+    Some(RecordKeyName { ring: *ring, data_key: u32::from_le_bytes(*data_key), salt: salt.try_into().ok()? })
+}
+
+/// Packs `name` into the index and term fields of a side file row, so that the key record can be restored.
+pub(crate) fn key_place(name: RecordKeyName) -> (u64, u64) {
+    let mut bytes = [0; 16];
+    bytes[..4].copy_from_slice(&name.data_key.to_le_bytes());
+    bytes[4..].copy_from_slice(&name.salt);
+    let number = u128::from_le_bytes(bytes);
+    (number as u64, (number >> 64) as u64)
+}
+
+/// Decodes a record without its key, for its index, term and vote. The payload of an entry stays encrypted.
+pub(crate) fn decode_unverified(head: &Head, data: &[u8], is_encrypted: bool) -> Option<Record> {
+    let tag = if is_encrypted && head.kind.is_content() { TAG_BYTES } else { 0 };
+    Record::decode(head.kind, head.crc, &data[..data.len().checked_sub(tag)?])
 }
 
 #[cfg(test)]

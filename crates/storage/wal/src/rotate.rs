@@ -1,7 +1,11 @@
 //! Removes old data keys from a log. Records are not re-encrypted: their segments are closed, and removed as soon
 //! as a snapshot allows it.
 
-use crate::{cut::cut, error::WalError, purge::Retired, wal::Wal};
+use crate::{
+    error::WalError,
+    purge::Retired,
+    wal::{Wal, cut::cut},
+};
 
 /// The segments that have records encrypted with old data keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

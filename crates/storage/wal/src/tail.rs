@@ -24,11 +24,10 @@ use types::{
 };
 
 use crate::{
-    encryption::decode_unverified,
     error::DamageCause,
     frame::{HEAD_BYTES_MAX, Head, RecordKind, WORD_BYTES, Word},
     limits::{SEARCH_CANDIDATE_BYTES, SEARCH_FACTOR_MAX},
-    record::Record,
+    record::{Record, decode_unverified},
     window::Window,
 };
 

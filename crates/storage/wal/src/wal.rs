@@ -1,5 +1,9 @@
 //! A log that is open for writing.
 
+pub(crate) mod side_sync;
+
+pub(crate) mod cut;
+
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -7,25 +11,25 @@ use std::{
 };
 
 use bytes::Bytes;
-use cipher::Keys;
+use cipher::{Keys, RecordKeyName};
 use proto::raft::{entry_head, entry_len};
-use types::raft::{Entry, HardState};
+use types::{
+    mutant::{self, Mutant},
+    raft::{Entry, HardState},
+};
 use vfs::{Disk, File};
 
-use types::mutant::{self, Mutant};
-
+use self::side_sync::SideSync;
 use crate::{
     ahead::Ahead,
-    cut,
     error::{Context, WalError},
     frame::{Encoder, RecordKind},
     limits::{BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX, UNCACHED_BYTES_MIN},
     name::SegmentName,
     options::WalOptions,
     prepare::SegmentPreparer,
-    record::{Metadata, Record, SnapshotRecord, encode_hard_state},
+    record::{Metadata, Record, SnapshotRecord, encode_hard_state, key_place},
     side::{Row, SideWriter},
-    side_sync::SideSync,
 };
 
 /// A log that is open for writing. Locks ensure that there is only one per directory.
@@ -377,4 +381,34 @@ impl std::fmt::Debug for Wal {
 /// The parent directory of `path`.
 pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
+}
+
+impl Wal {
+    /// Begins a batch with a key record if it is the first batch since the log was opened, or if the data key is
+    /// new. Nonces are derived from file offsets, and an earlier process may have written at the following
+    /// offsets, so keeping that process's key could reuse a nonce.
+    pub(crate) fn encode_key_if_due(&mut self) -> Result<(), WalError> {
+        let Some(keys) = &self.keys else { return Ok(()) };
+        if self.encoder.key.as_ref().is_some_and(|key| key.name().data_key == keys.current()) {
+            return Ok(());
+        }
+        if let Some((start, name)) = self.encode_new_key(self.last_segment().name.sequence)? {
+            self.name_record(start, RecordKind::Key, key_place(name));
+        }
+        Ok(())
+    }
+
+    /// In an encrypted log, generates a key for the segment `sequence`, and appends its record to the buffer.
+    /// Returns the record's position in the buffer.
+    pub(crate) fn encode_new_key(
+        &mut self,
+        sequence: u64,
+    ) -> Result<Option<(usize, RecordKeyName)>, WalError> {
+        let Some(keys) = &self.keys else { return Ok(None) };
+        let key = keys.new_record_key(sequence).doing("make a key for", &self.dir)?;
+        let name = key.name();
+        self.encoder.key = Some(key);
+        self.data_keys.insert(name.data_key, sequence);
+        Ok(Some((self.encoder.key_record(name), name)))
+    }
 }

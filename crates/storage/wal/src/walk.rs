@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use cipher::{KeyError, Keys, RecordKey, RecordKeyName};
 use types::{
     mutant::{self, Mutant},
     raft::HardState,
@@ -14,11 +15,9 @@ use types::{
 use vfs::{Disk, File};
 
 use crate::{
-    encryption::SegmentKeys,
     error::{Context, DamageCause, LostRecord, WalError},
     frame::RecordKind,
     limits::LOST_RECORDS_MAX,
-    mend::lost,
     name::SegmentName,
     next::{Frame, Next, next, next_after, row_of},
     record::Record,
@@ -372,5 +371,88 @@ impl RowCursor {
     fn remaining(&self, offset: u64) -> &[Row] {
         let from = self.rows.rows.partition_point(|row| row.offset < offset);
         &self.rows.rows[from.min(self.next)..]
+    }
+}
+
+/// The rows whose frames are missing or different on disk.
+pub(crate) fn lost<'a>(
+    segment: &Segment,
+    window: &mut Window,
+    rows: impl IntoIterator<Item = &'a Row>,
+) -> Result<Vec<LostRecord>, WalError> {
+    let mut lost = Vec::new();
+    for row in rows {
+        let length = u64::from(row.length);
+        let frame = window.bytes(row.offset, length).doing("read", &segment.path)?;
+        if frame.len() as u64 != length || crc32c::crc32c(frame) != row.crc {
+            lost.push(row.lost(segment.name.sequence));
+        }
+    }
+    lost.truncate(LOST_RECORDS_MAX);
+    Ok(lost)
+}
+
+/// Whether `segment` begins with a key that was retired from the key ring. Keys are only retired after their
+/// segments were removed, so such a segment is a leftover.
+pub(crate) fn has_retired_key(disk: &dyn Disk, segment: &Segment) -> bool {
+    let Some(keys) = cipher::keys_of(disk) else { return false };
+    let Ok(mut window) = Window::new(segment.file.clone()) else { return false };
+    let (mut offset, mut chain) = (0, None);
+    while let Ok(Next::Frame(frame)) = next(&mut window, offset, chain, None) {
+        match frame.record {
+            Record::Key(name) => return keys.has_retired(name),
+            Record::Crc(_) | Record::Metadata(..) => (offset, chain) = (frame.end, Some(frame.crc)),
+            Record::Entry(_) | Record::HardState(_) | Record::Snapshot(_) => break,
+        }
+    }
+    false
+}
+
+/// Follows the key records of a segment that is being read.
+pub(crate) struct SegmentKeys<'a> {
+    segment: &'a Segment,
+    keys: Option<Arc<Keys>>,
+    current: Option<RecordKey>,
+}
+
+impl<'a> SegmentKeys<'a> {
+    pub(crate) fn new(disk: &dyn Disk, segment: &'a Segment) -> SegmentKeys<'a> {
+        SegmentKeys { segment, keys: cipher::keys_of(disk), current: None }
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// The key of the next record.
+    pub(crate) fn current(&self) -> Option<&RecordKey> {
+        self.current.as_ref()
+    }
+
+    /// Must be called with each valid record, before it is used.
+    ///
+    /// # Errors
+    /// `Keys` when the record needs keys other than the disk's, or is unencrypted although the disk has keys.
+    #[inline]
+    pub(crate) fn follow(&mut self, record: &Record) -> Result<(), WalError> {
+        let Segment { name, path, .. } = self.segment;
+        match (record, &self.keys) {
+            (Record::Key(key), Some(keys)) => {
+                self.current = Some(keys.record_key(*key, name.sequence, path)?);
+            }
+            (Record::Key(_), None) => return Err(KeyError::KeyRequired { path: path.clone() }.into()),
+            (_, Some(_)) if self.current.is_none() && record.kind().is_content() => {
+                return Err(KeyError::NotEncrypted { path: path.clone() }.into());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The content of the key record that `row` lists; `None` for other rows.
+    pub(crate) fn name_in(&self, row: &Row) -> Option<RecordKeyName> {
+        let keys = self.keys.as_ref().filter(|_| row.kind == RecordKind::Key)?;
+        let bytes = (u128::from(row.term) << 64 | u128::from(row.index)).to_le_bytes();
+        Some(keys.record_key_name(row.index as u32, *bytes.last_chunk()?))
     }
 }

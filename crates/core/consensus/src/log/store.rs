@@ -2,25 +2,7 @@
 
 use types::raft::{ConfState, Entry, HardState, Snapshot};
 
-/// The reason why the store returns no result.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StoreError {
-    /// The entry is before the first stored one.
-    #[error("requested index is unavailable due to compaction")]
-    Compacted,
-    /// The entry is after the last one.
-    #[error("requested entry at index is unavailable")]
-    Unavailable,
-    /// The snapshot is not ready yet. The caller should retry later.
-    #[error("snapshot is temporarily unavailable")]
-    SnapshotUnavailable,
-    /// The stored snapshot is at least as new.
-    #[error("requested index is older than the existing snapshot")]
-    SnapshotOutOfDate,
-    /// Reading has failed. The node then accepts no more inputs.
-    #[error("{0}")]
-    Failed(String),
-}
+use crate::error::StoreError;
 
 /// The durable part of a log: the entries from `first_index` to `last_index`, and a snapshot of the state
 /// before them.

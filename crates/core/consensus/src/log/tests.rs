@@ -2,7 +2,7 @@ use bytes::Bytes;
 use types::raft::{ConfState, HardState, SnapshotMeta};
 
 use super::*;
-use crate::Level;
+use crate::{Level, StoreError};
 
 fn entries(ids: &[(u64, u64)]) -> Vec<Entry> {
     ids.iter().map(|&(term, index)| Entry { term, index, ..Entry::default() }).collect()

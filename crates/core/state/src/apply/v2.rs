@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cluster::{V2Metadata, V2Request};
 use types::MemberId;
 
-use super::{Applied, Done, Reply, done};
+use super::{Applied, Done, Execution, Reply, done};
 use crate::{State, Unread};
 
 impl State {
@@ -22,11 +22,12 @@ impl State {
             ));
         };
         match self.set_v2(metadata) {
-            Ok((reply, changes, effect)) => {
+            Ok(Execution::Complete(reply, changes, effect)) => {
                 let unread = Unread::default();
                 let (request_id, outcome) = (request.id, Ok(reply));
                 Ok(Applied { request_id, outcome, changes, effect, operation: "", unread })
             }
+            Ok(Execution::InParts(_)) => unreachable!("only requests for keys and leases have parts"),
             Err(failure) => Err(failure.to_string()),
         }
     }

@@ -8,13 +8,13 @@ use mvcc::MvccError;
 use self::matches::{Matches, Missing, Next};
 use super::{Hub, large::Large};
 use crate::{
-    effect::{Effect, Extent, HistoryQuery, JobId},
+    effect::Effect,
     event::Prev,
     lagging::Wait,
     limits::LOOK_BACK_REVISIONS,
     rows::PrevRows,
     slab::Slot,
-    slice::{HistoryChunk, Slice},
+    slice::{Extent, HistoryChunk, HistoryQuery, JobId, Slice},
     watcher::{Lag, State},
 };
 

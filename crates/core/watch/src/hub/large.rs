@@ -14,7 +14,7 @@ use types::KeyRange;
 
 use super::{Hub, catch_up::Job};
 use crate::{
-    effect::{Effect, Extent, HistoryQuery},
+    effect::Effect,
     event::{Event, Mark, Prev, split},
     frame::Frame,
     index::{GroupId, Index},
@@ -22,7 +22,7 @@ use crate::{
     limits::LARGE_RANGES_MAX,
     rows::PrevRows,
     slab::Slot,
-    slice::HistoryChunk,
+    slice::{Extent, HistoryChunk, HistoryQuery},
     watcher::{Options, State},
 };
 

@@ -20,19 +20,21 @@ use serde_json::json;
 use snapshots::NewMember;
 
 use self::progress::ProgressPrinter;
+use super::encryption;
+use crate::{
+    context::Context,
+    fail::{Done, Failed},
+    flag,
+    output::{self, quoted, size},
+    table::Row,
+};
+
 pub(super) use self::progress::span;
 pub(crate) use self::{
     answer::{show, verify},
     drill::run as drill,
     get::run as get,
     key::run as new_key,
-};
-use super::encryption;
-use crate::{
-    context::Context,
-    fail::{Done, Failed},
-    flag,
-    output::{self, Row, quoted, size},
 };
 
 impl From<Error> for Failed {

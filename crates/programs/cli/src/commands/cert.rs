@@ -25,8 +25,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row, quoted},
-    table::Tone,
+    output::{self, quoted},
+    table::{Row, Tone},
 };
 
 pub(super) const DAY: i64 = 86_400;

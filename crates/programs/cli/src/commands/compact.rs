@@ -11,7 +11,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row, size},
+    output::{self, size},
+    table::Row,
 };
 
 /// Maximum number of defragmentations of a member. A defragmentation is repeated if the member was still removing old

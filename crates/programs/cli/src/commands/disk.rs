@@ -13,9 +13,9 @@ use super::bench::Times;
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
-    flag,
-    output::{self, Row},
+    flag, output,
     progress::Progress,
+    table::Row,
 };
 
 /// etcd's recommended maximum for the 99th percentile of log syncs.

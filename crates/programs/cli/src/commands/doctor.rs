@@ -14,8 +14,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
-    output::{self, Format, Row},
-    table::{Screen, Tone},
+    output::{self, Format},
+    table::{Row, Screen, Tone},
 };
 
 /// Runs all checks and prints the findings.

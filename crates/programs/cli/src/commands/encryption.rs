@@ -21,7 +21,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
-    output::{self, Format, Row, quoted, shown},
+    output::{self, Format, quoted, shown},
+    table::Row,
 };
 
 const HEADS: &[&str] = &["MEMBER", "KEY", "SOURCE", "DATA KEY", "SINCE", "STATE"];

@@ -25,8 +25,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
-    output::{self, Format, Row, shown},
-    table::{Screen, Tone},
+    output::{self, Format, shown},
+    table::{Row, Screen, Tone},
 };
 
 /// Maximum number of clusters that are queried at once.

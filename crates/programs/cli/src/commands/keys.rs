@@ -13,7 +13,8 @@ use crate::{
     fail::{Done, FAILED, Failed},
     flag,
     kv::{self, Span},
-    output::{self, Format, Row, shown, size},
+    output::{self, Format, shown, size},
+    table::Row,
 };
 
 /// Number of rows after which a part of a table is printed.

@@ -8,7 +8,8 @@ use crate::{
     fail::{Done, Failed},
     flag,
     kv::{lease_id, lease_text},
-    output::{self, Format, Row, shown},
+    output::{self, Format, shown},
+    table::Row,
 };
 
 /// Parses a time such as `90s`, `2m` or `90`, and rounds up to seconds.

@@ -25,7 +25,8 @@ use crate::{
     context::Context,
     fail::{Done, FAILED, Failed},
     flag, kv,
-    output::{self, Row, shown},
+    output::{self, shown},
+    table::Row,
 };
 
 /// Converts the error of a signal handler.

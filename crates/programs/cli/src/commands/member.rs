@@ -10,7 +10,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row, quoted},
+    output::{self, quoted},
+    table::Row,
 };
 
 const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS"];

@@ -27,7 +27,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Format, Row, count, quoted},
+    output::{self, Format, count, quoted},
+    table::Row,
 };
 
 /// The new cluster's revision is the survivor's plus this number, as after a restore. The lost members cannot have

@@ -15,8 +15,8 @@ use super::backup::{answer, span};
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
-    output::{self, Format, Row, shown, size},
-    table::{Screen, Tone},
+    output::{self, Format, shown, size},
+    table::{Row, Screen, Tone},
 };
 
 /// The state of a member without client URLs.

@@ -25,8 +25,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Format, Row, shown},
-    table::{self, Screen},
+    output::{self, Format, shown},
+    table::{self, Row, Screen},
 };
 
 /// Maximum number of rows of each table on a terminal.

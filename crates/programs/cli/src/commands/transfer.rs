@@ -18,8 +18,9 @@ use crate::{
     fail::{Done, Failed},
     flag,
     kv::{self, Span},
-    output::{self, Row, shown},
+    output::{self, shown},
     progress::Progress,
+    table::Row,
 };
 
 /// Maximum number and total size of the puts in one transaction, because servers limit both.

@@ -11,7 +11,8 @@ use crate::{
     context::Context,
     fail::{Done, FAILED, Failed},
     kv,
-    output::{self, Row, shown},
+    output::{self, shown},
+    table::Row,
 };
 
 pub(crate) async fn run(context: Context) -> Done {

@@ -2,8 +2,8 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, Run, YES, encryption};
-use crate::{commands::backup, flag};
+use super::{BACKUPS, YES, encryption};
+use crate::{commands::backup, context::Run, flag};
 
 const WHERE: &str =
     "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";

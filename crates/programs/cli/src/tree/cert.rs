@@ -2,8 +2,8 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{Run, TOOLS};
-use crate::{commands::cert, flag};
+use super::TOOLS;
+use crate::{commands::cert, context::Run, flag};
 
 const DIR: Flag = flag::DIR.help("directory of the certificates and their keys").default("certs");
 const DAYS: Flag = flag::DAYS.help("days until it expires").default("365");

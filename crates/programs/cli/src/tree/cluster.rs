@@ -2,9 +2,10 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{CLUSTER, Run, YES};
+use super::{CLUSTER, YES};
 use crate::{
     commands::{bench, compact, debug, disk, doctor, fleet, member, status, top},
+    context::Run,
     flag,
 };
 

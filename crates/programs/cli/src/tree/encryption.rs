@@ -3,8 +3,8 @@
 use cmdline::{Action, Command, Flag, Positional};
 use keysource::FLAGS;
 
-use super::{CLUSTER, Run};
-use crate::{commands::encryption, flag};
+use super::CLUSTER;
+use crate::{commands::encryption, context::Run, flag};
 
 pub(super) const KEY_FILE: Flag = FLAGS[0];
 pub(super) const KEY_COMMAND: Flag = FLAGS[1];

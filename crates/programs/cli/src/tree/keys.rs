@@ -2,9 +2,10 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{KEYS, Run, YES};
+use super::{KEYS, YES};
 use crate::{
     commands::{keys, leases, locks, transfer, txn, watch},
+    context::Run,
     flag,
 };
 

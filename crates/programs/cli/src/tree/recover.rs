@@ -2,8 +2,8 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, Run, encryption};
-use crate::{commands::recover, flag};
+use super::{BACKUPS, encryption};
+use crate::{commands::recover, context::Run, flag};
 
 const WAL_DIR: Flag = flag::WAL_DIR.help("directory of the log, if it is not in the data directory");
 

@@ -2,8 +2,13 @@
 
 use cmdline::{Action, Command, Positional, Shell};
 
-use super::{Run, SERVE, TOOLS};
-use crate::{completion, fail::Failed, flag, man};
+use super::{SERVE, TOOLS};
+use crate::{
+    context::Run,
+    fail::Failed,
+    flag,
+    tree::{completion, man},
+};
 
 pub(super) static COMPLETION: Command<Run> = Command {
     name: "completion",

@@ -2,8 +2,8 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, Run, YES, backup::INSTANCE_CREDENTIALS, encryption};
-use crate::{commands::backup::undo, flag};
+use super::{BACKUPS, YES, backup::INSTANCE_CREDENTIALS, encryption};
+use crate::{commands::backup::undo, context::Run, flag};
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",

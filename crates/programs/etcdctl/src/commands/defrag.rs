@@ -8,8 +8,8 @@ use super::endpoint::{endpoints, for_one};
 use crate::{
     connect::open,
     context::Context,
-    fail::{Done, ERROR, Failed, print_reason, reason, text},
-    output::{eprint_text, say},
+    fail::{Done, ERROR, Failed, reason, text},
+    output::{eprint_text, print_reason, say},
     text::took,
 };
 

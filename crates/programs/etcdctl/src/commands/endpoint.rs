@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use crate::{
     connect::{Reach, open},
     context::Context,
-    fail::{Done, ERROR, Failed, print_reason, reason, text},
+    fail::{Done, ERROR, Failed, reason, text},
     flag,
-    output::eprint_text,
+    output::{eprint_text, print_reason},
     print::{EndpointReply, Health},
     text::took,
 };

@@ -19,6 +19,7 @@ pub(crate) mod put;
 pub(crate) mod role;
 pub(crate) mod snapshot;
 pub(crate) mod tool;
+pub(crate) mod tree;
 pub(crate) mod txn;
 pub(crate) mod user;
 pub(crate) mod watch;

@@ -2,7 +2,7 @@
 
 use cmdline::{Shell, script};
 
-use crate::{context::Context, fail::Done, output::say, tree::PROGRAM};
+use crate::{commands::tree::PROGRAM, context::Context, fail::Done, output::say};
 
 /// The etcdctl version that this tool matches.
 const VERSION: &str = "3.7.4";

@@ -9,12 +9,12 @@ use usertext::encoding;
 
 use super::{delete, get, put};
 use crate::{
-    context::Context,
+    commands::tree::{DEL, GET, PUT},
+    context::{Context, Run},
     fail::{Done, Failed, INVALID_INPUT},
     flag,
     output::{eprint_text, say},
     text::{closes, open_quote, parse_int, unquote, words},
-    tree::{DEL, GET, PUT, Run},
 };
 
 pub(crate) async fn run(mut context: Context) -> Done {

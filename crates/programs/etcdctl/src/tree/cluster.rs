@@ -2,9 +2,10 @@
 
 use cmdline::{Action, Command, Flag};
 
-use super::{CLUSTER, Run};
+use super::CLUSTER;
 use crate::{
     commands::{alarm, defrag, downgrade, endpoint, member, move_leader, snapshot},
+    context::Run,
     flag,
 };
 

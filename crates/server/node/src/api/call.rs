@@ -6,10 +6,11 @@ use proto::{Operation, etcdserverpb as pb};
 use state::{AuthReply, RangeRows};
 
 use super::{
-    Caller, Error, Port, SnapshotImage,
+    Caller, Error, Port,
     range_reply::{RangeId, RangeParts},
     streamed_reply::Outline,
 };
+use crate::api::SnapshotImage;
 
 macro_rules! auth_calls {
     ($($variant:ident($request:ident);)*) => {
@@ -81,7 +82,7 @@ pub struct Authenticated {
 
 macro_rules! calls {
     ($($(#[$doc:meta])* $visible:vis $method:ident: $variant:ident($request:ty) -> $reply:ty;)*) => {
-        /// A request of a network thread to the core, except writes ([`Input::Write`](crate::input::Input)).
+        /// A request of a network thread to the core, except writes ([`Input::Write`](crate::api::input::Input)).
         #[derive(Debug)]
         pub(crate) enum Request {
             /// A transaction without writes.

@@ -13,10 +13,8 @@ use types::{ClusterId, MemberId};
 
 use super::{Outages, Port, Signal, SlowWatcher, holders::Holders};
 use crate::{
-    core::Events,
+    api::{events::Events, input::Input, peers::PeerInput},
     inbox::{FEW, IfAsleep, Inbox},
-    input::Input,
-    peers::PeerInput,
     release::Release,
 };
 

@@ -22,8 +22,8 @@ use super::{
     write::Buffers,
 };
 use crate::{
+    api::input::Input,
     inbox::{IfAsleep, Inbox},
-    input::Input,
 };
 
 /// A message from the core to a mailbox.

@@ -13,7 +13,7 @@ use super::{
     Caller, Error, Port,
     call::{Reply, Request},
 };
-use crate::input::Input;
+use crate::api::input::Input;
 
 /// Identifies a large range. The core keeps its revision until all rows are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 
 use bolt::Image;
 
-use super::Error;
+use crate::api::Error;
 
 /// The whole file as of one backend commit, not affected by later writes. While it exists, the pages of that
 /// commit are not reused, so the file may grow.

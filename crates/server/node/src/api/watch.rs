@@ -14,7 +14,7 @@ use proto::etcdserverpb::WatchRequest;
 use types::KeyRange;
 
 use super::{Caller, Error, port::Shared};
-use crate::input::Input;
+use crate::api::input::Input;
 
 /// Identifies a watch stream. Numbers are never reused by a member.
 pub(crate) use watch::StreamId;

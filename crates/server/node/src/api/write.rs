@@ -13,7 +13,7 @@ use super::{
     call::{Reply, Request},
     port::Call,
 };
-use crate::input::Input;
+use crate::api::input::Input;
 
 /// Overhead of a key-value pair, and size of a lease (contract/semantics.md 9.1).
 const PAIR_COST: usize = 256;

@@ -8,8 +8,7 @@ use bolt::Db;
 use state::State;
 use vfs::Disk;
 
-use super::BootError;
-use crate::{config::Config, file_size::FileSize};
+use crate::{boot_error::BootError, config::Config, file_size::FileSize};
 
 /// The checksums take two copies of 4 bytes for each page, and a page has at least 1 KiB.
 const FILE_BYTES_PER_CHECKSUM_BYTE: u64 = 100;

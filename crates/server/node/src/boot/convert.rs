@@ -16,13 +16,12 @@ use vfs::{Disk, File, LockKind, OpenMode};
 use wal::{Recovered, SegmentName, Wal, WalOptions};
 
 use super::{
-    BootError,
     keys::{Stored, lock_database, ring_missing, stored},
     open_state,
     repair::SET_ASIDE,
     wal_options,
 };
-use crate::{config::Config, database_facts::DbFacts, received};
+use crate::{boot_error::BootError, config::Config, database_facts::DbFacts, received};
 
 /// The name of the note, in the member's directory.
 const NOTE: &str = "converting";

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use vfs::Disk;
 
-use super::BootError;
-use crate::Config;
+use crate::{Config, boot_error::BootError};
 
 /// Creates the directories, lets `fill` open or create the files in them, and syncs their entries.
 ///

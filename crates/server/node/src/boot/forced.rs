@@ -17,8 +17,7 @@ use types::{
 };
 use wal::{Metadata, Wal};
 
-use super::BootError;
-use crate::config::Config;
+use crate::{boot_error::BootError, config::Config};
 
 /// Truncates the log at its commit index and appends conf changes that remove the others. `entries` begin above
 /// the log's start; the hard state's commit index is at least the database's applied index.

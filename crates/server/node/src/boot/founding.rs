@@ -9,10 +9,10 @@ use types::{
 };
 use wal::Metadata;
 
-use super::BootError;
 use crate::{
+    api::peers::PeerAddress,
+    boot_error::BootError,
     config::{Config, RunningCluster},
-    peers::PeerAddress,
 };
 
 /// Whether this member can connect to peers. Without peers it can only form a cluster of one.

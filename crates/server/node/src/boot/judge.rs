@@ -11,8 +11,8 @@ use telemetry::log;
 use vfs::Disk;
 use wal::Recovered;
 
-use super::{BootError, membership, open_state};
-use crate::{config::Config, database_facts::DbFacts, received};
+use super::{membership, open_state};
+use crate::{boot_error::BootError, config::Config, database_facts::DbFacts, received};
 
 /// etcd's text for a database that is older than the log, when no leader has sent a newer database.
 const NO_RECEIVED: &str = "failed to recover v3 backend from snapshot: failed to find database snapshot file (snap: snapshot file doesn't exist)";

@@ -8,8 +8,8 @@ use cipher::{KeyError, KeySource, Keys};
 use vfs::{Disk, File, LockKind, OpenMode};
 use wal::WalError;
 
-use super::{BootError, convert, lock};
-use crate::config::Config;
+use super::{convert, lock};
+use crate::{boot_error::BootError, config::Config};
 
 /// The disk through which the directory of `config` is used: `disk` itself without a `source`, and otherwise
 /// with the directory's keys attached. A new directory gets new keys, which its first start saves. `now` is in

@@ -11,10 +11,13 @@ use proto::raftpb;
 use telemetry::log;
 use types::raft::EntryKind;
 use vfs::Disk;
-use wal::{Recovered, snap, snap::SnapName};
+use wal::{
+    Recovered,
+    snap::{self, SnapName},
+};
 
-use super::BootError;
 use crate::{
+    boot_error::BootError,
     config::Config,
     database_facts::{DATABASE_DECIDES_SINCE, DbFacts, REMEDY, members_of},
 };

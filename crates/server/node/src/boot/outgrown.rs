@@ -10,8 +10,7 @@ use state::State;
 use types::raft::EntryKind;
 use wal::Recovered;
 
-use super::BootError;
-use crate::{config::Config, donors::RepairRequest};
+use crate::{boot_error::BootError, config::Config, donors::RepairRequest};
 
 /// If this member is the only voter according to its whole log, asks the other members named in the flags
 /// whether the cluster has grown or been restored. No voter can be added without an entry in that log.

@@ -21,9 +21,10 @@ use types::raft::{Entry, EntryKind, Snapshot, SnapshotMeta};
 use vfs::Disk;
 use wal::{LostRecord, Metadata, Record, RecordKind, Recovered, SnapshotRecord, Spare, Wal, WalError, snap};
 
-use super::{BootError, HasPeers, Opened, open, open_state, take_received, wal_options};
+use super::{HasPeers, Opened, open, open_state, take_received, wal_options};
 use crate::{
     backend_thread::is_damage,
+    boot_error::BootError,
     config::Config,
     donors::{Donors, EntryName, RepairRequest},
     received,

@@ -36,13 +36,15 @@ use super::{
     watches::Watches,
 };
 use crate::{
-    api::Summary,
+    api::{
+        Summary,
+        peers::{PeerAddress, Peers},
+    },
     backend_thread::BackendJob,
     clock::Clock,
     config::{Config, TokenKind},
     file_size::FileSize,
     log_thread::{Journal, LogJob},
-    peers::{PeerAddress, Peers},
     reader_thread::ReadJob,
     space::Gauge,
     worker::Worker,

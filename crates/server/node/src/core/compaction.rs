@@ -14,7 +14,11 @@ use super::{
     auto_compaction::AutoCompactor, defragment::Defragmentation, large_reads::LargeReads, local::Local,
     outbox::Outbox, persist::Persist, proposals::Executed, ranges::Ranges,
 };
-use crate::{api::call::Reply, file_size::FileSize, input::Deletes, reader_thread::ReadJob};
+use crate::{
+    api::{call::Reply, input::Deletes},
+    file_size::FileSize,
+    reader_thread::ReadJob,
+};
 
 /// Keys or rows that one step visits. Each takes about a microsecond.
 const STEP_ROWS_MAX: usize = 250;

@@ -7,7 +7,7 @@ use state::State;
 use types::{MemberId, Moment};
 
 use super::{local::Local, tokens::TokenForm};
-use crate::peers::Peers;
+use crate::api::peers::Peers;
 
 /// How long a member must be connected to count for a change of membership (upstream: `HealthInterval`).
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);

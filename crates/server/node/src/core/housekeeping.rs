@@ -3,14 +3,12 @@
 use telemetry::log;
 
 use super::{
-    Core, Stop,
-    contact::Contact,
-    events::{self, Observation},
-    leases, membership, meters,
-    raft::leads,
-    stall, versions,
+    Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, stall, versions,
 };
-use crate::{api::Error, space::Level};
+use crate::{
+    api::{Error, events::Observation},
+    space::Level,
+};
 
 impl Core {
     pub(super) fn run_timers(&mut self) {
@@ -44,9 +42,9 @@ impl Core {
         self.refuse_unidentified(unidentified);
         let (local, outbox) = (&self.local, &mut self.outbox);
         let contact = Contact::new(local, &self.state, &*self.peers);
-        events::observe_members(contact);
+        observations::observe_members(contact);
         if let Some(stalled) = stall::disk_stalled(&self.journal, local) {
-            events::observe(Observation::Write(stalled), local);
+            observations::observe(Observation::Write(stalled), local);
         }
         self.proposals.expire(&self.raft, contact, outbox);
         for reply_to in self.apply_queue.take_late(local) {

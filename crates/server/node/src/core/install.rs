@@ -19,13 +19,12 @@ use types::{
 use super::{
     Core,
     after_flush::AfterFlush,
-    events::Cause,
     meters,
     raft::leads,
     transfer::{begin_transfer, longest_log},
     versions,
 };
-use crate::{database_facts::DbFacts, file_size::FileSize};
+use crate::{api::events::Cause, database_facts::DbFacts, file_size::FileSize};
 
 /// See the module.
 #[derive(Debug, Default)]

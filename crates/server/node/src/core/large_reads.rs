@@ -18,11 +18,12 @@ use crate::{
     api::{
         Error,
         call::Reply,
+        input::JobOwner,
         port::ReplyTo,
         range_reply::RangeParts,
         streamed_reply::{MissingRows, Outline},
     },
-    reader_thread::{JobOwner, ReadJob},
+    reader_thread::ReadJob,
     worker::Worker,
 };
 

@@ -12,7 +12,7 @@ use telemetry::{log, metrics};
 use types::{MemberId, Moment};
 
 use super::{local::Local, publish::Publisher};
-use crate::peers::{PeerAddress, Peers};
+use crate::api::peers::{PeerAddress, Peers};
 
 /// How long a removed member continues to serve, so that the client and the other members can learn of the
 /// removal from it.

@@ -5,14 +5,8 @@ use std::time::Duration;
 use consensus::LogStore;
 use telemetry::{log, metrics};
 
-use super::{
-    Core,
-    events::{self, Observation},
-    local::Local,
-    proposals::Doubt,
-    stall,
-};
-use crate::api::{Error, Outage};
+use super::{Core, local::Local, observations, proposals::Doubt, stall};
+use crate::api::{Error, Outage, events::Observation};
 
 /// Machine load alone can delay a member for this long, regardless of its election timeout.
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
@@ -38,7 +32,7 @@ impl Core {
             self.leadership.outage = outage;
             self.leadership.is_left_behind = false;
             self.local.summary.outages().set(outage);
-            events::observe(Observation::Outage(outage), &self.local);
+            observations::observe(Observation::Outage(outage), &self.local);
             let member = self.local.member_id.to_string();
             match outage {
                 Some(why) => log!(Warn, "the member cannot serve",

@@ -16,10 +16,10 @@ use super::{
     after_flush::AfterFlush,
     change_queue::{QueuedChange, asks_for_change},
     contact::Contact,
-    events::{self, Observation},
+    observations,
     silence::Heard,
 };
-use crate::{input::LogDone, peers::PeerInput};
+use crate::api::{events::Observation, input::LogDone, peers::PeerInput};
 
 /// Whether this member leads.
 pub(super) fn leads(raft: &Raft) -> bool {
@@ -84,7 +84,10 @@ impl Core {
         metrics().server_has_leader.set(i64::from(soft.leader != 0));
         metrics().server_is_leader.set(i64::from(leads));
         let leader = (soft.leader != 0).then_some(MemberId(soft.leader));
-        events::observe(Observation::Leader(leader, self.raft.basic_status().hard_state.term), &self.local);
+        observations::observe(
+            Observation::Leader(leader, self.raft.basic_status().hard_state.term),
+            &self.local,
+        );
         if soft.leader != 0 {
             metrics().server_leader_changes_seen_total.inc();
             self.proposals.leader_found(self.local.now);
@@ -117,7 +120,7 @@ impl Core {
                     metrics().disk_wal_fsync_duration_seconds.observe(timing.sync_secs);
                 }
                 let took = Duration::try_from_secs_f64(timing.write_secs + timing.sync_secs);
-                events::observe(Observation::Write(took.unwrap_or_default()), &self.local);
+                observations::observe(Observation::Write(took.unwrap_or_default()), &self.local);
                 self.journal.appended(works.len(), hard_state, synced);
                 self.proposals.room = None;
                 for work in works {
@@ -163,7 +166,7 @@ impl Core {
         let snapshots: Vec<_> =
             messages.extract_if(.., |message| message.kind == MessageKind::Snapshot).collect();
         if !messages.is_empty() {
-            events::explain_hand_over(&mut messages, &self.local);
+            observations::explain_hand_over(&mut messages, &self.local);
             self.persist.held_by_all.tell(&self.raft, &mut messages);
             self.peers.send(messages);
         }
@@ -184,7 +187,7 @@ impl Core {
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
             PeerInput::Refused(id) => {
-                events::observe(Observation::Refused(id), &self.local);
+                observations::observe(Observation::Refused(id), &self.local);
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
                 self.leadership.refused(id, &mut self.raft, contact);
             }
@@ -219,7 +222,7 @@ impl Core {
             let contact = Contact::new(&self.local, &self.state, &*self.peers);
             self.leadership.rival(&message, &mut self.raft, contact);
         }
-        events::observe_message(&message, &self.local);
+        observations::observe_message(&message, &self.local);
         let (now, proposals) = (self.local.now, &mut self.proposals);
         if asks_for_change(&message) {
             let committed = self.raft.basic_status().hard_state.commit;

@@ -12,12 +12,15 @@ use types::{MemberId, Moment};
 
 use super::{
     Raft,
-    events::{self, Cause, Observation},
     local::Local,
+    observations,
     raft::leads,
     transfer::{begin_transfer, longest_log},
 };
-use crate::log_thread::Journal;
+use crate::{
+    api::events::{Cause, Observation},
+    log_thread::Journal,
+};
 
 /// Number of election timeouts after which a leader that could not transfer leadership steps down.
 const TIMEOUT: u32 = 2;
@@ -61,7 +64,7 @@ impl Stall {
         if waits > TIMEOUT * timeout {
             log!(Warn, "the leader steps down: its disk is stalled, and it could not transfer leadership",
                 "local-member-id" => local.member_id.to_string(), "stalled" => log::duration(waits));
-            events::observe(Observation::LeaderEnds(Cause::SlowDisk), local);
+            observations::observe(Observation::LeaderEnds(Cause::SlowDisk), local);
             raft.resign();
             return false;
         }

@@ -3,7 +3,10 @@
 use telemetry::log;
 
 use super::{Core, Stop};
-use crate::{api::Error, inbox::Inbox, input::Input};
+use crate::{
+    api::{Error, input::Input},
+    inbox::Inbox,
+};
 
 impl Core {
     /// Refuses all waiting calls, because the member is stopping.

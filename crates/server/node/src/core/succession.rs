@@ -17,14 +17,8 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use super::{
-    Raft,
-    contact::Contact,
-    events::{self, Cause, Observation},
-    local::Local,
-    raft::leads,
-    silence::Silence,
-};
+use super::{Raft, contact::Contact, local::Local, observations, raft::leads, silence::Silence};
+use crate::api::events::{Cause, Observation};
 
 /// Number of turns per tick.
 const CAMPAIGNS_PER_TICK: u32 = 4;
@@ -108,7 +102,7 @@ impl Succession {
         if !contact.cluster.is_removed(leader) {
             self.replaceable = contact.peers.fails_over(leader).then_some(leader);
         } else if self.replaceable == Some(leader) {
-            events::observe(Observation::LeaderEnds(Cause::Removed), contact.local);
+            observations::observe(Observation::LeaderEnds(Cause::Removed), contact.local);
             self.give_up(leader, Loss::Removed, raft, contact);
         }
     }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::{Core, persist};
-use crate::{inbox::Inbox, input::Input, space::Space};
+use crate::{api::input::Input, inbox::Inbox, space::Space};
 
 impl Core {
     /// Runs until it is asked to stop, was removed, or cannot continue; the error is the reason.

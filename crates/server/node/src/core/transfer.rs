@@ -5,15 +5,13 @@ use proto::etcdserverpb::MoveLeaderResponse;
 use telemetry::log;
 use types::{MemberId, Moment};
 
-use super::{
-    Raft,
-    contact::Contact,
-    events::{self, Cause, Observation},
-    local::Local,
-    outbox::Outbox,
-    raft::leads,
+use super::{Raft, contact::Contact, local::Local, observations, outbox::Outbox, raft::leads};
+use crate::api::{
+    Error,
+    call::Reply,
+    events::{Cause, Observation},
+    port::ReplyTo,
 };
-use crate::api::{Error, call::Reply, port::ReplyTo};
 
 /// How long the old leader stays after a transfer, in heartbeat intervals. A member that does not know the
 /// new leader yet still sends its proposals here, and they would be lost.
@@ -40,7 +38,7 @@ struct PendingTransfer {
 
 /// Asks raft to transfer leadership to `target`.
 pub(super) fn begin_transfer(target: MemberId, cause: Cause, raft: &mut Raft, local: &Local) {
-    events::observe(Observation::LeaderEnds(cause), local);
+    observations::observe(Observation::LeaderEnds(cause), local);
     let member = local.member_id.to_string();
     log!(Info, "leadership transfer starting",
         "local-member-id" => member.clone(), "current-leader-member-id" => member,

@@ -12,10 +12,7 @@ use telemetry::log;
 use types::MemberId;
 
 use super::{local::Local, persist::Persist};
-use crate::{
-    api::{Error, call::Reply},
-    peers::Peers,
-};
+use crate::api::{Error, call::Reply, peers::Peers};
 
 /// The leader's proposals about the cluster version: to set or raise it, or to end a finished downgrade.
 /// Duplicates are harmless.

@@ -1,10 +1,9 @@
 //! Handles reports of the backend and reader threads, and runs slices of large reads between turns.
 
 use super::{Core, after_flush::AfterFlush, maintenance};
-use crate::{
-    api::Error,
-    input::{BackendDone, ReadDone},
-    reader_thread::JobOwner,
+use crate::api::{
+    Error,
+    input::{BackendDone, JobOwner, ReadDone},
 };
 
 impl Core {

@@ -10,8 +10,8 @@ use wal::{Retired, SegmentPreparer, WalError, snap};
 
 use super::{LogThread, snapshots::write_snap_file};
 use crate::{
+    api::input::{Input, LogDone},
     inbox::Inbox,
-    input::{Input, LogDone},
     worker::JobHandler,
 };
 

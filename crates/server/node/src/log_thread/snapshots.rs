@@ -13,7 +13,7 @@ use wal::{
 
 use super::{LogJob, LogThread, segments::SegmentJob};
 use crate::{
-    input::{LogDone, LogTiming},
+    api::input::{LogDone, LogTiming},
     received,
 };
 

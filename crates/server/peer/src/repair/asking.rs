@@ -29,12 +29,12 @@ use crate::{
         CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, PROOF, SERVER_FROM, SERVER_VERSION, SUCCESSOR,
     },
     config::DialOptions,
-    confirm::Secret,
     dial::{Dialer, Link, refusal},
     incoming::compare,
     join,
     lookup::Lookups,
     pipeline::body_of,
+    secret::Secret,
     urls::Url,
 };
 

@@ -18,8 +18,8 @@ use crate::{
     config::Donor,
     outgoing,
     pipeline::body_of,
+    posted::{Posted, allow_only},
     refusal::{Refusal, refuse},
-    server::{Posted, allow_only},
     shared::Shared,
 };
 

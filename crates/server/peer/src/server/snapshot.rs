@@ -10,9 +10,10 @@ use telemetry::{log, metrics};
 use tokio::time::timeout;
 use types::MemberId;
 
-use super::{Posted, Server, allow_only, decoded_from};
+use super::{Server, decoded_from};
 use crate::{
     Body, READ_TIMEOUT, incoming,
+    posted::{Posted, allow_only},
     refusal::{self, Refusal, refuse},
     wire::{Decoded, ENVELOPE_BYTES_MAX, Framed},
 };

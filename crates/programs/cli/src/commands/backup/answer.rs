@@ -8,8 +8,8 @@ use super::{location, progress::ProgressPrinter, target};
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output::{self, Format, Row, quoted, shown},
-    table::{Screen, Tone},
+    output::{self, Format, quoted, shown},
+    table::{Row, Screen, Tone},
 };
 
 /// The answer for terminals, below a headline.

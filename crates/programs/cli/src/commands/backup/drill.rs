@@ -22,8 +22,8 @@ use super::{answer, bytes, span, target};
 use crate::{
     context::Context,
     fail::{Done, Failed, MISUSED},
-    flag,
-    output::{self, Row},
+    flag, output,
+    table::Row,
 };
 
 /// Timeout for startup and for each request. Both take a long time with a large database.

@@ -10,7 +10,8 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, Row, size},
+    output::{self, size},
+    table::Row,
 };
 
 pub(crate) async fn run(context: Context) -> Done {

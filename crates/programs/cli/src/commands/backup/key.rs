@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output::{self, Row},
+    output,
+    table::Row,
 };
 
 pub(crate) async fn run(context: Context) -> Done {

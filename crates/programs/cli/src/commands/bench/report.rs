@@ -5,11 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::{Kind, Load, Times};
-use crate::{
-    context::Context,
-    fail::Done,
-    output::{self, Row},
-};
+use crate::{context::Context, fail::Done, output, table::Row};
 
 /// If this program's CPU usage exceeds this percentage, it was the bottleneck, rather than the cluster.
 const OWN_SHARE_MAX: f64 = 80.0;

@@ -13,7 +13,7 @@ use super::judge;
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output::Row,
+    table::Row,
 };
 
 /// Maximum size of a file in bytes. Each survivor takes a few hundred bytes.

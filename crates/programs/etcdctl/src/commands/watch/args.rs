@@ -2,7 +2,7 @@
 
 use cmdline::{Flags, parse_flags};
 
-use crate::{flag, tree::WATCH};
+use crate::{commands::tree::WATCH, flag};
 
 pub(super) const BAD_NUMBER: &str = "bad number of arguments";
 const CONFLICT: &str = "bad number of arguments (found conflicting environment key)";

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::input::Deletes;
+use crate::api::input::Deletes;
 
 /// How long the deletes of one batch should take.
 const BATCH_TIME: Duration = Duration::from_millis(100);

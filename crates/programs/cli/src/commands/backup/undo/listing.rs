@@ -8,7 +8,8 @@ use crate::{
     commands::backup::bytes,
     fail::Done,
     kv,
-    output::{self, Format, Row, shown},
+    output::{self, Format, shown},
+    table::Row,
 };
 
 /// Maximum number of keys of each kind that are shown before the confirmation prompt.

@@ -10,10 +10,9 @@ use cipher::BLOCK_BYTES;
 use vfs::ZEROS;
 
 use crate::{
-    db::Db,
+    db::{Db, shrink::HEAD_SEARCH_MAX},
     error::BoltError,
     format::{BRANCH_FLAG, FIRST_DATA_PAGE, LEAF_FLAG, PageHeader, PageId, Run},
-    shrink::HEAD_SEARCH_MAX,
 };
 
 /// A step examines at most this many pages for each page that it may rewrite.

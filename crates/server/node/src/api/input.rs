@@ -15,14 +15,13 @@ use crate::{
     api::{
         MaybeCaller,
         call::{Reply, Request},
+        peers::PeerInput,
         port::{PortId, ReplyBox, ReplyTo},
         range_reply::RangeId,
         watch::StreamId,
         write::Draft,
     },
     file_size::FileSize,
-    peers::PeerInput,
-    reader_thread::JobOwner,
 };
 
 /// An input of the core thread.
@@ -155,4 +154,13 @@ pub(crate) enum ReadDone {
     Step { owner: JobOwner, result: Result<state::Job, state::Failure> },
     /// Too many hashes are waiting already.
     Busy { reply_to: ReplyTo },
+}
+
+/// The owner of a state machine job.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum JobOwner {
+    /// The entry with this index.
+    Entry(u64),
+    /// A large read. The core has given its job this number.
+    Read(u64),
 }

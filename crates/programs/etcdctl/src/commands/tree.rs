@@ -6,19 +6,13 @@ mod keys;
 
 pub(crate) use keys::{DEL, GET, PUT, WATCH};
 
-use std::pin::Pin;
-
 use cmdline::{Action, Command, Flag, Group, Positional, Program};
 
 use crate::{
     commands::{check, elect, lock, mirror, tool},
-    context::Context,
-    fail::Done,
+    context::Run,
     flag,
 };
-
-/// The function of a command.
-pub(crate) type Run = fn(Context) -> Pin<Box<dyn Future<Output = Done>>>;
 
 const KEYS: &str = "kv";
 const CLUSTER: &str = "cluster maintenance";

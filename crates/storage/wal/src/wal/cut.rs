@@ -6,17 +6,15 @@ use vfs::{Disk, File, sync_dir_above};
 
 use crate::{
     ahead::Ahead,
-    encryption::decode_unverified,
     error::{Context, WalError},
     frame::{Encoder, RecordKind, WORD_BYTES, Word, frame_parts},
     guard::{GUARD, set_guard},
     name::{CUT, SegmentName, list_segments},
     options::WalOptions,
     prepare::{SegmentPreparer, create_locked},
-    record::{Metadata, SnapshotRecord, encode_hard_state},
+    record::{Metadata, SnapshotRecord, decode_unverified, encode_hard_state},
     side::{self, Row, SideWriter},
-    side_sync::SideSync,
-    wal::{LiveSegment, Wal, parent},
+    wal::{LiveSegment, Wal, parent, side_sync::SideSync},
 };
 
 impl Wal {

@@ -18,7 +18,7 @@ use tokio::{
 
 use crate::{
     Controller, Failure, Handler, Next, Priority, Queue, Reconcile, Undecodable, Work,
-    attempt::attempt,
+    controller::attempt::attempt,
     deletions::Sequence,
     informer::lock,
     own::Own,

@@ -7,11 +7,8 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
-use consensus::{Message, MessageKind};
 use types::{MemberId, Moment};
 
-use super::{contact::Contact, local::Local};
 use crate::api::Outage;
 
 /// Maximum number of events that are kept.
@@ -85,7 +82,7 @@ pub enum Cause {
 
 /// The message contexts with which a leader tells its successor why it hands over. The successor must know, because a
 /// leader's events are lost when it stops. etcd members ignore the context of that message.
-const HAND_OVERS: [(Cause, &[u8]); 4] = [
+pub(crate) const HAND_OVERS: [(Cause, &[u8]); 4] = [
     (Cause::Stopping, b"stopping"),
     (Cause::SlowDisk, b"slow disk"),
     (Cause::Asked, b"asked"),
@@ -93,14 +90,14 @@ const HAND_OVERS: [(Cause, &[u8]); 4] = [
 ];
 
 impl Cause {
-    fn hand_over_mark(self) -> Option<&'static [u8]> {
+    pub(crate) fn hand_over_mark(self) -> Option<&'static [u8]> {
         HAND_OVERS.iter().find(|(cause, _)| *cause == self).map(|(_, mark)| *mark)
     }
 }
 
 /// A fact that the core reports. Most observations do not produce an event.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Observation {
+pub(crate) enum Observation {
     /// The leader that raft knows in this term, if any.
     Leader(Option<MemberId>, u64),
     /// The current leader is about to be replaced.
@@ -125,42 +122,13 @@ impl Events {
         self.lock().events.iter().copied().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Recorder> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Recorder> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Records the event that follows from an observation, if there is one.
-pub(super) fn observe(observation: Observation, local: &Local) {
-    local.summary.events().lock().observe(observation, local.member_id, local.now, || local.clock.unix_ms());
-}
-
-/// Must be called regularly. Notices members that come and go.
-pub(super) fn observe_members(contact: Contact<'_>) {
-    let local = contact.local;
-    let others = || contact.cluster.members().map(|member| member.id).filter(|id| *id != local.member_id);
-    local.summary.events().lock().connected.retain(|id, _| others().any(|other| other == *id));
-    others().for_each(|id| observe(Observation::Connected(id, contact.is_connected(id)), local));
-}
-
-/// Adds the cause of a hand-over to the message that asks the successor to campaign.
-pub(super) fn explain_hand_over(messages: &mut [Message], local: &Local) {
-    for message in messages.iter_mut().filter(|message| message.kind == MessageKind::TimeoutNow) {
-        let mark = local.summary.events().lock().cause(local.now).and_then(Cause::hand_over_mark);
-        message.context = Bytes::from_static(mark.unwrap_or_default());
-    }
-}
-
-/// Notices that the leader asks this member to take over.
-pub(super) fn observe_message(message: &Message, local: &Local) {
-    if message.kind == MessageKind::TimeoutNow {
-        let known = HAND_OVERS.iter().find(|(_, mark)| message.context == *mark);
-        observe(Observation::LeaderEnds(known.map_or(Cause::HandedOver, |(cause, _)| *cause)), local);
-    }
-}
-
 #[derive(Debug, Default)]
-struct Recorder {
+pub(crate) struct Recorder {
     events: VecDeque<Event>,
     /// The last leader and its term. Kept while raft knows no leader.
     leader: Option<(MemberId, u64)>,
@@ -169,13 +137,19 @@ struct Recorder {
     /// Why that leader is being replaced, and when that was observed.
     cause: Option<(Cause, Moment)>,
     /// Whether each member is connected. Members that have never connected are absent.
-    connected: BTreeMap<MemberId, bool>,
+    pub(crate) connected: BTreeMap<MemberId, bool>,
     /// When the disk was last slow; `None` once it has recovered.
     slow_at: Option<Moment>,
 }
 
 impl Recorder {
-    fn observe(&mut self, observation: Observation, own: MemberId, now: Moment, unix_ms: impl Fn() -> u64) {
+    pub(crate) fn observe(
+        &mut self,
+        observation: Observation,
+        own: MemberId,
+        now: Moment,
+        unix_ms: impl Fn() -> u64,
+    ) {
         let event = match observation {
             Observation::Leader(Some(leader), term) => self.leader_found(leader, term, own, now),
             Observation::Leader(None, term) => self.leader_lost(term, own, now),
@@ -215,7 +189,7 @@ impl Recorder {
         self.events.push_back(Event { unix_ms: unix_ms(), member, kind });
     }
 
-    fn cause(&self, now: Moment) -> Option<Cause> {
+    pub(crate) fn cause(&self, now: Moment) -> Option<Cause> {
         let (cause, at) = self.cause?;
         (cause.hand_over_mark().is_none() || now.since(at) < HAND_OVER_VALIDITY).then_some(cause)
     }

@@ -2,9 +2,10 @@
 
 use cmdline::{Action, Command, Flag};
 
-use super::{AUTH, Run};
+use super::AUTH;
 use crate::{
     commands::{auth, role, user},
+    context::Run,
     flag,
 };
 

@@ -2,9 +2,10 @@
 
 use cmdline::{Action, Command};
 
-use super::{KEYS, Run};
+use super::KEYS;
 use crate::{
     commands::{compaction, delete, get, lease, put, txn, watch},
+    context::Run,
     flag,
 };
 

@@ -3,10 +3,10 @@
 use cmdline::{Action, Command};
 
 use crate::{
-    context::Context,
+    context::{Context, Run},
     fail::{Done, Failed},
     output,
-    tree::{PROGRAM, Run},
+    tree::PROGRAM,
 };
 
 /// Writes a page for each command into a directory. Without a directory, prints the page of `mainstay`.
