@@ -30,7 +30,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
     ),
     ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
     ("crates/server", &["config", "routes", "node", "peer", "rpc", "ui", "traces"]),
-    ("crates/programs", &["etcdutl", "etcdctl", "cli", "proxy"]),
+    ("crates/programs", &["snapshot-commands", "etcdutl", "etcdctl", "cli", "proxy"]),
     (
         "crates/kubernetes",
         &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
@@ -41,7 +41,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
 ];
 
 /// Dependencies that the folders would allow, but that are not wanted.
-const FORBIDDEN: [(&str, &str); 9] = [
+const FORBIDDEN: [(&str, &str); 10] = [
     ("lease", "mvcc"), // `lease` hands keys to `state`, `state` deletes them in `mvcc`
     ("mvcc", "lease"),
     ("consensus", "wal"), // the caller syncs
@@ -49,6 +49,7 @@ const FORBIDDEN: [(&str, &str); 9] = [
     ("rpc", "mvcc"),
     ("rpc", "peer"), // the binary mounts one on the other
     ("snapshots", "cmdline"),
+    ("etcdctl", "etcdutl"),
     ("cli", "ui"),              // it would bring a whole member along
     ("mainstay-server", "cli"), // the web page has its findings from `doctor`
 ];

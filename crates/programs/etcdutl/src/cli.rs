@@ -9,18 +9,18 @@ use std::{
     time::Duration,
 };
 
-use cmdline::{Call, Flag, Flags, Outcome, Program, Shell, script, typed};
-use snapshots::{Failure, Key, dbfile::LockTimeout, logs::Log, restore::Restore};
+use cmdline::{Call, Flags, Outcome, Program, Shell, script};
+use snapshot_commands::{key, print::Format, snapshot_restore, snapshot_status};
+use snapshots::{Failure, dbfile::LockTimeout, logs::Log};
 
-use self::commands::{PROGRAM, RESTORE_FLAGS};
-pub use self::{check::migrate_check, repair::repair};
-
+use self::commands::PROGRAM;
 use crate::{
     defrag, flag, hashkv,
     migrate::{Migrate, parse_target},
-    print::{self, Format},
-    status,
+    print,
 };
+
+pub use self::{check::migrate_check, repair::repair};
 
 /// The etcdutl version whose output, files and exit codes this tool matches.
 const VERSION: &str = "3.7.4";
@@ -127,10 +127,6 @@ fn lock_timeout(flags: &Flags) -> LockTimeout {
     }
 }
 
-fn key(flags: &Flags) -> Result<Option<cipher::KeySource>, Failure> {
-    keysource::from_flags(flags).map_err(Failure::bad_args)
-}
-
 fn format(flags: &Flags) -> Result<Format, Failure> {
     Format::from_name(flags.get(flag::WRITE_OUT))
 }
@@ -186,60 +182,7 @@ fn run_status(call: &Call<Run>) -> Result<String, Failure> {
     )
 }
 
-fn snapshot_status(
-    write_out: &str,
-    lock_timeout: LockTimeout,
-    key: Key<'_>,
-    args: &[String],
-) -> Result<String, Failure> {
-    let [path] = args else {
-        return Err(Failure::bad_args("snapshot status requires exactly one argument"));
-    };
-    snapshots::dbfile::check_there(path.as_ref())?;
-    let format = Format::from_name(write_out)?;
-    print::status(format, &status::status(path.as_ref(), lock_timeout, key)?)
-}
-
-/// Runs `snapshot status` for another tool. Returns the text for standard output.
-///
-/// # Errors
-/// The error contains the exit code.
-pub fn snapshot_status_with(write_out: &str, args: &[String]) -> Result<String, Failure> {
-    snapshot_status(write_out, Some(Duration::from_secs(10)), None, args)
-}
-
 fn run_restore(call: &Call<Run>) -> Result<String, Failure> {
-    snapshot_restore_with(&call.flags, &call.args)?;
+    snapshot_restore(&call.flags, &call.args)?;
     Ok(String::new())
-}
-
-/// The flags of `snapshot restore`, for another tool that has this command.
-pub const fn snapshot_restore_flags() -> &'static [Flag] {
-    RESTORE_FLAGS
-}
-
-/// Runs `snapshot restore` with these flags. All flags in [`snapshot_restore_flags`] must be declared.
-///
-/// # Errors
-/// The error contains the exit code.
-pub fn snapshot_restore_with(flags: &Flags, args: &[String]) -> Result<(), Failure> {
-    let [snapshot] = args else {
-        return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
-    };
-    let text = |name: typed::Text| flags.get(name).to_owned();
-    let restore = Restore {
-        snapshot: snapshot.clone(),
-        name: text(flag::NAME),
-        data_dir: text(flag::DATA_DIR),
-        wal_dir: text(flag::WAL_DIR),
-        advertise_peer_urls: text(flag::INITIAL_ADVERTISE_PEER_URLS),
-        initial_cluster: text(flag::INITIAL_CLUSTER),
-        initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
-        skip_hash_check: flags.get(flag::SKIP_HASH_CHECK),
-        memory_map_bytes: flags.get(flag::INITIAL_MEMORY_MAP_SIZE),
-        bump_revision: flags.get(flag::BUMP_REVISION),
-        mark_compacted: flags.get(flag::MARK_COMPACTED),
-        keep_old_ids: false,
-    };
-    restore.run(key(flags)?.as_ref(), Log::Stderr)
 }

@@ -29,15 +29,11 @@ mod loss;
 mod migrate;
 mod print;
 mod report;
-mod status;
 mod survivor;
 #[cfg(test)]
 mod tests;
 
-pub use cli::{
-    check_words, migrate_check, repair, run, run_bbolt, snapshot_restore_flags, snapshot_restore_with,
-    snapshot_status_with,
-};
+pub use cli::{check_words, migrate_check, repair, run, run_bbolt};
 pub use data_dir::{Conversion, convert, plaintext_files, stored_status};
 pub use snapshots::{Code, Failure};
 pub use survivor::{Peer, Renewal, Survivor, are_alike};

@@ -13,19 +13,23 @@ use bolt::{Db, Options};
 use cluster::Version;
 use prost::Message;
 use sha2::{Digest, Sha256};
+use snapshot_commands::status::status;
 use snapshots::{
     Code, LocalFile,
     dbfile::{self, For},
     logs::Log,
     restore::{Restore, build},
 };
-use types::{Revision, Write, bucket, bucket::meta, raft::Entry};
+use types::{
+    Revision, Write,
+    bucket::{self, meta},
+    raft::Entry,
+};
 use wal::{Wal, WalOptions};
 
 use crate::{
     hashkv::hash_kv,
     report::{self, Start},
-    status::status,
 };
 
 /// A directory for the snapshots that this crate writes and for the files restored from them.

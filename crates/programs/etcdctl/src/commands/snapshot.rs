@@ -125,17 +125,23 @@ fn deprecated(command: &str) {
 
 pub(crate) async fn status(context: Context) -> Done {
     deprecated("status");
-    let text =
-        etcdutl::snapshot_status_with(context.flags.get(flag::WRITE_OUT), &context.args).map_err(failed)?;
+    let lock_timeout = Some(std::time::Duration::from_secs(10));
+    let text = snapshot_commands::snapshot_status(
+        context.flags.get(flag::WRITE_OUT),
+        lock_timeout,
+        None,
+        &context.args,
+    )
+    .map_err(failed)?;
     say(text)
 }
 
 pub(crate) async fn restore(context: Context) -> Done {
     deprecated("restore");
-    etcdutl::snapshot_restore_with(&context.flags, &context.args).map_err(failed)
+    snapshot_commands::snapshot_restore(&context.flags, &context.args).map_err(failed)
 }
 
-fn failed(failure: etcdutl::Failure) -> Failed {
+fn failed(failure: snapshots::Failure) -> Failed {
     Failed::new(failure.code as u8, failure)
 }
 

@@ -1,6 +1,7 @@
 //! The commands and flags of etcdutl. Names, types and defaults are upstream's; the descriptions are ours.
 
-use cmdline::{Action, Command, Flag, Positional, Program};
+use cmdline::{Action, Command, Positional, Program};
+use snapshot_commands::RESTORE_FLAGS;
 
 use super::{Run, completion, run_defrag, run_hash_kv, run_migrate, run_restore, run_status, version};
 use crate::flag;
@@ -83,29 +84,6 @@ const VERSION_COMMAND: Command<Run> = Command {
     action: Action::Run(Run(version)),
     ..Command::NEW
 };
-
-pub(super) const RESTORE_FLAGS: &[Flag] = &[
-    flag::BUMP_REVISION.help("add this number to the restored revision, so that watchers notice the restore"),
-    flag::DATA_DIR.help("data directory to create; it must be empty or not exist"),
-    flag::INITIAL_ADVERTISE_PEER_URLS
-        .help("peer URLs of this member, separated by commas")
-        .default("http://localhost:2380"),
-    flag::INITIAL_CLUSTER
-        .help("all members of the new cluster: NAME=PEER_URL,...")
-        .default("default=http://localhost:2380"),
-    flag::INITIAL_CLUSTER_TOKEN
-        .help("token from which the ids of the new cluster are derived")
-        .default("etcd-cluster"),
-    flag::INITIAL_MEMORY_MAP_SIZE
-        .help("accepted for compatibility; the database is not memory-mapped")
-        .default("10737418240"),
-    flag::MARK_COMPACTED
-        .help("treat all earlier revisions as compacted; this flag and --bump-revision require each other"),
-    flag::NAME.help("name of this member in --initial-cluster").default("default"),
-    flag::SKIP_HASH_CHECK
-        .help("do not check the SHA-256; needed for a db file copied from a data directory, which has none"),
-    flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
-];
 
 pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {

@@ -18,24 +18,24 @@ use types::{Revision, bucket, bucket::meta};
 
 /// The result of the command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Status {
+pub struct Status {
     /// CRC32C over the names of buckets, keys and values.
-    pub(crate) hash: u32,
+    pub hash: u32,
     /// Revision of the last row.
-    pub(crate) revision: i64,
+    pub revision: i64,
     /// Number of existing keys.
-    pub(crate) total_key: u64,
+    pub total_key: u64,
     /// Size in bytes up to the last page.
-    pub(crate) total_size: u64,
+    pub total_size: u64,
     /// The storage version; empty before 3.6.
-    pub(crate) version: String,
+    pub version: String,
 }
 
 /// Reads a file. If it ends with a digest, the digest must be correct, although etcdutl does not check it.
 ///
 /// # Errors
 /// When the file is damaged, or in use for longer than `lock_timeout`.
-pub(crate) fn status(path: &Path, lock_timeout: LockTimeout, key: Key<'_>) -> Result<Status, Failure> {
+pub fn status(path: &Path, lock_timeout: LockTimeout, key: Key<'_>) -> Result<Status, Failure> {
     dbfile::check_there(path)?;
     let database = keys::file(path, key)?;
     let db = dbfile::open(&database, For::Reading, lock_timeout)?;
