@@ -1,5 +1,5 @@
 //! Compares this member's keys with the other members' keys, and raises CORRUPT alarms (contract/semantics.md
-//! 10): before clients are served, and periodically on the leader. A separate thread requests the hashes, and
+//! 10): before clients are served, and periodically on the leader. A chore requests the hashes, and
 //! `judge` evaluates them.
 
 mod judge;
@@ -7,25 +7,22 @@ mod judge;
 use std::{
     future::{Future, pending},
     io,
-    sync::Arc,
-    thread::{self, JoinHandle},
+    sync::{Arc, mpsc},
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
-use node::{Caller, NodeHandle, Port, Summary};
+use anyhow::{Context, Result, anyhow, bail};
+use judge::{Asked, Own, Verdict};
+use node::{Caller, Port, Summary};
 use peer::{HashRefusal, Questions};
 use proto::etcdserverpb::{
     AlarmRequest, AlarmType, HashKvRequest, MemberListRequest, alarm_request::AlarmAction,
 };
 use telemetry::log;
-use tokio::{
-    runtime,
-    time::{MissedTickBehavior, interval_at},
-};
+use tokio::time::{MissedTickBehavior, interval_at};
 use types::MemberId;
 
-use judge::{Asked, Own, Verdict};
+use crate::housekeeping::Housekeeping;
 
 /// The enabled checks.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,54 +48,47 @@ struct Checker {
 ///
 /// # Errors
 /// Fails if another member has different keys, or if this member cannot compute its hash.
-pub(crate) fn check_initially(handle: &NodeHandle, questions: Questions, timeout: Duration) -> Result<()> {
-    let checker = Checker::new(handle, questions, timeout);
-    let checked = runtime()?.block_on(async {
-        tokio::select! {
-            checked = checker.initial() => checked,
-            () = checker.port.drive() => bail!("the member has stopped"),
-        }
-    });
+pub(crate) fn check_initially(
+    housekeeping: &Housekeeping,
+    summary: Arc<Summary>,
+    questions: Questions,
+    timeout: Duration,
+) -> Result<()> {
+    let (sender, result) = mpsc::channel();
+    housekeeping.spawn(async move |port| {
+        let _ = sender.send(Checker { port, summary, questions, timeout }.initial().await);
+    })?;
+    let checked = result.recv().unwrap_or_else(|_| Err(anyhow!("the member has stopped")));
     if let Err(error) = &checked {
         log!(Error, "checkInitialHashKV failed", "error" => error.to_string());
     }
     checked
 }
 
-/// Starts the thread if any check is enabled. It exits when the member has stopped.
+/// Starts the periodic checks that are enabled.
 ///
 /// # Errors
-/// Fails if the thread cannot be started.
+/// Like [`Housekeeping::spawn`].
 pub(crate) fn start(
     checks: Checks,
-    handle: &NodeHandle,
+    housekeeping: &Housekeeping,
+    summary: Arc<Summary>,
     questions: Questions,
     timeout: Duration,
-) -> Result<Option<JoinHandle<()>>> {
+) -> io::Result<()> {
     if checks.periodic.is_none() && checks.compaction.is_none() {
-        return Ok(None);
+        return Ok(());
     }
     if let Some(interval) = checks.periodic {
         log!(Info, "enabled corruption checking",
-            "local-member-id" => handle.summary().member_id.to_string(),
+            "local-member-id" => summary.member_id.to_string(),
             "interval" => log::duration(interval));
     }
-    let (runtime, handle) = (runtime()?, handle.clone());
-    let work = move || {
-        let checker = Checker::new(&handle, questions, timeout);
-        runtime.block_on(async {
-            tokio::select! {
-                () = every(checks.periodic, async || checker.periodic().await) => {}
-                () = checker.watch_compactions(checks.compaction) => {}
-                () = checker.port.drive() => {}
-            }
-        });
-    };
-    Ok(Some(thread::Builder::new().name("checks".into()).spawn(telemetry::scope::inherit(work))?))
-}
-
-fn runtime() -> io::Result<runtime::Runtime> {
-    runtime::Builder::new_current_thread().enable_time().build()
+    housekeeping.spawn(async move |port| {
+        let checker = Checker { port, summary, questions, timeout };
+        let periodic = every(checks.periodic, async || checker.periodic().await);
+        tokio::join!(periodic, checker.watch_compactions(checks.compaction));
+    })
 }
 
 async fn every<F: Future<Output = ()>>(interval: Option<Duration>, mut work: impl FnMut() -> F) {
@@ -112,10 +102,6 @@ async fn every<F: Future<Output = ()>>(interval: Option<Duration>, mut work: imp
 }
 
 impl Checker {
-    fn new(handle: &NodeHandle, questions: Questions, timeout: Duration) -> Checker {
-        Checker { port: handle.port(), summary: handle.summary(), questions, timeout }
-    }
-
     fn me(&self) -> MemberId {
         self.summary.member_id
     }

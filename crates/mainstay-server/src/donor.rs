@@ -20,19 +20,8 @@ impl peer::Donor for Donation {
     }
 
     fn database(&self) -> Result<SnapshotImage, String> {
-        // The node's request port can only be used from one thread, hence a single-threaded runtime.
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| error.to_string())?;
         let port = self.handle.port();
-        runtime.block_on(async {
-            tokio::select! {
-                image = port.snapshot(Caller::internal(), SnapshotRequest {}) => {
-                    image.map_err(|error| error.to_string())
-                }
-                () = port.drive() => Err("the member has stopped".into()),
-            }
-        })
+        port.block_on(port.snapshot(Caller::internal(), SnapshotRequest {}))
+            .map_err(|error| error.to_string())
     }
 }

@@ -49,6 +49,7 @@ mod discover;
 mod donor;
 mod error;
 mod founding;
+mod housekeeping;
 mod join;
 mod life;
 mod lookout;
@@ -87,7 +88,7 @@ pub mod program {
     pub use crate::{
         causes::text_of,
         life::{Host, Prepared},
-        maintenance::Maintenance,
+        maintenance::maintain_own_store,
         memory::limit as memory_limit,
         running::Running,
         self_signed::for_proxy as certificate_for_proxy,

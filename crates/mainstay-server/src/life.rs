@@ -10,8 +10,7 @@ use crate::{
     backups::{self, Backup},
     causes, directory, discover,
     founding::{self, Confirmed, Doubt},
-    join,
-    maintenance::Maintenance,
+    join, maintenance,
     plan::{self, Plan},
     replace::{self, Promotion, Replaced},
     running::Running,
@@ -87,7 +86,7 @@ impl Prepared {
             let helpers = host
                 .ready(&running, &settings)
                 .and_then(|()| Helpers::start(&running, &node, &settings, backup.clone()));
-            let Helpers { promotion, backup, maintenance } = match helpers {
+            let Helpers { promotion, backup } = match helpers {
                 Ok(helpers) => helpers,
                 Err(error) => {
                     // The first error is more important.
@@ -107,7 +106,6 @@ impl Prepared {
             starting::closes(&settings, "closing etcd server");
             let stopped = if stop.is_kill() { running.kill() } else { running.stop() };
             starting::closes(&settings, "closed etcd server");
-            maintenance.into_iter().for_each(Maintenance::join);
             promotion.into_iter().for_each(Promotion::stop);
             let stopped = superseded.into_inner().map_or(stopped, |why| Err(why.into()));
             let replaces = !is_stopped && settings.cluster.replace_lost_member;
@@ -130,7 +128,6 @@ impl Prepared {
 struct Helpers {
     promotion: Option<Promotion>,
     backup: Option<Backup>,
-    maintenance: Option<Maintenance>,
 }
 
 impl Helpers {
@@ -147,7 +144,8 @@ impl Helpers {
             false => None,
         };
         let backup = backup.map(Backup::start).transpose()?;
-        Ok(Helpers { promotion, backup, maintenance: Maintenance::start(running, settings)? })
+        maintenance::start(running, settings)?;
+        Ok(Helpers { promotion, backup })
     }
 }
 

@@ -72,20 +72,11 @@ impl Lookout {
 
     /// `None` if the member has stopped.
     fn view(&self) -> Option<View> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
         let port = self.handle.port();
-        let asked = async {
-            let list = pb::MemberListRequest { linearizable: false };
-            let members = port.member_list(Caller::internal(), list).await.ok()?.members;
-            let status = port.status(Caller::internal(), pb::StatusRequest {}).await.ok()?;
-            Some(View { members, is_empty: status.header?.revision <= 1 })
-        };
-        runtime.block_on(async {
-            tokio::select! {
-                view = asked => view,
-                () = port.drive() => None,
-            }
-        })
+        let list = port.member_list(Caller::internal(), pb::MemberListRequest { linearizable: false });
+        let members = port.block_on(list).ok()?.members;
+        let status = port.block_on(port.status(Caller::internal(), pb::StatusRequest {})).ok()?;
+        Some(View { members, is_empty: status.header?.revision <= 1 })
     }
 }
 

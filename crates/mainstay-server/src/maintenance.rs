@@ -1,6 +1,6 @@
 //! `--auto-maintenance`: reclaims free space in the database, and clears NOSPACE alarms when there is room again.
 //!
-//! A thread makes the calls that an operator would make: `Defragment` for this member only (the call blocks an etcd
+//! A chore makes the calls that an operator would make: `Defragment` for this member only (the call blocks an etcd
 //! member), and `Alarm`, which goes through the log. It compacts only the store of the API server. [`rules`] decides
 //! when to make the calls, and [`sizes`] asks the other members for their database sizes.
 
@@ -9,17 +9,15 @@ mod sizes;
 
 use std::{
     collections::BTreeMap,
+    io,
     sync::Arc,
-    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
 use config::{AutoCompaction, Settings};
 use node::{Caller, Port, Summary};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use telemetry::log;
-use tokio::runtime;
 use types::MemberId;
 
 use self::{
@@ -33,9 +31,6 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Time after which the reason for a persistent alarm is logged again.
 const LOG_AGAIN: Duration = Duration::from_secs(60);
 
-/// The thread.
-pub struct Maintenance(JoinHandle<()>);
-
 struct Maintainer {
     port: Port,
     summary: Arc<Summary>,
@@ -48,7 +43,7 @@ struct Maintainer {
     compacts: bool,
 }
 
-/// The thread's state while alarms are active.
+/// The state while alarms are active.
 #[derive(Default)]
 struct Waiting {
     /// The time since which each unresponsive member has not answered.
@@ -57,72 +52,44 @@ struct Waiting {
     logged: Option<(&'static str, Instant)>,
 }
 
-impl Maintenance {
-    /// Starts the thread if the flag is set. It exits when the member has stopped.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
-    pub(crate) fn start(running: &Running, settings: &Settings) -> Result<Option<Maintenance>> {
-        if !settings.compaction.auto_maintenance {
-            return Ok(None);
-        }
-        let others =
-            running.questions.clone().map(|questions| Others::new(questions, peers::client_tls(settings)));
-        log!(Info, "enabled automatic maintenance");
-        let remedy = remedy(settings.compaction.auto);
-        Maintenance::spawn(running, others, settings.limits.request_bytes_max, remedy, false).map(Some)
+/// Starts the maintenance if the flag is set. It ends with the member.
+///
+/// # Errors
+/// Fails if a thread cannot be started.
+pub(crate) fn start(running: &Running, settings: &Settings) -> io::Result<()> {
+    if !settings.compaction.auto_maintenance {
+        return Ok(());
     }
+    let others =
+        running.questions.clone().map(|questions| Others::new(questions, peers::client_tls(settings)));
+    log!(Info, "enabled automatic maintenance");
+    spawn(running, others, settings.limits.request_bytes_max, remedy(settings.compaction.auto), false)
+}
 
-    /// Starts the thread for the store of the API server, which has no operator and no other clients. With `compacts`,
-    /// history is given up before writes are refused.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
-    pub fn of_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> Result<Maintenance> {
-        let remedy = match compacts {
-            true => "delete objects, or restart with a higher --quota-backend-bytes",
-            false => "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes",
-        };
-        Maintenance::spawn(running, None, request_bytes_max, remedy, compacts)
-    }
+/// Starts the maintenance of the API server's store, which has no operator and no other clients. With `compacts`,
+/// history is given up before writes are refused.
+///
+/// # Errors
+/// Fails if a thread cannot be started.
+pub fn maintain_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> io::Result<()> {
+    let remedy = match compacts {
+        true => "delete objects, or restart with a higher --quota-backend-bytes",
+        false => "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes",
+    };
+    spawn(running, None, request_bytes_max, remedy, compacts)
+}
 
-    fn spawn(
-        running: &Running,
-        others: Option<Others>,
-        request_bytes_max: u64,
-        remedy: &'static str,
-        compacts: bool,
-    ) -> Result<Maintenance> {
-        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-        let handle = running.member.handle();
-        let work = move || {
-            let maintainer = Maintainer {
-                port: handle.port(),
-                summary: handle.summary(),
-                others,
-                request_bytes_max,
-                remedy,
-                compacts,
-            };
-            runtime.block_on(async {
-                tokio::select! {
-                    () = maintainer.run() => {}
-                    () = maintainer.port.drive() => {}
-                }
-            });
-            // A DNS lookup may still be running.
-            runtime.shutdown_background();
-        };
-        Ok(Maintenance(
-            thread::Builder::new().name("maintenance".into()).spawn(telemetry::scope::inherit(work))?,
-        ))
-    }
-
-    /// Waits for the thread, after the member has stopped.
-    pub fn join(self) {
-        // A panic was already logged.
-        let _ = self.0.join();
-    }
+fn spawn(
+    running: &Running,
+    others: Option<Others>,
+    request_bytes_max: u64,
+    remedy: &'static str,
+    compacts: bool,
+) -> io::Result<()> {
+    let summary = running.member.handle().summary();
+    running.housekeeping.spawn(async move |port| {
+        Maintainer { port, summary, others, request_bytes_max, remedy, compacts }.run().await;
+    })
 }
 
 impl Maintainer {

@@ -2,7 +2,6 @@
 
 use std::{
     sync::{Arc, OnceLock},
-    thread::JoinHandle,
     time::{Duration, Instant},
 };
 
@@ -12,6 +11,7 @@ use telemetry::{log, span::Tracer};
 
 use crate::{
     corruption,
+    housekeeping::Housekeeping,
     lookout::{Lookout, Phase},
     network::{Network, announce, rpc_config, serve},
     pause::Threads,
@@ -46,8 +46,7 @@ pub struct Running {
     pub(crate) threads: Threads,
     /// See [`GRACE`].
     grace: Duration,
-    /// Compares this member with the others.
-    checks: Option<JoinHandle<()>>,
+    pub(crate) housekeeping: Housekeeping,
     lookout: Option<Lookout>,
     audit: Option<Arc<rpc::AuditLog>>,
     traces: Option<traces::Exporter>,
@@ -139,8 +138,10 @@ impl Running {
         for (listener, bound) in for_peers.listeners.iter().zip(peers.addresses()) {
             announce(listener, bound);
         }
+        let housekeeping = Housekeeping::new(handle.clone());
         if let Some(questions) = questions.clone().filter(|_| check_first)
-            && let Err(error) = corruption::check_initially(&handle, questions, timeout)
+            && let Err(error) =
+                corruption::check_initially(&housekeeping, handle.summary(), questions, timeout)
         {
             // The error from the check is more important than an error from the stop.
             let _ = member.stop();
@@ -211,10 +212,9 @@ impl Running {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));
         }
-        let checks = match questions.clone() {
-            Some(questions) => corruption::start(checks, &handle, questions, timeout)?,
-            None => None,
-        };
+        if let Some(questions) = questions.clone() {
+            corruption::start(checks, &housekeeping, handle.summary(), questions, timeout)?;
+        }
         let to_leader =
             questions.clone().map(|questions| Arc::new(ToLeader(questions)) as Arc<dyn rpc::AskLeader>);
         let doors = move || match to_leader.clone() {
@@ -238,7 +238,7 @@ impl Running {
             metrics,
             threads,
             grace,
-            checks,
+            housekeeping,
             lookout,
             audit,
             traces,
@@ -300,8 +300,7 @@ impl Running {
         } else {
             self.member.stop()
         };
-        // The thread exits with the member. A panic was already logged.
-        let _ = self.checks.map(JoinHandle::join);
+        self.housekeeping.join();
         self.peers.shutdown(Duration::ZERO);
         // Traces are sent last, because the collector may be slow and must not delay the leadership transfer.
         self.traces.into_iter().for_each(traces::Exporter::close);

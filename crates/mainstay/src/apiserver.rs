@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use apiserver::{Settings, StartError};
-use mainstay_server::program::{Maintenance, Running, memory_limit, new_dir};
+use mainstay_server::program::{Running, maintain_own_store, memory_limit, new_dir};
 
 use crate::{memory, server::use_all_files, signals::StopSignal, systemd};
 
@@ -68,23 +68,20 @@ fn start_store(dir: &Path, settings: &Settings, stop: &StopSignal) -> Result<Opt
     let request_bytes_max = node.request_bytes_max as u64;
     let running = Running::alone(node, false, &stop.stop).context("cannot start the store")?;
     let Some(running) = running else { return Ok(None) };
-    let maintenance = Maintenance::of_own_store(&running, request_bytes_max, !settings.compaction.is_zero())
+    maintain_own_store(&running, request_bytes_max, !settings.compaction.is_zero())
         .context("cannot start the maintenance of the store")?;
-    Ok(Some(OwnStore { running, maintenance, socket }))
+    Ok(Some(OwnStore { running, socket }))
 }
 
 /// The store in this process.
 struct OwnStore {
     running: Running,
-    maintenance: Maintenance,
     socket: Socket,
 }
 
 impl OwnStore {
     fn stop(self) -> Result<()> {
-        let stopped = self.running.stop();
-        self.maintenance.join();
-        stopped
+        self.running.stop()
     }
 }
 

@@ -4,12 +4,14 @@ use std::{
     any::Any,
     cell::{Cell, RefCell},
     future::{Future, poll_fn},
+    pin::pin,
     rc::Rc,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    task::{Context, Poll, Waker},
+    task::{Context, Poll, Wake, Waker},
+    thread::{self, Thread},
 };
 
 use super::{
@@ -274,6 +276,33 @@ impl Port {
     /// requests. It needs a stack of [`proto::STACK_BYTES`].
     pub async fn drive_and_run_turns(&self) {
         self.exchange(IfAsleep::RunTurn).await;
+    }
+
+    /// Does `work` on this thread and drives the port meanwhile, for threads without a runtime. `work` may wait only
+    /// for this port.
+    ///
+    /// # Errors
+    /// The error of `work`, or [`Error::Stopped`] if the core stops first.
+    pub fn block_on<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        struct Unpark(Thread);
+        impl Wake for Unpark {
+            fn wake(self: Arc<Self>) {
+                self.0.unpark();
+            }
+        }
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        let mut context = Context::from_waker(&waker);
+        let mut work = pin!(work);
+        let mut driver = pin!(self.drive());
+        loop {
+            if let Poll::Ready(result) = work.as_mut().poll(&mut context) {
+                return result;
+            }
+            if driver.as_mut().poll(&mut context).is_ready() {
+                return Err(Error::Stopped);
+            }
+            thread::park();
+        }
     }
 
     async fn exchange(&self, if_asleep: IfAsleep) {
