@@ -37,11 +37,18 @@ impl From<ClusterError> for Failure {
     }
 }
 
+/// What has become of a request that was not rejected.
+pub(crate) enum Execution {
+    Complete(Reply, Vec<KeyChange>, Option<Effect>),
+    /// It would take too long, and nothing of it is applied yet.
+    InParts(Box<Partial>),
+}
+
 /// The result of a request.
-pub(crate) type Done = Result<(Reply, Vec<KeyChange>, Option<Effect>), Failure>;
+pub(crate) type Done = Result<Execution, Failure>;
 
 fn done(reply: Reply) -> Done {
-    Ok((reply, Vec::new(), None))
+    Ok(Execution::Complete(reply, Vec::new(), None))
 }
 
 /// The result of an entry of the Auth service that changes nothing.
@@ -56,7 +63,11 @@ fn changed<P: Default>(
     applied: auth::Applied,
 ) -> Done {
     writes.extend(applied.writes);
-    Ok((Reply::Auth(reply(P::default())), Vec::new(), Some(Effect::Tokens(applied.tokens))))
+    Ok(Execution::Complete(
+        Reply::Auth(reply(P::default())),
+        Vec::new(),
+        Some(Effect::Tokens(applied.tokens)),
+    ))
 }
 
 impl State {
@@ -166,12 +177,13 @@ impl State {
             Ok(()) => self.execute(request, is_awaited.then_some(&mut unread)),
             Err(rejection) => Err(rejection.into()),
         };
-        if let Some(mut partial) = self.partial.take() {
-            (partial.request_id, partial.operation) = (request_id, operation);
-            return self.apply_on(partial);
-        }
         match result {
-            Ok((reply, changes, effect)) => {
+            Ok(Execution::InParts(mut partial)) => {
+                partial.request_id = request_id;
+                partial.operation = operation;
+                self.apply_on(partial)
+            }
+            Ok(Execution::Complete(reply, changes, effect)) => {
                 Ok(Some(Applied { request_id, outcome: Ok(reply), changes, effect, operation, unread }))
             }
             Err(Failure::Rejected(rejection)) => {
@@ -265,11 +277,10 @@ impl State {
         done(Reply::Range(pb::RangeResponse { header: header(self.store.revision()), ..Default::default() }))
     }
 
-    /// Prepares a request to be applied in parts. The result is a placeholder.
+    /// Prepares a request to be applied in parts.
     #[cold]
     fn in_parts(&mut self, request: Large, is_awaited: bool) -> Done {
-        self.partial = Some(Partial::new(request, self, is_awaited));
-        done(Reply::Nothing)
+        Ok(Execution::InParts(Partial::new(request, self, is_awaited)))
     }
 
     pub(crate) fn kv_txn<'a>(&'a mut self, unread: Option<&'a mut Unread>) -> KvTxn<'a> {
@@ -280,12 +291,12 @@ impl State {
         let (alarms, writes) = self.alarms.apply(alarm);
         let effect = (!writes.is_empty()).then_some(Effect::Alarms);
         self.writes.extend(writes);
-        Ok((Reply::Alarm(pb::AlarmResponse { header: None, alarms }), Vec::new(), effect))
+        Ok(Execution::Complete(Reply::Alarm(pb::AlarmResponse { header: None, alarms }), Vec::new(), effect))
     }
 
     fn put(&mut self, put: Put<'_>, unread: Option<&mut Unread>) -> Done {
         kv::check_put(&self.store, &self.leases, put)?;
-        if kv::put_cost(&self.store, &self.limits, put)? == usize::MAX {
+        if kv::put_cost(&self.store, &self.limits, put)?.is_none() {
             let (key, value) = (Bytes::copy_from_slice(put.key), Bytes::copy_from_slice(put.value));
             let Put { lease, prev_kv, ignore_value, ignore_lease, .. } = put;
             let put = pb::PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease };
@@ -296,7 +307,7 @@ impl State {
         let reply = PutReply { revision: txn.revision(), prev_kv };
         let (changes, counts) = txn.finish();
         self.counts.add(counts);
-        Ok((Reply::Put(reply), changes, None))
+        Ok(Execution::Complete(Reply::Put(reply), changes, None))
     }
 
     fn delete_range(&mut self, delete: pb::DeleteRangeRequest, unread: Option<&mut Unread>) -> Done {
@@ -307,7 +318,7 @@ impl State {
         let reply = txn.delete_range(&delete)?;
         let (changes, counts) = txn.finish();
         self.counts.add(counts);
-        Ok((Reply::DeleteRange(reply), changes, None))
+        Ok(Execution::Complete(Reply::DeleteRange(reply), changes, None))
     }
 
     fn txn(&mut self, request: pb::TxnRequest, unread: Option<&mut Unread>) -> Done {
@@ -316,14 +327,14 @@ impl State {
             return self.in_parts(Large::Txn(request), is_awaited);
         };
         self.counts.add(counts);
-        Ok((Reply::Txn(reply), changes, None))
+        Ok(Execution::Complete(Reply::Txn(reply), changes, None))
     }
 
     fn compact(&mut self, request: &pb::CompactionRequest) -> Done {
         self.store.compact(request.revision)?;
         let reply = pb::CompactionResponse { header: header(self.store.revision()) };
         let effect = Effect::Compacted { revision: request.revision, physical: request.physical };
-        Ok((Reply::Compaction(reply), Vec::new(), Some(effect)))
+        Ok(Execution::Complete(Reply::Compaction(reply), Vec::new(), Some(effect)))
     }
 
     fn grant(&mut self, request: &pb::LeaseGrantRequest) -> Done {
@@ -351,7 +362,7 @@ impl State {
         self.counts.add(counts);
         self.counts.leases_revoked += 1;
         let reply = pb::LeaseRevokeResponse { header: header(self.store.revision()) };
-        Ok((Reply::LeaseRevoke(reply), changes, None))
+        Ok(Execution::Complete(Reply::LeaseRevoke(reply), changes, None))
     }
 
     fn checkpoint(&mut self, request: &pb::LeaseCheckpointRequest) -> Done {
@@ -368,7 +379,7 @@ impl State {
         let set = self.cluster.set_version(request, self.settings.server_version)?;
         let effect = Effect::ClusterVersion { version: set.version, lowered: set.lowered() };
         self.writes.extend(set.writes);
-        Ok((Reply::Nothing, Vec::new(), Some(effect)))
+        Ok(Execution::Complete(Reply::Nothing, Vec::new(), Some(effect)))
     }
 
     fn apply_conf_change(&mut self, entry: &Entry) -> Result<Applied, String> {

@@ -52,12 +52,12 @@ pub(crate) fn check_put(store: &Store, leases: &Leases, put: Put<'_>) -> Result<
     Ok(())
 }
 
-/// The cost of a put on top of the base cost of an operation, in units of [`Limits::part_keys`]. `usize::MAX` if the
-/// put reuses the value or lease of a row that is not in memory.
+/// The cost of a put on top of the base cost of an operation, in units of [`Limits::part_keys`]. `None` if the
+/// put reuses the value or lease of a row that must first be read from the disk.
 #[inline]
-pub(crate) fn put_cost(store: &Store, limits: &Limits, put: Put<'_>) -> Result<usize, Failure> {
-    let Some(row) = kept_row(store, put) else { return Ok(0) };
-    Ok(at_hand(store, limits, &row)?.map_or(usize::MAX, |stored| stored.len() / KEPT_BYTES_PER_OPERATION))
+pub(crate) fn put_cost(store: &Store, limits: &Limits, put: Put<'_>) -> Result<Option<usize>, Failure> {
+    let Some(row) = kept_row(store, put) else { return Ok(Some(0)) };
+    Ok(at_hand(store, limits, &row)?.map(|stored| stored.len() / KEPT_BYTES_PER_OPERATION))
 }
 
 /// Like [`put_cost`], for a deletion.

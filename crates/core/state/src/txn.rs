@@ -155,7 +155,7 @@ fn check(state: &State, txn: &TxnRequest, path: &Path, allowance: &mut Allowance
             Some(Request::RequestRange(range)) => store.check_txn_read(range.revision).map(|()| true)?,
             Some(Request::RequestPut(put)) => {
                 kv::check_put(store, leases, put.into())?;
-                allowance.spend(kv::put_cost(store, limits, put.into())?)
+                kv::put_cost(store, limits, put.into())?.is_some_and(|cost| allowance.spend(cost))
             }
             Some(Request::RequestDeleteRange(delete)) => allowance.spend(kv::deletion_cost(store, delete)?),
             Some(Request::RequestTxn(inner)) => {

@@ -542,8 +542,7 @@ fn assemble(
 /// Starts a thread for each worker.
 fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
     let Ready { repairs: _, mut parts, mut log, backend, reader, space, handle, published } = ready;
-    let failed =
-        |e| BootError::Raft(format!("cannot start a thread: {e}; raise the limits for memory and processes"));
+    let failed = BootError::Thread;
     log.start_workers().map_err(failed)?;
     parts.log.start("log", log).map_err(failed)?;
     parts.backend.start("backend", backend).map_err(failed)?;

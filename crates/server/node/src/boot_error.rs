@@ -8,10 +8,10 @@ use std::{
 use bolt::BoltError;
 use cipher::KeyError;
 use cluster::ClusterError;
-use state::{OpenError, State};
-use wal::{Wal, WalError};
+use state::OpenError;
+use wal::WalError;
 
-use crate::{api::peers::Peers, received::PathError};
+use crate::received::PathError;
 
 /// Why a member does not start.
 #[derive(Debug, thiserror::Error)]
@@ -88,6 +88,9 @@ pub enum BootError {
     /// Raft does not start from this state.
     #[error("raft: {0}")]
     Raft(String),
+    /// The system has refused a thread.
+    #[error("cannot start a thread: {0}; raise the limits for memory and processes")]
+    Thread(std::io::Error),
 }
 
 impl From<PathError> for BootError {
@@ -107,7 +110,7 @@ impl From<WalError> for BootError {
 
 impl BootError {
     /// An error of the database at `path`.
-    fn backend(path: &Path, source: BoltError) -> BootError {
+    pub(crate) fn backend(path: &Path, source: BoltError) -> BootError {
         match source {
             BoltError::Keys(error) => BootError::Keys(error),
             source => BootError::Backend { path: path.to_owned(), source },

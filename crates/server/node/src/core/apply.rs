@@ -129,7 +129,10 @@ impl Core {
                     break;
                 }
                 Ok(Some(applied)) => {
-                    renewals_waited |= matches!(applied.operation, "LeaseRevoke" | "LeaseCheckpoint");
+                    renewals_waited |= matches!(
+                        applied.outcome,
+                        Ok(state::Reply::LeaseRevoke(_) | state::Reply::LeaseCheckpoint(_))
+                    );
                     if let Some(written) = &mut self.apply_queue.written {
                         written.push((entry.index, self.state.writes_since(mark).cloned().collect()));
                     }

@@ -48,6 +48,15 @@ const GROWTH_PER_BYTE: u64 = 4;
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
+/// What deferred work waits for.
+#[derive(Clone, Copy, Debug)]
+enum Awaited {
+    /// The batch with this number is durable.
+    Batch(u64),
+    /// The database that was received from the leader is installed.
+    NewFile,
+}
+
 /// Owns the backend thread. Seals batches of applied writes, and passes them on one at a time.
 pub(super) struct Persist {
     thread: Worker<BackendJob>,
@@ -67,9 +76,9 @@ pub(super) struct Persist {
     wanted: bool,
     /// The number of the last sealed batch.
     last_batch: u64,
-    /// Work that waits for batches to be durable, ordered by batch number. Work that waits for a new file has the
-    /// number `u64::MAX`, and may be at any position.
-    after: VecDeque<(u64, AfterFlush)>,
+    /// Work that waits for batches to be durable, ordered by batch number. Work that waits for a new file may be at
+    /// any position.
+    after: VecDeque<(Awaited, AfterFlush)>,
     /// The consistent indexes of the last two durable batches, which are those of the two meta pages. Zero
     /// until this process has written both.
     meta_indexes: (u64, u64),
@@ -209,12 +218,12 @@ impl Persist {
             let is_older =
                 |held: &AfterFlush| matches!(held, AfterFlush::PeerSnapshot(old) if old.to == message.to);
             self.after.retain(|(_, held)| !is_older(held));
-            self.after.push_back((u64::MAX, after));
+            self.after.push_back((Awaited::NewFile, after));
             return None;
         }
         match self.batch_of_now(state) {
             Some(batch) => {
-                self.after.push_back((batch, after));
+                self.after.push_back((Awaited::Batch(batch), after));
                 None
             }
             None => Some(after),
@@ -225,12 +234,15 @@ impl Persist {
     /// Another batch always follows, because a compaction records its end.
     pub(super) fn when_compaction_flushed(&mut self, after: AfterFlush, state: &State) {
         let batch = self.batch_of_now(state).unwrap_or(self.last_batch + 1);
-        self.after.push_back((batch, after));
+        self.after.push_back((Awaited::Batch(batch), after));
     }
 
     /// The next work item that waited for the batches up to `batch`.
     pub(super) fn next_flushed(&mut self, batch: u64) -> Option<AfterFlush> {
-        let next = self.after.iter().position(|(wanted, _)| *wanted <= batch)?;
+        let next = self
+            .after
+            .iter()
+            .position(|(awaited, _)| matches!(awaited, Awaited::Batch(wanted) if *wanted <= batch))?;
         self.after.remove(next).map(|(_, after)| after)
     }
 

@@ -57,7 +57,8 @@ impl<T> Inbox<T> {
                 self.filled.store(true, Ordering::Release);
             }
             let may_sleep_on = due.is_some() && queue.wakes_at.is_some() && due >= queue.wakes_at;
-            let is_too_much = queue.items.len() > if turns < TURNS_MAX { FEW } else { 0 };
+            let items_max = if turns < TURNS_MAX { FEW } else { 0 };
+            let is_too_much = queue.items.len() > items_max;
             queue.asleep &= may_sleep_on && !is_too_much;
             if !queue.asleep || queue.items.is_empty() {
                 break;
