@@ -122,7 +122,7 @@ fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
     all[part] = figures;
     fs::write(root.join(FIGURES), format!("{all:#}\n"))?;
     tables::all(&all).iter().try_for_each(|(name, table)| {
-        report::replace(&root.join(PAGE), (&tables::begin(name), tables::END), table)
+        report::replace(&root.join(PAGE), &tables::begin(name), tables::END, table)
     })
 }
 

@@ -45,7 +45,7 @@ impl Client {
         secure: bool,
         window: u32,
     ) -> Client {
-        let link = Rc::new(RefCell::new(Link::new(authority, secure, (window, WINDOW))));
+        let link = Rc::new(RefCell::new(Link::new(authority, secure, window, WINDOW)));
         tokio::task::spawn_local(drive(Rc::clone(&link), socket));
         Client { link, token: None }
     }

@@ -102,7 +102,7 @@ struct Reader {
 
 impl Link {
     /// Creates a connection with these windows, for each stream and for the whole connection.
-    pub(super) fn new(authority: &'static str, secure: bool, (stream_window, window): (u32, u32)) -> Link {
+    pub(super) fn new(authority: &'static str, secure: bool, stream_window: u32, window: u32) -> Link {
         let mut link = Link {
             authority,
             scheme: if secure { "https" } else { "http" },
@@ -391,7 +391,7 @@ pub(super) async fn drive(link: Rc<RefCell<Link>>, mut socket: impl AsyncRead + 
     let mut reader = Reader { input: Input::default(), decoder: Decoder::default(), known: Vec::new() };
     let (mut buffer, mut out, mut written) = (vec![0; BUFFER], Vec::new(), 0);
     std::future::poll_fn(|cx| {
-        let done = poll_socket(&link, &mut socket, &mut reader, &mut buffer, (&mut out, &mut written), cx);
+        let done = poll_socket(&link, &mut socket, &mut reader, &mut buffer, &mut out, &mut written, cx);
         if let Poll::Ready(why) = &done {
             link.borrow_mut().end(why);
         }
@@ -405,7 +405,8 @@ fn poll_socket(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     reader: &mut Reader,
     buffer: &mut [u8],
-    (out, written): (&mut Vec<u8>, &mut usize),
+    out: &mut Vec<u8>,
+    written: &mut usize,
     cx: &mut Context<'_>,
 ) -> Poll<String> {
     loop {

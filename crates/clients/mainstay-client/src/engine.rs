@@ -203,7 +203,7 @@ impl Engine {
                 };
                 let token = if method.path == LOG_IN { Token::default() } else { self.identity.token() };
                 notes.asked = Some((at, connection.clone()));
-                let failure = match self.ask(method, &sent, &token, (at, &connection), notes).await {
+                let failure = match self.ask(method, &sent, &token, at, &connection, notes).await {
                     Ok((first, exchange)) => {
                         pool.prefer(at);
                         connection.load.reaches_member.store(true, Ordering::Relaxed);
@@ -264,7 +264,8 @@ impl Engine {
         method: Method<'_>,
         sent: &Sent<'_>,
         token: &Token,
-        (at, connection): (usize, &Connection),
+        at: usize,
+        connection: &Connection,
         notes: &mut Notes,
     ) -> Result<(Option<Bytes>, Exchange), Failure> {
         let head = |method: Method<'_>| {

@@ -192,7 +192,7 @@ pub(crate) fn make_ready(
     let space = Arc::new(Space::new(&config, disk));
     let disk: Arc<dyn Disk> = Arc::new(RoomyDisk::new(Arc::clone(&space)));
     let (opened, repairs) = repair::open_repaired(&config, &disk, has_peers)?;
-    assemble(config, disk, space, (opened, repairs), clock, connect)
+    assemble(config, disk, space, opened, repairs, clock, connect)
 }
 
 /// The checked content of a directory.
@@ -246,8 +246,8 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
         let start = newest.map_or(0, |name| name.index);
         let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start);
         let (wal, recovered) =
-            lock::open_when_free(config, (&config.wal_dir(), lock::LOG_TIMEOUT), is_locked, open)?;
-        return resume(config, disk, has_peers, (wal, recovered), db, state);
+            lock::open_when_free(config, &config.wal_dir(), lock::LOG_TIMEOUT, is_locked, open)?;
+        return resume(config, disk, has_peers, wal, recovered, db, state);
     }
     if state.applied() > 0 {
         return Err(BootError::LogLost(format!(
@@ -301,7 +301,7 @@ fn open_backend(config: &Config, disk: &Arc<dyn Disk>) -> Result<Db, BootError> 
     };
     let open = || Db::open(Arc::clone(disk), &path, options.clone());
     let is_locked = |error: &BoltError| matches!(error, BoltError::Locked { .. });
-    let mut db = lock::open_when_free(config, (&path, Duration::MAX), is_locked, open).map_err(failed)?;
+    let mut db = lock::open_when_free(config, &path, Duration::MAX, is_locked, open).map_err(failed)?;
     let present = db.snapshot().buckets().map_err(failed)?;
     let missing = bucket::ALL.iter().filter(|name| !present.iter().any(|p| p == *name));
     let mut changed = false;
@@ -377,7 +377,8 @@ fn resume(
     config: &Config,
     disk: &Arc<dyn Disk>,
     has_peers: HasPeers,
-    (mut wal, recovered): (Wal, Recovered),
+    mut wal: Wal,
+    recovered: Recovered,
     db: Db,
     state: State,
 ) -> Result<Opened, BootError> {
@@ -443,7 +444,8 @@ fn assemble(
     config: Config,
     disk: Arc<dyn Disk>,
     space: Arc<Space>,
-    (opened, repairs): (Opened, Repairs),
+    opened: Opened,
+    repairs: Repairs,
     clock: Clock,
     connect: impl FnOnce(NodeHandle) -> io::Result<Box<dyn Peers>>,
 ) -> Result<Ready, BootError> {

@@ -122,8 +122,7 @@ async fn translate(
         return Err(refused(Reason::ContextDeadline.into()));
     }
     let replies = Rc::new(ReplyBuffer::default());
-    let mut call =
-        Call::translated(thread, method, (head, common_name), peer, documents, Rc::clone(&replies));
+    let mut call = Call::translated(thread, method, head, common_name, peer, documents, Rc::clone(&replies));
     let call = async move { service::run(&mut call).await };
     Ok((Running::new(Box::pin(call), replies), method))
 }

@@ -71,7 +71,7 @@ pub fn range_stream(request: &RangeRequest) -> Checked {
 pub fn put(request: &PutRequest) -> Checked {
     non_empty(&request.key)?;
     let PutRequest { value, lease, ignore_value, ignore_lease, .. } = request;
-    ignored((*ignore_value, value), (*ignore_lease, *lease))
+    ignored(*ignore_value, value, *ignore_lease, *lease)
 }
 
 /// Like [`put`], for a put that is still encoded.
@@ -80,11 +80,11 @@ pub fn put(request: &PutRequest) -> Checked {
 /// As [`put`].
 pub fn encoded_put(put: &EncodedPut) -> Checked {
     non_empty(put.key())?;
-    ignored((put.ignore_value(), put.value()), (put.ignore_lease(), put.lease()))
+    ignored(put.ignore_value(), put.value(), put.ignore_lease(), put.lease())
 }
 
 /// A put that keeps the old value or lease must not also specify a new value or lease.
-fn ignored((ignore_value, value): (bool, &[u8]), (ignore_lease, lease): (bool, i64)) -> Checked {
+fn ignored(ignore_value: bool, value: &[u8], ignore_lease: bool, lease: i64) -> Checked {
     if ignore_value && !value.is_empty() {
         return Err(Reason::ValueProvided);
     }

@@ -241,6 +241,6 @@ fn load_side(disk: &dyn Disk, db: &PageFile, newest: &Newest, options: &Options)
     let Some(file) = SideFile::open(disk, dir, options.read_only)? else {
         return Ok((None, Some(table), Found::Nothing));
     };
-    let (side, found) = SideFile::load(file, db, (&newest.meta, newest.stamp), options.seed, &table)?;
+    let (side, found) = SideFile::load(file, db, &newest.meta, newest.stamp, options.seed, &table)?;
     Ok((Some(side), Some(table), found))
 }

@@ -122,7 +122,8 @@ impl SideFile {
     pub(crate) fn load(
         file: Arc<dyn File>,
         db: &PageFile,
-        (meta, stamp): (&Meta, Option<Stamp>),
+        meta: &Meta,
+        stamp: Option<Stamp>,
         seed: u64,
         table: &SumTable,
     ) -> Result<(SideFile, Found), BoltError> {

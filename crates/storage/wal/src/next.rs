@@ -38,7 +38,7 @@ pub(crate) fn next(
     chain: Option<u32>,
     key: Option<&RecordKey>,
 ) -> io::Result<Next> {
-    next_after(window, offset, (chain, key), None, 0)
+    next_after(window, offset, chain, key, None, 0)
 }
 
 /// Like [`next`], for a frame that `row` may describe. If it does, the checksum of the frame proves that it
@@ -47,7 +47,8 @@ pub(crate) fn next(
 pub(crate) fn next_after(
     window: &mut Window,
     offset: u64,
-    (chain, key): (Option<u32>, Option<&RecordKey>),
+    chain: Option<u32>,
+    key: Option<&RecordKey>,
     row: Option<&Row>,
     known: u64,
 ) -> io::Result<Next> {

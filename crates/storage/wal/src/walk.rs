@@ -153,7 +153,7 @@ impl Walk<'_> {
         let mut keys = SegmentKeys::new(self.disk, segment);
         let mut offset = 0;
         let bad = loop {
-            match next_after(&mut window, offset, (self.chain, keys.current()), rows.expected(), self.known)
+            match next_after(&mut window, offset, self.chain, keys.current(), rows.expected(), self.known)
                 .doing("read", &segment.path)?
             {
                 Next::End => break None,

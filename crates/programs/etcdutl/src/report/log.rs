@@ -21,7 +21,7 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
     match read_log(&**disk, data_dir, &wal_dir) {
         Ok(recovered) => {
             let goes_on = judge_pair(disk, &recovered, member, db, remarks);
-            groups.push(log(&recovered, &wal_dir, (db.applied, goes_on), remarks));
+            groups.push(log(&recovered, &wal_dir, db.applied, goes_on, remarks));
         }
         Err(WalError::NotFound { .. }) => remarks.blocks(format!(
             "there is no log in {}: specify it with --wal-dir, or restore the directory from a snapshot",
@@ -38,7 +38,8 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
 fn log(
     recovered: &Recovered,
     wal_dir: &Path,
-    (applied, goes_on): (Option<u64>, Option<u64>),
+    applied: Option<u64>,
+    goes_on: Option<u64>,
     remarks: &mut Remarks,
 ) -> Group {
     let (segments, bytes) = segments(wal_dir);

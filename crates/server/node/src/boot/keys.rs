@@ -56,7 +56,7 @@ pub(super) fn save_or_adopt(config: &Config, disk: &dyn Disk) -> Result<(), Boot
     let Some(keys) = cipher::keys_of(disk) else { return Ok(()) };
     let path = config.db_path();
     let attempt = || lock_database(config, disk, OpenMode::Create);
-    let _lock = lock::open_when_free(config, (&path, Duration::MAX), BootError::is_locked, attempt)?;
+    let _lock = lock::open_when_free(config, &path, Duration::MAX, BootError::is_locked, attempt)?;
     convert::check_finished(config, disk)?;
     if !cipher::has_ring(disk, &config.member_dir())? && stored_database(config, disk)? == Stored::Clear {
         return Err(KeyError::NotEncrypted { path: config.data_dir.clone() }.into());

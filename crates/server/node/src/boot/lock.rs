@@ -24,7 +24,8 @@ pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// Any error from `open`. "Locked" is returned only when waiting is disabled or the start is aborted.
 pub(super) fn open_when_free<T, E>(
     config: &Config,
-    (path, timeout): (&Path, Duration),
+    path: &Path,
+    timeout: Duration,
     is_locked: impl Fn(&E) -> bool,
     open: impl Fn() -> Result<T, E>,
 ) -> Result<T, E> {

@@ -145,7 +145,7 @@ impl Core {
                             log_applied(applied.operation, entry);
                         }
                         if took > expected {
-                            log_slow(&applied, entry, (since, ended), &self.local);
+                            log_slow(&applied, entry, since, ended, &self.local);
                         }
                     }
                     // Logging a slow entry, recording many changes or carrying out an effect takes time, which must not
@@ -303,7 +303,7 @@ impl Core {
     }
 }
 
-fn log_slow(applied: &Applied, entry: &Entry, (begun, ended): (Moment, Moment), local: &Local) {
+fn log_slow(applied: &Applied, entry: &Entry, begun: Moment, ended: Moment, local: &Local) {
     metrics().server_slow_apply_total.inc();
     let mut request = proto::text::request("etcdserverpb.InternalRaftRequest", &entry.data);
     if request.is_empty() {

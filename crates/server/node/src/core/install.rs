@@ -174,7 +174,7 @@ impl Core {
         let old = std::mem::replace(&mut self.state, state);
         let plans = self.large_reads.keep_state(old);
         let put_bytes = self.state.counts().put_bytes;
-        let after_flush = self.persist.replaced((committed, size), &snapshot, put_bytes);
+        let after_flush = self.persist.replaced(committed, size, &snapshot, put_bytes);
         self.compaction.restart(&self.state, &self.persist, &mut self.outbox, self.local.now);
         plans.into_iter().for_each(|(reply_to, plan)| self.hash_kv(reply_to, plan.revision()));
         if !mutant::is_on(Mutant::WatchersForgotten) {

@@ -386,7 +386,8 @@ impl Persist {
     /// total of bytes put so far.
     pub(super) fn replaced(
         &mut self,
-        (committed, size): (Snapshot, FileSize),
+        committed: Snapshot,
+        size: FileSize,
         snapshot: &types::raft::Snapshot,
         put: u64,
     ) -> Vec<AfterFlush> {
@@ -441,7 +442,7 @@ impl Persist {
         let forced = self.snapshots.take_forced(index) && applied_since > 0;
         let many = journal.bytes_since_snapshot() > SNAPSHOT_BYTES && applied_since > 0;
         let due = applied_since > local.config.snapshot_count || many || forced;
-        raft_log::trim(raft.store_mut(), (&meta, &data), due, self.held_by_all, &mut self.sent, local)?;
+        raft_log::trim(raft.store_mut(), &meta, &data, due, self.held_by_all, &mut self.sent, local)?;
         if due {
             log!(Info, "triggering snapshot",
                 "local-member-id" => local.member_id.to_string(),

@@ -54,7 +54,8 @@ impl HeldByAll {
 /// When the log refuses the snapshot.
 pub(super) fn trim(
     log: &mut MemLog,
-    (meta, data): (&SnapshotMeta, &Bytes),
+    meta: &SnapshotMeta,
+    data: &Bytes,
     is_saved: bool,
     HeldByAll(held): HeldByAll,
     sent: &mut SentDatabases,
@@ -109,7 +110,7 @@ pub(super) fn trim_applied(
     if log.term(index) != Ok(meta.term) || !serves_nobody(log, &meta.conf_state) {
         return Ok(());
     }
-    trim(log, (&meta, &state.membership()), false, HeldByAll::default(), sent, local)
+    trim(log, &meta, &state.membership(), false, HeldByAll::default(), sent, local)
 }
 
 /// Whether no other member can use the entries. Once the first entry is gone, a new member needs the database anyway.

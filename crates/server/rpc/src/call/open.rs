@@ -133,7 +133,8 @@ impl Call {
     pub(crate) fn translated(
         thread: &Rc<Thread>,
         method: Method,
-        (head, common_name): (Head, Option<String>),
+        head: Head,
+        common_name: Option<String>,
         peer: &Peer,
         documents: Documents,
         replies: Rc<ReplyBuffer>,
