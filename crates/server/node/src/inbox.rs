@@ -7,15 +7,14 @@
 mod lending;
 
 use std::{
-    sync::{
-        Condvar, Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{OnceLock, PoisonError, atomic::Ordering},
     time::{Duration, Instant},
 };
 
-pub(crate) use self::lending::FEW;
 use self::lending::LentTurn;
+use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard};
+
+pub(crate) use self::lending::FEW;
 
 /// A sender's action if the receiver is asleep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -85,6 +85,7 @@ mod release;
 pub mod replace;
 mod space;
 pub mod stepping;
+mod sync;
 mod worker;
 
 pub use api::SnapshotImage;

@@ -7,11 +7,12 @@
 use std::{
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{MutexGuard, atomic::Ordering},
+    sync::atomic::Ordering,
     time::Instant,
 };
 
 use super::{Inbox, Queue};
+use crate::sync::MutexGuard;
 
 /// Maximum number of items, or of entries in one item, for which a sender runs the turn.
 pub(crate) const FEW: usize = 8;
