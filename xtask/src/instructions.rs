@@ -68,9 +68,9 @@ pub(crate) fn run(write: bool) -> Result<bool> {
         fs::write(&path, now.to_string()).with_context(|| path.display().to_string())?;
         return Ok(true);
     }
-    if strays > 0 && stored.compiler != now.compiler {
-        eprintln!("The stored figures are of another compiler, so this is no failure:");
-        eprintln!("  {}\n  {}", stored.compiler, now.compiler);
+    if stored.compiler != now.compiler {
+        eprintln!("NOT CHECKED: the instruction counts in {STORED} are of another compiler.");
+        eprintln!("  stored: {}\n  here:   {}", stored.compiler, now.compiler);
         return Ok(true);
     }
     if strays > 0 {
