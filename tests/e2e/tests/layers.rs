@@ -208,13 +208,17 @@ fn modules_used(text: &str, starts: &[&str]) -> BTreeSet<String> {
 /// The module of each name that the root of a crate exports.
 fn exported(src: &Path) -> BTreeMap<String, String> {
     let root = fs::read_to_string(src.join("lib.rs")).expect("the sources are readable");
-    let lists = root.split("\npub use ").skip(1).filter_map(|rest| rest.split(';').next()?.split_once("::"));
+    let lists = root
+        .split("\npub use ")
+        .skip(1)
+        .map(|rest| rest.trim_start_matches("self::"))
+        .filter_map(|rest| rest.split(';').next()?.split_once("::"));
     let mut homes = BTreeMap::new();
     for (module, list) in lists {
         let names = list.split(|c: char| !c.is_alphanumeric() && c != '_');
         homes.extend(
             names
-                .filter(|name| name.starts_with(char::is_uppercase))
+                .filter(|name| !name.is_empty() && !src.join(format!("{name}.rs")).exists())
                 .map(|name| (name.into(), module.into())),
         );
     }
@@ -243,10 +247,6 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
         let others = modules_used(&text, starts).into_iter().map(home).filter(|other| *other != module);
         uses.entry(module.clone()).or_default().extend(others);
     }
-    assert!(
-        uses.values().flatten().filter(|other| uses.contains_key(*other)).count() > 10,
-        "the scan has failed"
-    );
     // Remove modules that depend on no remaining module, until none is left or none can be removed.
     while let Some(free) = uses.iter().find(|(_, used)| used.iter().all(|other| !uses.contains_key(other))) {
         uses.remove(&free.0.clone());
@@ -258,10 +258,31 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
 fn modules_form_no_cycle() {
     let used = modules_used("use crate::{a::{b, c}, d}; crate::e::f(g, h)", &["crate::"]);
     assert_eq!(Vec::from_iter(used), ["a", "d", "e"]);
-    let kubernetes =
-        FLOORS.iter().filter(|(floor, _)| floor.ends_with("kubernetes")).flat_map(|(_, crates)| *crates);
-    for name in kubernetes.chain(&["mvcc", "mainstay-client", "rpc"]) {
+    let products = FLOORS.iter().filter(|(floor, _)| floor.starts_with("crates"));
+    for name in products.flat_map(|(_, crates)| *crates) {
         assert_eq!(modules_in_cycles(&folder(name).join("src")), [""; 0], "in {name}");
+    }
+}
+
+#[test]
+fn a_cycle_of_modules_is_found() {
+    let src = tempfile::tempdir().unwrap();
+    let write = |name, text| fs::write(src.path().join(name), text).unwrap();
+    write(
+        "lib.rs",
+        "mod a;
+mod b;
+mod c;
+pub use a::{A, f};
+",
+    );
+    write("a.rs", "use crate::{b::B, c};");
+    write("c.rs", "");
+    for (b, expected) in
+        [("", &[][..]), ("use crate::A;", &["a", "b"]), ("fn g() { crate::f() }", &["a", "b"])]
+    {
+        write("b.rs", b);
+        assert_eq!(modules_in_cycles(src.path()), expected, "{b}");
     }
 }
 
