@@ -47,6 +47,14 @@ pub struct Config {
     /// Whether the member campaigns as soon as it can reach all other members after startup. A program that starts
     /// all members of a cluster sets this for one of them.
     pub campaigns_first: bool,
+    /// The failure domain that this member reports; empty if it has none.
+    pub zone: String,
+    /// See [`crate::Standing::priority`].
+    pub leader_priority: i64,
+    /// How long this member keeps a leadership that a client has moved to it, although another member is better.
+    pub leader_hold: Duration,
+    /// The round trip to its quorum above which this member, as the leader, is reported as too far away.
+    pub warning_quorum_round_trip: Duration,
     /// The release that this member reports to others.
     pub release: Release,
     /// Peer URLs that this member announces.
@@ -201,6 +209,10 @@ impl Config {
             pre_vote: true,
             initial_election_tick_advance: true,
             campaigns_first: false,
+            zone: String::new(),
+            leader_priority: 0,
+            leader_hold: Duration::from_secs(15 * 60),
+            warning_quorum_round_trip: Duration::from_millis(10),
             release: Release::default(),
             advertise_peer_urls: vec!["http://localhost:2380".into()],
             advertise_client_urls: vec!["http://localhost:2379".into()],

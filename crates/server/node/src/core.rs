@@ -42,6 +42,7 @@ mod observations;
 mod outage;
 mod outbox;
 mod persist;
+mod preference;
 mod proposals;
 mod publish;
 mod quota;
@@ -49,6 +50,7 @@ mod raft;
 mod raft_log;
 mod raft_snapshots;
 mod ranges;
+mod ranking;
 mod read;
 mod replies;
 mod request_id;
@@ -146,6 +148,7 @@ impl Core {
         // Before the transport learns of any member, because the guard of the peer port depends on it.
         self.local.summary.set_auth_enabled(self.state.auth().is_enabled());
         self.membership.refresh(&self.state, &mut *self.peers, &self.local);
+        self.announce_standing();
         // Applies entries that are already committed, which also restores the membership.
         self.advance();
         while self.can_apply_on() {
@@ -233,11 +236,14 @@ impl Core {
             Input::Read(done) => self.read_done(done),
             Input::Peer(input) => self.peer_input(input),
             Input::Removed => self.membership.leave(self.local.now),
+            Input::HoldLeadership(duration) => {
+                self.leadership.preference.hold(duration, &self.raft, &self.local)
+            }
             Input::Kill => self.stopping = Some(Stop::Fault("the member was killed".into())),
             Input::Pause(gate) => while gate.send(()).is_ok() {},
             Input::Stop => {
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
-                if self.stopping.is_none() && self.leadership.transfers.stop_asked(&mut self.raft, contact) {
+                if self.stopping.is_none() && self.leadership.stop_asked(&mut self.raft, contact) {
                     self.stopping = Some(Stop::Asked);
                 }
             }

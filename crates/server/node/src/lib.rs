@@ -57,6 +57,8 @@
 //! - **a lost leader**: `peer` reports refused connections, `core/silence.rs` measures how long the leader has been
 //!   silent → `core/succession.rs` lets the followers campaign one after another → `core/proposals/fate.rs`
 //!   proposes lost writes again. `core/outage.rs` refuses calls if no leader is elected (`docs/failover.md`).
+//! - **the choice of the leader**: `peer` measures round trips and exchanges each member's [`Standing`] →
+//!   `core/ranking.rs` orders the successors → `core/preference.rs` hands over to a better member (`docs/sites.md`).
 //! - **a start on damaged files**: `node::boot::repair` determines which data is lost and requests it through
 //!   `node::Donors`. `peer::RepairSource` implements that trait, and `peer::Donor` serves the data on the other
 //!   members, once they know that the caller is a member (`peer::confirm`). Repairs run only at a start: when a
@@ -84,6 +86,7 @@ mod received;
 mod release;
 pub mod replace;
 mod space;
+mod standing;
 pub mod stepping;
 mod sync;
 mod worker;
@@ -111,6 +114,7 @@ pub use lease::LeaseError;
 pub use mvcc::{KvHash, Totals};
 pub use received::check_received;
 pub use release::Release;
+pub use standing::Standing;
 pub use state::{Limits as WorkLimits, Rejection, is_read_only};
 
 /// The version of etcd whose API, protocols and file formats this implements.

@@ -10,6 +10,7 @@ mod kept_log;
 mod large;
 mod leases;
 mod persistence;
+mod preference;
 mod reads;
 
 use std::{

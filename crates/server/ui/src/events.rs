@@ -38,8 +38,16 @@ impl Event {
             EventKind::Elected { term: begun, previous, cause: why } => {
                 (cause, term) = (why.map(name), Some(begun));
                 let previous = previous.map_or_else(|| "the leader".to_owned(), |id| id.to_string());
-                let handed_over =
-                    matches!(why, Some(Cause::Stopping | Cause::SlowDisk | Cause::Asked | Cause::HandedOver));
+                let handed_over = matches!(
+                    why,
+                    Some(
+                        Cause::Stopping
+                            | Cause::SlowDisk
+                            | Cause::Asked
+                            | Cause::Preferred
+                            | Cause::HandedOver
+                    )
+                );
                 let reason = why.map_or_else(String::new, |why| format!(": {previous} {}", succession(why)));
                 (
                     if handed_over { "hand-over" } else { "election" },
@@ -116,6 +124,7 @@ fn name(cause: Cause) -> &'static str {
         Cause::Stopping => "stopping",
         Cause::SlowDisk => "slow-disk",
         Cause::Asked => "asked",
+        Cause::Preferred => "preferred",
         Cause::HandedOver => "handed-over",
     }
 }
@@ -130,6 +139,7 @@ fn succession(cause: Cause) -> &'static str {
         Cause::Stopping => "handed over before it stopped",
         Cause::SlowDisk => "handed over because its disk was slow",
         Cause::Asked => "handed over as an operator asked",
+        Cause::Preferred => "handed over to a member with a higher priority or a nearer quorum",
         Cause::HandedOver => "handed over",
     }
 }

@@ -76,16 +76,19 @@ pub enum Cause {
     SlowDisk,
     /// It has handed over, because a client has called `MoveLeader`.
     Asked,
+    /// It has handed over to a member with a higher priority, or nearer to a quorum.
+    Preferred,
     /// It has handed over, and has not said why. etcd members never give a reason.
     HandedOver,
 }
 
 /// The message contexts with which a leader tells its successor why it hands over. The successor must know, because a
 /// leader's events are lost when it stops. etcd members ignore the context of that message.
-pub(crate) const HAND_OVERS: [(Cause, &[u8]); 4] = [
+pub(crate) const HAND_OVERS: [(Cause, &[u8]); 5] = [
     (Cause::Stopping, b"stopping"),
     (Cause::SlowDisk, b"slow disk"),
     (Cause::Asked, b"asked"),
+    (Cause::Preferred, b"preferred"),
     (Cause::HandedOver, b""),
 ];
 

@@ -40,6 +40,8 @@ pub struct Summary {
     auth_enabled: AtomicBool,
     /// Milliseconds; 0 = not stalled.
     disk_stalled: AtomicU64,
+    /// Seconds, rounded up.
+    leadership_held: AtomicU64,
     outages: Outages,
     events: Events,
     texts: Mutex<Texts>,
@@ -110,6 +112,15 @@ impl Summary {
     pub fn disk_stalled(&self) -> Option<Duration> {
         let millis = self.disk_stalled.load(Ordering::Relaxed);
         (millis > 0).then(|| Duration::from_millis(millis))
+    }
+
+    /// How much longer this leader keeps the leadership because an operator has asked for that; zero otherwise.
+    pub fn leadership_held(&self) -> Duration {
+        Duration::from_secs(self.leadership_held.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_leadership_held(&self, left: Duration) {
+        self.leadership_held.store(left.as_secs() + u64::from(left.subsec_nanos() > 0), Ordering::Relaxed);
     }
 
     /// Whether this member can serve writes and linearizable reads.
@@ -245,6 +256,12 @@ impl NodeHandle {
     pub fn removed(&self) {
         // Fails if the member has already stopped.
         let _ = self.inbox.send(Input::Removed);
+    }
+
+    /// Keeps this leader from handing over to a better member for `duration`; zero ends a hold. A follower ignores it.
+    pub fn hold_leadership(&self, duration: Duration) {
+        // Fails if the member has already stopped.
+        let _ = self.inbox.send(Input::HoldLeadership(duration));
     }
 
     /// Blocks the core thread on a send to `gate`, until the receiver is dropped. Tests use this to simulate a frozen

@@ -61,6 +61,8 @@ pub(crate) enum Input {
     Peer(PeerInput),
     /// Another member reports that this one was removed.
     Removed,
+    /// See [`crate::NodeHandle::hold_leadership`].
+    HoldLeadership(std::time::Duration),
     /// Stop gracefully.
     Stop,
     /// Stop immediately, without handing over the leadership and without a last commit.

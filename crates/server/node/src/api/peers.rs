@@ -1,12 +1,16 @@
 //! The interface to the other members. `peer` implements it with network connections, and the simulator implements it
 //! in memory.
 
-use std::{fmt, sync::Arc, time::Instant};
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use consensus::Message;
 use types::MemberId;
 
-use crate::api::SnapshotImage;
+use crate::{api::SnapshotImage, standing::Standing};
 
 /// Another member and its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +53,19 @@ pub trait Peers: Send {
     /// own entry.
     fn needs_legacy_tokens(&self, _id: MemberId) -> bool {
         false
+    }
+
+    /// The shortest recent round trip to that member; `None` until it is measured. It stays while the member is down.
+    fn round_trip(&self, _id: MemberId) -> Option<Duration> {
+        None
+    }
+
+    /// Makes this member's standing known to the others, in place of the previous one.
+    fn announce(&self, _standing: Standing) {}
+
+    /// The standing that a member, which may be this one, has last announced. `None` for etcd and earlier releases.
+    fn standing(&self, _id: MemberId) -> Option<Standing> {
+        None
     }
 
     /// The server version `X.Y.Z` that the member last reported; `None` while it cannot be reached. The

@@ -220,6 +220,9 @@ impl Core {
             Request::MoveLeader(transfer) => {
                 let target = MemberId(judged!(transfer).target_id);
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
+                if target == self.local.member_id {
+                    self.leadership.preference.hold(self.local.config.leader_hold, &self.raft, &self.local);
+                }
                 let transfers = &mut self.leadership.transfers;
                 transfers.move_leader(reply_to, target, &mut self.raft, contact, &mut self.outbox);
             }

@@ -60,7 +60,8 @@ impl<'a> Contact<'a> {
         members.filter(|&id| id == self.local.member_id || self.is_connected_since(id, since)).count()
     }
 
-    fn is_connected_since(self, id: MemberId, since: Moment) -> bool {
+    /// Whether messages have reached that member without a break since `since`.
+    pub(super) fn is_connected_since(self, id: MemberId, since: Moment) -> bool {
         self.peers.active_since(id).is_some_and(|active| active < self.local.clock.instant(since))
     }
 }

@@ -3,18 +3,25 @@
 use telemetry::log;
 
 use super::{
-    Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, stall, versions,
+    Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, ranking, stall,
+    versions,
 };
 use crate::{
     api::{Error, events::Observation},
     space::Level,
 };
 
+/// A member with more committed entries than this left to apply would keep its clients waiting as the leader.
+const UNAPPLIED_MAX: u64 = 5000;
+
 impl Core {
     pub(super) fn run_timers(&mut self) {
         let now = self.local.now;
         let contact = Contact::new(&self.local, &self.state, &*self.peers);
-        self.leadership.tick(&mut self.raft, &self.journal, contact);
+        if self.leadership.tick(&mut self.raft, &self.journal, contact) {
+            self.announce_standing();
+            self.leadership.yield_to_better(&mut self.raft, &self.state, contact);
+        }
         self.check_outage();
         self.proposals.give_up_doubtful(now, &mut self.outbox);
         if self.leadership.timers.housekeeping_due(now) {
@@ -34,6 +41,16 @@ impl Core {
             self.stopping.get_or_insert(Stop::Asked);
         }
         self.watches.tick(&self.local);
+    }
+
+    /// Tells the other members how suitable this one is as the leader.
+    pub(super) fn announce_standing(&self) {
+        let unapplied = self.raft.basic_status().hard_state.commit.saturating_sub(self.state.applied());
+        let is_fit = unapplied <= UNAPPLIED_MAX
+            && !self.persist.installation.is_running()
+            && self.persist.gauge().level() == Level::Ample
+            && stall::disk_stalled(&self.journal, &self.local).is_none();
+        ranking::announce(is_fit, self.contact());
     }
 
     /// Runs twice a second: drops calls that have timed out, revokes expired leases, and so on.

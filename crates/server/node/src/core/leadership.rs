@@ -1,7 +1,8 @@
 //! This member's part in leader elections: raft's ticks, the first election, lost leaders, stalled disks,
-//! transfers.
+//! transfers, better members.
 
 use consensus::{Message, MessageKind};
+use state::State;
 use types::{MemberId, Moment};
 
 use super::{
@@ -9,13 +10,18 @@ use super::{
     contact::Contact,
     first_election::FirstElection,
     local::Local,
+    preference::Preference,
     silence::Silence,
     stall::{self, Stall},
     succession::Succession,
     timers::Timers,
-    transfer::Transfers,
+    transfer::{Transfers, begin_transfer},
 };
-use crate::{api::Outage, config::Config, log_thread::Journal};
+use crate::{
+    api::{Outage, events::Cause},
+    config::Config,
+    log_thread::Journal,
+};
 
 /// See the module.
 pub(super) struct Leadership {
@@ -25,6 +31,7 @@ pub(super) struct Leadership {
     succession: Succession,
     stall: Stall,
     pub(super) transfers: Transfers,
+    pub(super) preference: Preference,
     /// Why this member cannot serve.
     pub(super) outage: Option<Outage>,
     /// Whether this member's stalled disk has kept calls waiting while the other members made progress.
@@ -40,15 +47,17 @@ impl Leadership {
             succession: Succession::default(),
             stall: Stall::default(),
             transfers: Transfers::default(),
+            preference: Preference::default(),
             outage: None,
             is_left_behind: false,
         }
     }
 
-    /// Passes due ticks to raft, unless the disk is stalled, and replaces a lost leader.
-    pub(super) fn tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) {
+    /// Passes due ticks to raft, unless the disk is stalled, and replaces a lost leader. Returns whether a tick was due.
+    pub(super) fn tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) -> bool {
         self.silence.look(contact.local);
-        for _ in 0..self.timers.ticks_due(contact.local.now) {
+        let ticks = self.timers.ticks_due(contact.local.now);
+        for _ in 0..ticks {
             self.silence.tick(raft, contact);
             self.succession.tick(raft, contact);
             if !self.stall.may_tick(raft, journal, contact.local) {
@@ -59,6 +68,27 @@ impl Leadership {
         let may_lead = stall::disk_stalled(journal, contact.local).is_none();
         self.succession.look(raft, &mut self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
+        ticks > 0
+    }
+
+    /// Hands the leadership over if another member is better. Must be called for each tick.
+    pub(super) fn yield_to_better(&mut self, raft: &mut Raft, state: &State, contact: Contact<'_>) {
+        self.preference.tick(raft, contact.local);
+        if self.transfers.is_idle()
+            && let Some(target) = self.preference.successor(raft, state, &self.silence, contact)
+        {
+            begin_transfer(target, Cause::Preferred, raft, contact.local);
+        }
+    }
+
+    /// See [`Transfers::stop_asked`].
+    pub(super) fn stop_asked(&mut self, raft: &mut Raft, contact: Contact<'_>) -> bool {
+        let status = raft.status();
+        let is_ready = |id: MemberId| {
+            self.preference.is_up_to_date(id, &status, &self.silence, contact.local)
+                && contact.peers.standing(id).is_none_or(|standing| standing.is_fit)
+        };
+        self.transfers.stop_asked(raft, is_ready, contact)
     }
 
     /// Handles another member's campaign. Must be called before raft gets `request`.

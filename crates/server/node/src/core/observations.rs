@@ -32,7 +32,12 @@ pub(crate) fn explain_hand_over(messages: &mut [Message], local: &Local) {
 /// Notices that the leader asks this member to take over.
 pub(crate) fn observe_message(message: &Message, local: &Local) {
     if message.kind == MessageKind::TimeoutNow {
-        let known = HAND_OVERS.iter().find(|(_, mark)| message.context == *mark);
-        observe(Observation::LeaderEnds(known.map_or(Cause::HandedOver, |(cause, _)| *cause)), local);
+        observe(Observation::LeaderEnds(hand_over_cause(message)), local);
     }
+}
+
+/// The reason in a message that asks this member to take over.
+pub(super) fn hand_over_cause(message: &Message) -> Cause {
+    let known = HAND_OVERS.iter().find(|(_, mark)| message.context == *mark);
+    known.map_or(Cause::HandedOver, |(cause, _)| *cause)
 }

@@ -222,6 +222,10 @@ impl Core {
             let contact = Contact::new(&self.local, &self.state, &*self.peers);
             self.leadership.rival(&message, &mut self.raft, contact);
         }
+        if message.kind == MessageKind::TimeoutNow {
+            let contact = Contact::new(&self.local, &self.state, &*self.peers);
+            self.leadership.preference.offered(&message, &self.raft, contact);
+        }
         observations::observe_message(&message, &self.local);
         let (now, proposals) = (self.local.now, &mut self.proposals);
         if asks_for_change(&message) {

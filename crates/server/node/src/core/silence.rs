@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use consensus::{Message, MessageKind};
-use types::Moment;
+use types::{MemberId, Moment};
 
 use super::{Raft, contact::Contact, local::Local, raft::leads, timers::TICKS_MADE_UP_MAX};
 
@@ -72,6 +72,11 @@ impl Silence {
         if (timeout / 2..2 * timeout).contains(&pause) {
             self.patient_until = local.now + timeout * PATIENT_TIMEOUTS;
         }
+    }
+
+    /// When a follower last answered this leader.
+    pub(super) fn answered_at(&self, id: MemberId) -> Option<Moment> {
+        self.answers.iter().find(|(from, _)| *from == id.0).map(|(_, at)| *at)
     }
 
     /// Raft has learned of a new leader.

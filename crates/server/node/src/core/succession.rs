@@ -1,9 +1,9 @@
 //! Replaces a lost leader without waiting for raft's random timeouts.
 //!
 //! A follower gives up on its leader when the leader refuses connections, was removed, or has been silent for a
-//! little more than an election timeout. The other voters then take turns to ask for pre-votes, in id order,
-//! starting after the leader's id. A member backs off if it learns of a rival with a better log, or with an equal
-//! log and an earlier turn, so votes are rarely split.
+//! little more than an election timeout. The other voters then take turns to ask for pre-votes: by rank ([`Ranks`]), and
+//! then in id order, starting after the leader's id. A member backs off if it learns of a rival with a better log, or with
+//! an equal log and an earlier turn, so votes are rarely split.
 //!
 //! All this only decides when pre-votes are requested. Members that still hear the leader ignore them, so a false
 //! alarm costs an election only if it affects a majority. If the turns elect no leader, raft's timeouts take over.
@@ -17,7 +17,9 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use super::{Raft, contact::Contact, local::Local, observations, raft::leads, silence::Silence};
+use super::{
+    Raft, contact::Contact, local::Local, observations, raft::leads, ranking::Ranks, silence::Silence,
+};
 use crate::api::events::{Cause, Observation};
 
 /// Number of turns per tick.
@@ -51,6 +53,8 @@ pub(super) struct Succession {
 #[derive(Debug)]
 struct Vacancy {
     lost: MemberId,
+    /// Fixed when the leader is lost, so that the order does not change during the turns.
+    ranks: Ranks,
     /// The turns only apply to the election that follows this term. Once that election has begun, another campaign
     /// would disturb it.
     term: u64,
@@ -61,14 +65,14 @@ struct Vacancy {
 
 impl Vacancy {
     /// The position of a member in the order of turns.
-    fn position(&self, id: MemberId) -> u64 {
-        id.0.wrapping_sub(self.lost.0)
+    fn position(&self, id: MemberId) -> (usize, u64) {
+        (self.ranks.of(id), id.0.wrapping_sub(self.lost.0))
     }
 
     /// How long this member waits for the members with earlier turns. `beaten` is skipped, because it cannot win.
     fn delay(&self, contact: Contact<'_>, beaten: Option<MemberId>) -> Duration {
         let own = self.position(contact.local.member_id);
-        let comes_first = |id: &MemberId| (1..own).contains(&self.position(*id)) && Some(*id) != beaten;
+        let comes_first = |id: &MemberId| *id != self.lost && self.position(*id) < own && Some(*id) != beaten;
         let voters = contact.cluster.voters().map(|voter| voter.id);
         let first = voters.filter(comes_first).filter(|id| contact.is_connected(*id)).count();
         contact.local.config.tick / CAMPAIGNS_PER_TICK * first as u32
@@ -156,7 +160,8 @@ impl Succession {
         });
         raft.stand_back();
         let until = local.now + local.config.election_timeout() * TIMEOUTS_MAX;
-        let mut vacancy = Vacancy { lost, term: raft.current_term(), campaign_at: None, until };
+        let ranks = Ranks::of_successors(lost, contact);
+        let mut vacancy = Vacancy { lost, ranks, term: raft.current_term(), campaign_at: None, until };
         vacancy.campaign_at = Some(local.now + vacancy.delay(contact, None));
         self.vacancy = Some(vacancy);
         for (at, request) in std::mem::take(&mut self.early) {

@@ -5,7 +5,9 @@ use proto::etcdserverpb::MoveLeaderResponse;
 use telemetry::log;
 use types::{MemberId, Moment};
 
-use super::{Raft, contact::Contact, local::Local, observations, outbox::Outbox, raft::leads};
+use super::{
+    Raft, contact::Contact, local::Local, observations, outbox::Outbox, raft::leads, ranking::Ranks,
+};
 use crate::api::{
     Error,
     call::Reply,
@@ -61,6 +63,11 @@ impl Transfers {
     /// Removes and returns all waiting clients.
     pub(super) fn drain(&mut self) -> Vec<ReplyTo> {
         self.waiting.drain(..).map(|waiting| waiting.reply_to).collect()
+    }
+
+    /// Whether no client waits for a transfer, and this member is not stopping.
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.stop_at.is_none()
     }
 
     /// When [`Transfers::stop_due`] may change. It needs its own timer, because housekeeping runs too rarely.
@@ -130,8 +137,13 @@ impl Transfers {
     }
 
     /// Handles a request to stop. A leader first transfers leadership, so that no election is needed. Returns
-    /// `true` when the member can stop immediately.
-    pub(super) fn stop_asked(&mut self, raft: &mut Raft, contact: Contact<'_>) -> bool {
+    /// `true` when the member can stop immediately. `is_ready` tells whether a follower could take over at once.
+    pub(super) fn stop_asked(
+        &mut self,
+        raft: &mut Raft,
+        is_ready: impl Fn(MemberId) -> bool,
+        contact: Contact<'_>,
+    ) -> bool {
         if self.stop_at.is_some() {
             return false;
         }
@@ -149,9 +161,12 @@ impl Transfers {
                 "local-member-id" => member, "current-leader-member-id" => leader);
             return true;
         }
-        let others = voters.into_iter().filter(|id| *id != local.member_id);
-        let longest = others.filter_map(|id| Some((contact.peers.active_since(id)?, id))).min();
-        let Some((_, target)) = longest else {
+        let others: Vec<MemberId> =
+            voters.into_iter().filter(|id| *id != local.member_id && contact.is_connected(*id)).collect();
+        let ranks = Ranks::among(&others, contact);
+        // Among equals, the member that has been connected longest is chosen, as in etcd.
+        let order = |id: &MemberId| (!is_ready(*id), ranks.of(*id), contact.peers.active_since(*id), *id);
+        let Some(target) = others.into_iter().min_by_key(order) else {
             log_failure(local, &Error::Unhealthy);
             return true;
         };
