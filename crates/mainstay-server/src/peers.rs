@@ -154,6 +154,7 @@ pub(crate) fn start(
         secret: secret.clone(),
         answer_donors: peer_port::answer_donors(Arc::downgrade(&sockets), secret.clone()),
     }));
+    let zone = config.zone.clone();
     let settings = Arc::new(config.clone());
     let connect = move |handle: NodeHandle| -> io::Result<Box<dyn Peers>> {
         let summary = handle.summary();
@@ -165,6 +166,7 @@ pub(crate) fn start(
             cluster: summary.cluster_id,
             release: summary.release,
             urls,
+            zone,
             dial_timeout,
             read_timeout: plan.read_timeout,
             way: plan.way,

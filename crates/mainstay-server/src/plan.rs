@@ -109,6 +109,9 @@ fn node(settings: &Settings) -> node::Config {
             .map(|megabytes| megabytes.saturating_mul(1 << 20)),
         strict_reconfig_check: cluster.strict_reconfig_check,
         pre_vote: raft.pre_vote,
+        zone: settings.placement.zone.clone(),
+        leader_priority: settings.placement.leader_priority,
+        warning_quorum_round_trip: settings.placement.warning_quorum_round_trip,
         initial_election_tick_advance: raft.initial_election_tick_advance,
         release: match member.emulate {
             Emulate::V3_7 => Release::V3_7,

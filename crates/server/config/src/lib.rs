@@ -38,7 +38,8 @@ pub use notice::{Notice, Severity};
 pub use settings::{
     Audit, Auth, AutoCompaction, Backup, Checks, Cluster, ClusterState, Compaction, Discovery,
     DiscoveryService, Emulate, Encryption, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel, LogOutput,
-    MemberSettings, Monitoring, Raft, Rotation, Settings, Storage, Tls, TlsPolicy, TlsVersion, Tracing,
+    MemberSettings, Monitoring, Placement, Raft, Rotation, Settings, Storage, Tls, TlsPolicy, TlsVersion,
+    Tracing,
 };
 pub use table::{FILE_ONLY, GONE, IGNORED, RENAMED, Renamed, Replacement, SECTIONS, Section, flags};
 pub use url::{Scheme, Url, UrlError};

@@ -7,6 +7,7 @@ mod discovery;
 mod encryption;
 mod in_force;
 mod log;
+mod placement;
 mod tls;
 mod validate;
 
@@ -20,6 +21,7 @@ pub use self::{
     discovery::{Discovery, DiscoveryService},
     encryption::Encryption,
     log::{Log, LogFormat, LogLevel, LogOutput, Rotation},
+    placement::Placement,
     tls::{Tls, TlsPolicy, TlsVersion},
 };
 
@@ -38,6 +40,8 @@ pub struct Settings {
     pub cluster: Cluster,
     /// The timing of raft.
     pub raft: Raft,
+    /// Its zone and its priority as a leader.
+    pub placement: Placement,
     /// Data directories and files.
     pub storage: Storage,
     /// Limits for requests.

@@ -30,11 +30,14 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 20] = [
+const OWN: [&str; 23] = [
     "network-threads",
     "emulate-version",
     "join",
     "replace-lost-member",
+    "zone",
+    "leader-priority",
+    "warning-quorum-round-trip",
     "auto-maintenance",
     "certs-dir",
     "auth-end-revoked-watches",

@@ -14,6 +14,16 @@ fn the_number_of_network_threads_has_a_limit() {
 }
 
 #[test]
+fn zones_are_plain_names_and_priorities_may_be_negative() {
+    let placement = settings(&["--zone=eu-west-1a", "--leader-priority", "-1"]).placement;
+    assert_eq!((placement.zone.as_str(), placement.leader_priority), ("eu-west-1a", -1));
+    for zone in ["a b", "a\x1b[2J", &"a".repeat(64)] {
+        assert!(refusal(&["--zone", zone]).contains("is not a valid name"), "{zone}");
+    }
+    assert!(refusal(&["--warning-quorum-round-trip=0"]).contains("must be >0"));
+}
+
+#[test]
 fn mistakes_in_values() {
     for (arg, text) in [
         ("--snapshot-count=abc", r#"invalid value "abc" for flag -snapshot-count: parse error"#),

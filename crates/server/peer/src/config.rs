@@ -43,6 +43,8 @@ pub struct Config {
     pub release: Release,
     /// The URLs of this member, sent to the others.
     pub urls: Vec<String>,
+    /// The zone that this member announces; empty if it has none.
+    pub zone: String,
     /// Timeout for connecting. etcd uses an election timeout plus one second.
     pub dial_timeout: Duration,
     /// A connection that is silent for this long is closed; at least [`READ_TIMEOUT`](crate::READ_TIMEOUT).

@@ -21,6 +21,8 @@
 //! [`Questions`] are the other requests between members: lease and promotion requests to the leader, and hash requests
 //! to all members.
 //!
+//! Members ask each other for an [`Announcement`] every two seconds, which also measures their round trips.
+//!
 //! [`RepairSource`] and [`Donor`] restore data that a member's disk has lost.
 //!
 //! [`Server::confirm`] asks a member whether it has sent a request. The owner of the listeners decides which requests
@@ -36,6 +38,7 @@
 //!   arrive in the responses to `peer`'s own GETs, which `download` reads straight from the socket → core's inbox,
 //!   one batch per connection at a time.
 
+mod announcement;
 mod compat;
 mod config;
 mod confirm;
@@ -48,6 +51,7 @@ pub mod fuzzing;
 mod incoming;
 mod join;
 mod joinable;
+mod locator;
 mod lookup;
 mod outgoing;
 mod peer;
@@ -77,6 +81,7 @@ use std::{io, time::Duration};
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
+pub use announcement::Announcement;
 pub use config::{Config, DialOptions, Donor, SnapshotCheck, TlsSource};
 pub use confirmations::Confirmation;
 pub use join::{Listing, Presence, running_cluster, survey, waiting_page};

@@ -23,7 +23,9 @@ use types::MemberId;
 pub use hash::{HashAnswer, HashRefusal};
 pub use promote::PromoteRefusal;
 
-use crate::{Body, compat, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
+use crate::{
+    Body, announcement::Announcement, compat, dial::Link, shared::Shared, stranger::Stranger, urls::Url,
+};
 
 /// Maximum number of concurrent requests of the rare and expensive kinds: hashes, promotions, and the keys of
 /// a lease.
@@ -68,6 +70,16 @@ impl Questions {
     /// The runtime of the transport's thread.
     pub fn runtime(&self) -> tokio::runtime::Handle {
         self.shared.runtime.clone()
+    }
+
+    /// What a member, which may be this one, has last announced. `None` for etcd and earlier releases.
+    pub fn announcement(&self, id: MemberId) -> Option<Announcement> {
+        self.shared.announcement(id)
+    }
+
+    /// Whether messages reach another member now.
+    pub fn is_connected(&self, id: MemberId) -> bool {
+        self.shared.peer(id.0).is_some_and(|peer| peer.status.is_active())
     }
 
     /// The servers of other clusters that currently answer at the addresses of members.

@@ -21,6 +21,7 @@ use crate::{
     confirmations::Confirmation,
     peer::Peer,
     permits::BatchPermits,
+    pipeline::body_of,
     posted::{Posted, allow_only},
     refusal::{self, Refusal, refuse},
     repair,
@@ -59,13 +60,14 @@ impl Server {
     }
 
     /// The routes that are served here.
-    pub const ROUTES: [Route; 6] = [
+    pub const ROUTES: [Route; 7] = [
         Route::Raft,
         Route::RaftSnapshot,
         Route::RaftStream,
         Route::RepairEntries,
         Route::RepairDatabase,
         Route::Confirm,
+        Route::Standing,
     ];
 
     /// The other member that a request claims to come from; `None` if it names none.
@@ -124,9 +126,17 @@ impl Server {
             Some(Route::RepairEntries) => repair::entries(&self.shared, &head, body).await,
             Some(Route::RepairDatabase) => repair::database(&self.shared, &head).await,
             Some(Route::Confirm) => Ok(self.shared.config.secret.answer(&head.headers)),
+            Some(Route::Standing) => self.standing(&head),
             _ => return refuse(StatusCode::NOT_FOUND, "404 page not found").page(),
         };
         self.with_cluster(page.unwrap_or_else(Refusal::page))
+    }
+
+    fn standing(&self, head: &Parts) -> Result<Response<Body>, Refusal> {
+        allow_only(head, Method::GET, "GET")?;
+        let own = self.shared.announcement(self.shared.config.id);
+        let own = own.ok_or_else(|| refuse(StatusCode::SERVICE_UNAVAILABLE, "the member is starting"))?;
+        Ok(Response::new(body_of(own.encode())))
     }
 
     fn with_cluster(&self, mut page: Response<Body>) -> Response<Body> {

@@ -6,12 +6,13 @@ use std::{
 };
 
 use consensus::Message;
-use node::{BatchPermit, PeerAddress, PeerInput};
+use node::{BatchPermit, PeerAddress, PeerInput, Standing};
 use telemetry::{log, metrics};
 use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
 use types::MemberId;
 
 use crate::{
+    announcement::Announcement,
     compat::{self, PEER_URLS, SERVER_FROM},
     config::Config,
     dial::Dialer,
@@ -46,6 +47,8 @@ pub(crate) struct Shared {
     pub(crate) donations: Arc<Semaphore>,
     /// Counter for the temporary names of snapshot files.
     pub(crate) received: AtomicU64,
+    /// The standing of this member; `None` until the core has started.
+    standing: RwLock<Option<Standing>>,
     others: RwLock<Others>,
     start: StartTasks,
 }
@@ -117,6 +120,7 @@ impl Shared {
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             donations: Arc::new(Semaphore::new(DONATIONS_MAX)),
             received: AtomicU64::new(0),
+            standing: RwLock::default(),
             others: RwLock::default(),
             start,
         }
@@ -134,6 +138,28 @@ impl Shared {
     /// A member of the configuration.
     pub(crate) fn peer(&self, id: u64) -> Option<Arc<Peer>> {
         self.read().peers.get(&id).cloned()
+    }
+
+    pub(crate) fn announce(&self, standing: Standing) {
+        *self.standing.write().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(standing);
+    }
+
+    /// See [`node::Peers::standing`].
+    pub(crate) fn standing(&self, id: MemberId) -> Option<Standing> {
+        if id == self.config.id {
+            return *self.standing.read().unwrap_or_else(std::sync::PoisonError::into_inner);
+        }
+        // If etcd has taken a member's place, its streams show that before the next request for an announcement.
+        let peer = self.peer(id.0).filter(|peer| peer.status.fails_over())?;
+        peer.status.location().announcement.as_ref().map(|announcement| announcement.standing)
+    }
+
+    /// What a member, which may be this one, has last announced.
+    pub(crate) fn announcement(&self, id: MemberId) -> Option<Announcement> {
+        if id == self.config.id {
+            return Some(Announcement { zone: self.config.zone.clone(), standing: self.standing(id)? });
+        }
+        self.peer(id.0)?.status.location().announcement.clone()
     }
 
     /// The other members of the configuration.

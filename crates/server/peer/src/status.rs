@@ -11,7 +11,7 @@ use std::{
 
 use telemetry::{log, metrics};
 
-use crate::Stream;
+use crate::{Stream, announcement::Location};
 
 /// Reachability of one member.
 #[derive(Debug)]
@@ -24,6 +24,7 @@ pub(crate) struct Status {
     /// The last version that the member reported.
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
+    location: Mutex<Location>,
     legacy_tokens: AtomicBool,
     /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
     streams: AtomicU8,
@@ -38,6 +39,7 @@ impl Status {
             is_active: AtomicBool::new(false),
             version: Mutex::default(),
             fails_over: AtomicBool::new(false),
+            location: Mutex::default(),
             legacy_tokens: AtomicBool::new(false),
             streams: AtomicU8::new(0),
         }
@@ -62,6 +64,10 @@ impl Status {
 
     pub(crate) fn set_version(&self, version: Option<String>) {
         *self.version.lock().unwrap_or_else(PoisonError::into_inner) = version;
+    }
+
+    pub(crate) fn location(&self) -> MutexGuard<'_, Location> {
+        self.location.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// See [`node::Peers::fails_over`].

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    Stream,
+    Stream, locator,
     peer::Peer,
     pipeline, prober, reader,
     shared::{Shared, Tasks},
@@ -27,7 +27,11 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: &Arc<Peer>, tasks: Tasks) {
         Tasks::Probes => {
             let urls = || peer.picker.pick_all();
             let asking = versions::run(shared.dialer.clone(), urls(), Arc::clone(peer));
-            let mut probes = vec![shared.runtime.spawn(asking).abort_handle()];
+            let locating = locator::run(shared.dialer.clone(), urls(), Arc::clone(peer));
+            let mut probes = vec![
+                shared.runtime.spawn(asking).abort_handle(),
+                shared.runtime.spawn(locating).abort_handle(),
+            ];
             probes.extend(prober::NAMES.map(|name| {
                 let probing = prober::run(shared.dialer.clone(), urls(), peer.id, name);
                 shared.runtime.spawn(probing).abort_handle()

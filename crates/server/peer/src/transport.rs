@@ -8,7 +8,7 @@ use std::{
 };
 
 use consensus::{Message, MessageKind};
-use node::{PeerAddress, PeerInput, Peers, SnapshotImage};
+use node::{PeerAddress, PeerInput, Peers, SnapshotImage, Standing};
 use telemetry::log;
 use tokio::{runtime, sync::oneshot};
 use types::MemberId;
@@ -142,6 +142,18 @@ impl Peers for Transport {
 
     fn needs_legacy_tokens(&self, id: MemberId) -> bool {
         self.shared.peer(id.0).is_some_and(|peer| peer.status.needs_legacy_tokens())
+    }
+
+    fn round_trip(&self, id: MemberId) -> Option<Duration> {
+        self.shared.peer(id.0)?.status.location().round_trip
+    }
+
+    fn announce(&self, standing: Standing) {
+        self.shared.announce(standing);
+    }
+
+    fn standing(&self, id: MemberId) -> Option<Standing> {
+        self.shared.standing(id)
     }
 
     fn server_version(&self, id: MemberId) -> Option<String> {

@@ -70,6 +70,10 @@ table! {
         "starts a rotation of the data key";
     PeerPort: Member [Client] "GET" "/mainstay/peer-port" => Anyone,
         "whom the peer port admits, for `mainstay doctor`";
+    Placement: Member [Client] "GET" "/mainstay/placement" => Anyone,
+        "the zones and leader priorities of the members, and their round trips to a quorum";
+    HoldLeader: Member [Client] "POST" "/mainstay/placement/hold" => Root,
+        "keeps the leader from handing over to a better member, for `?seconds=N`";
     UiRedirect: Member [Client] "GET" "/ui" => Anyone,
         "with `--ui`: redirects to `/ui/`";
     UiFiles: Member [Client] "GET" "/ui/" => Anyone,
@@ -92,6 +96,8 @@ table! {
         "whether a downgrade is enabled";
     Confirm: Member [Peer] "GET" "/mainstay/confirm" => Anyone,
         "whether this member has sent a certain request";
+    Standing: Member [Peer] "GET" "/mainstay/standing" => Anyone,
+        "the member's zone and leader priority, and its round trip to a quorum";
     Promote: Member [Peer] "POST" "/members/promote/" => NotAUser,
         "promotes a learner; with authentication it also needs a token of root";
     Raft: Member [Peer] "POST" "/raft" => NotAUser,

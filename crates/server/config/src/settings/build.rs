@@ -6,8 +6,8 @@ use golang::{duration, quote};
 
 use super::{
     Audit, Auth, Backup, Checks, Cluster, ClusterState, Discovery, Emulate, Encryption, Keepalive, Limits,
-    Listeners, Log, MemberSettings, Monitoring, Problem, Raft, Settings, Storage, Tls, TlsPolicy, Tracing,
-    compaction, log, validate,
+    Listeners, Log, MemberSettings, Monitoring, Placement, Problem, Raft, Settings, Storage, Tls, TlsPolicy,
+    Tracing, compaction, log, validate,
 };
 use crate::{
     certs_dir,
@@ -75,6 +75,7 @@ pub(crate) fn build(
     let tls_policy = TlsPolicy::build(&values).map_err(with_log)?;
     let emulate = emulate(&values).map_err(with_log)?;
     let encryption = Encryption::build(&values).map_err(with_log)?;
+    let placement = Placement::build(&values).map_err(with_log)?;
     deprecated(&values, notices);
     notices.extend_from_slice(running);
 
@@ -102,6 +103,7 @@ pub(crate) fn build(
         member,
         cluster,
         raft,
+        placement,
         listeners,
         client_tls,
         peer_tls,

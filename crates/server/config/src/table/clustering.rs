@@ -109,6 +109,24 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "If this member has lost its log, replace it automatically with a new member that votes as soon as it has caught up. Not available in etcd.",
     ),
     Flag::new(
+        "zone",
+        Kind::Text,
+        "",
+        "Site or availability zone of this member, so that status and doctor can tell which zones may be lost. Not available in etcd.",
+    ),
+    Flag::new(
+        "leader-priority",
+        Kind::Signed,
+        "0",
+        "The member with the highest priority leads whenever it is up to date; may be negative. Not available in etcd.",
+    ),
+    Flag::new(
+        "warning-quorum-round-trip",
+        Kind::Duration,
+        "10ms",
+        "Round trip to a quorum above which doctor warns about this member as the leader. Not available in etcd.",
+    ),
+    Flag::new(
         "pre-vote",
         Kind::Bool,
         "true",

@@ -82,6 +82,7 @@ impl TestMember {
             donor: None,
             secret: crate::Secret::generate().unwrap(),
             deliver: Arc::new(deliver),
+            zone: String::new(),
             on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
         })
         .unwrap();

@@ -108,6 +108,7 @@ impl Driver {
             donor: None,
             secret: peer::Secret::generate().unwrap(),
             deliver: Arc::new(move |input| inputs.send(Event::Peer(input)).is_ok()),
+            zone: String::new(),
             on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
         })
         .unwrap();
