@@ -45,6 +45,7 @@ pub(crate) fn findings(
     let metrics = doctor::Metrics::read(&telemetry::page());
     doctor::from_metrics(&format!("{:x}", summary.member_id.0), &metrics, &mut found);
     found.extend(backup.and_then(doctor::of_backup));
+    found.extend(crate::placement::findings(seen, learners));
     doctor::of_encryption(&reports.collect::<Vec<_>>(), &mut found);
     doctor::document(found)
 }

@@ -61,6 +61,7 @@ mod others;
 mod pause;
 mod peer_port;
 mod peers;
+mod placement;
 mod plan;
 mod port;
 mod replace;

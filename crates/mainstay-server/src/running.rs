@@ -17,6 +17,7 @@ use crate::{
     pause::Threads,
     peer_port::{self, Exposure},
     peers::{self, ToLeader},
+    placement,
     plan::{self, Plan},
     replace,
     setup::{Embedded, Setup},
@@ -97,6 +98,7 @@ impl Running {
         let election_timeout = config.tick * config.election_ticks;
         let timeout = config.request_timeout();
         let names = site::names(&config, &network.listen);
+        let configured = placement::Configured::of(&config);
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =
             Exposure::new(&network.listen, peers.as_ref().and_then(|plan| plan.certificate.clone()));
@@ -118,8 +120,16 @@ impl Running {
         let server_config =
             || rpc_config(&network, &setup.command_line, election_timeout, &own, Arc::clone(&counters));
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
-        let site =
-            site::start(&handle, questions.clone(), names, Arc::clone(&counters), setup, encryption.clone())?;
+        let placement = placement::Reporter::new(configured, handle.clone(), questions.clone());
+        let site = site::start(
+            &handle,
+            questions.clone(),
+            names,
+            Arc::clone(&counters),
+            setup,
+            encryption.clone(),
+            placement.zones(),
+        )?;
         exposure.warn(handle.summary().auth_enabled());
         let mut config = server_config();
         config.routes =
@@ -208,6 +218,7 @@ impl Running {
         config.routes = site.mount_events(config.routes);
         config.routes = encryption.mount(config.routes, &site);
         config.routes = exposure.mount(config.routes);
+        config.routes = placement.mount(config.routes, &site);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));

@@ -47,6 +47,7 @@ pub(crate) fn start(
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
     setup: &Setup,
     keys: encryption::Handle,
+    zones: ui::Zones,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
     let (summary, backups) = (handle.summary(), setup.backup.clone());
@@ -63,7 +64,7 @@ pub(crate) fn start(
         page: backups.map(|known| Box::new(move || known.to_json()) as Box<_>),
     };
     let encryption = Box::new(move || json!(keys.report()));
-    Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption })
+    Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption, zones })
 }
 
 /// Whether the backup of the cluster can be restored, according to its members.

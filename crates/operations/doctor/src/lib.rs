@@ -7,6 +7,7 @@ mod finding;
 mod metrics;
 mod pages;
 mod peer_port;
+mod placement;
 mod seen;
 
 pub use cluster::{of_backup, of_cluster, of_lag};
@@ -15,4 +16,5 @@ pub use finding::{Finding, Weight, document, ranked};
 pub use metrics::Metrics;
 pub use pages::from_metrics;
 pub use peer_port::PeerPort;
+pub use placement::{Layout, Placement, PlacementReport, Zone};
 pub use seen::{Quorum, Seen, states};

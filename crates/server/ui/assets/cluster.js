@@ -30,6 +30,7 @@ import { judge } from './state.js';
 /** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
 /** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
 /** @typedef {Happening & { member: string, seen_by: string[] }} Report an event as members report it, with ids */
+/** @typedef {{ name: string, members: string[], may_be_lost: boolean }} Zone a zone with the names of its voting members */
 /**
  * The cluster as seen by the member that serves the page.
  * @typedef {object} Cluster
@@ -39,6 +40,7 @@ import { judge } from './state.js';
  * @property {boolean} authEnabled
  * @property {Member[]} members
  * @property {Happening[]} events
+ * @property {Zone[]} zones
  * @property {boolean} backups
  * @property {Answer | null} backup
  * @property {import('./state.js').State} state
@@ -106,9 +108,10 @@ async function look() {
     const members = /** @type {Asked[]} */ (said.members).map((one) => described(one, downSince(one.id, said.self, said.events)));
     members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
     const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
+    const zones = /** @type {Zone[]} */ (said.zones ?? []).map((zone) => ({ ...zone, members: zone.members.map(named) }));
     const { self, backups, backup } = said;
     const state = judge(self, members, backup);
-    latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, members, events, backups, backup, state };
+    latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, members, events, zones, backups, backup, state };
     others = members.filter(({ id }) => id !== self);
     if (!state.hasQuorum) quorum.abort();
     else if (quorum.signal.aborted) quorum = new AbortController();

@@ -37,16 +37,18 @@ const TROUBLES = ['down', 'cannot-serve', 'stepped-down', 'slow-disk'];
 export async function overview(main, _path, signal) {
   const headline = h('section', { class: 'headline', 'aria-label': 'State' });
   const members = h('section', { 'aria-label': 'Members' });
+  const zones = h('section', { class: 'sections', 'aria-label': 'Zones' });
   const backup = h('section', { class: 'sections', 'aria-label': 'Backup' });
   const encryption = h('section', { class: 'sections', 'aria-label': 'Encryption at rest' });
   const charts = h('div', { class: 'charts' });
   const events = h('section', { class: 'sections', 'aria-label': 'Recent events' });
   const load = h('section', { class: 'sections', 'aria-label': 'History' }, h('h2', {}, 'History of this member'), charts);
-  const figures = h('div', { hidden: true }, members, backup, encryption, load, events);
+  const figures = h('div', { hidden: true }, members, zones, backup, encryption, load, events);
   show(main, headline, figures);
 
   const drawHeadline = part(headline, drawState);
   const drawMembers = part(members, drawTable);
+  const drawZones = part(zones, drawLosses);
   const drawBackup = part(backup, drawAnswer);
   const drawEvents = part(events, drawHappenings);
   const drawEncryption = part(encryption, drawKeys);
@@ -63,6 +65,7 @@ export async function overview(main, _path, signal) {
     const seats = now.members.filter(({ learner }) => !learner).map(({ id, name, error }) => ({ name, role: error !== null ? 'down' : id === state.leader ? 'leader' : 'follower' }));
     drawHeadline({ state, seats, others: state.hasQuorum ? [] : addresses(now.members.filter(({ id }) => id !== self)) });
     drawMembers(now);
+    drawZones(now.zones);
     drawEvents(now.events.slice(-EVENTS_MAX).reverse());
     drawEncryption(keysOf(now.members));
     drawBackup(now.backup && { verdict: now.backup.verdict, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
@@ -110,6 +113,15 @@ function drawState({ state, seats, others }) {
     state.next.length > 0 && h('section', { class: `advice is-${state.tone}`, 'aria-label': 'What to do' },
       h('h2', {}, 'What to do'), h('ul', {}, ...state.next.map((step) => h('li', {}, prose(step)))), h('p', { class: 'links' }, ...links)),
   ];
+}
+
+/** @param {import('./cluster.js').Zone[]} zones */
+function drawLosses(zones) {
+  if (zones.length === 0) return [];
+  const line = (/** @type {import('./cluster.js').Zone} */ { name, members, may_be_lost }) => h('p', {},
+    h('strong', {}, plain(name)), ' (', plain(members.join(', ')), ') ',
+    h('span', { class: may_be_lost ? null : 'warn' }, may_be_lost ? 'may be lost' : 'must not be lost'));
+  return [h('h2', {}, 'Zones'), ...zones.map(line)];
 }
 
 /** @param {import('./cluster.js').Answer | null} answer */

@@ -52,6 +52,8 @@ pub struct Facts {
     pub events: Vec<Event>,
     /// Its report on encryption at rest; `None` if it runs an earlier release.
     pub encryption: Option<serde_json::Value>,
+    /// Its report on zones and round trips; `None` if it runs an earlier release.
+    pub placement: Option<serde_json::Value>,
 }
 
 /// An active alarm.
@@ -96,6 +98,7 @@ impl Facts {
                 .map(|event| Event::of(event, summary.member_id))
                 .collect(),
             encryption: None,
+            placement: None,
         }
     }
 }

@@ -34,4 +34,4 @@ pub use cluster::{Asked, Others, Seen};
 pub use events::Event;
 pub use facts::{Alarm, Facts};
 pub use guard::Names;
-pub use site::{Backups, Doctor, Methods, Site, Sources};
+pub use site::{Backups, Doctor, Methods, Site, Sources, Zones};

@@ -44,6 +44,14 @@ pub struct Backups {
     pub page: Option<Box<dyn Fn() -> Value + Send + Sync>>,
 }
 
+/// The sources of the zones, as JSON.
+pub struct Zones {
+    /// Returns [`Facts::placement`].
+    pub own_report: Box<dyn Fn() -> Value + Send + Sync>,
+    /// Returns the zones of the cluster: objects with `name`, `members` and `may_be_lost`.
+    pub of_cluster: Doctor,
+}
+
 /// The sources of figures that other crates keep.
 pub struct Sources {
     /// Asks the other members; `None` if there is no way to reach them.
@@ -56,6 +64,8 @@ pub struct Sources {
     pub backups: Backups,
     /// Returns [`Facts::encryption`].
     pub encryption: Box<dyn Fn() -> Value + Send + Sync>,
+    /// See [`Zones`].
+    pub zones: Zones,
 }
 
 const ROOT: &str = Route::UiFiles.path();
@@ -74,6 +84,7 @@ struct Inner {
     doctor: Doctor,
     backups: Backups,
     encryption: Box<dyn Fn() -> Value + Send + Sync>,
+    zones: Zones,
     busy: Arc<Busy>,
     begun: Instant,
     history: History,
@@ -87,7 +98,7 @@ impl Site {
     /// # Errors
     /// Fails if its thread cannot be started.
     pub fn start(summary: Arc<Summary>, names: Names, sources: Sources) -> io::Result<Site> {
-        let Sources { others, doctor, methods, backups, encryption } = sources;
+        let Sources { others, doctor, methods, backups, encryption, zones } = sources;
         let busy = Arc::new(Busy::default());
         let sampled = Arc::clone(&busy);
         Ok(Site(Arc::new(Inner {
@@ -97,6 +108,7 @@ impl Site {
             doctor,
             backups,
             encryption,
+            zones,
             busy,
             begun: Instant::now(),
             history: History::start(move || sampled.sample(methods()))?,
@@ -198,6 +210,7 @@ impl Inner {
         Facts {
             backup: (self.backups.own_answer)(),
             encryption: Some((self.encryption)()),
+            placement: Some((self.zones.own_report)()),
             ..Facts::now(&self.summary, self.history.sync_seconds(), self.up())
         }
     }
@@ -247,6 +260,7 @@ impl Inner {
                     "unix_ms": now.as_millis() as u64,
                     "members": members,
                     "events": merge(seen.iter().flat_map(Seen::events)),
+                    "zones": (self.zones.of_cluster)(&seen),
                     "backups": self.backups.page.is_some(),
                     "backup": (self.backups.answer)(&seen),
                 }))

@@ -78,6 +78,8 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         }
         // The member has no key to rotate.
         Route::Rotate => from(Caller::Root, 409),
+        // The request names no time.
+        Route::HoldLeader => from(Caller::Root, 400),
         Route::UiRedirect => 308,
         Route::Version
         | Route::Vars
@@ -88,6 +90,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::Backup
         | Route::Encryption
         | Route::PeerPort
+        | Route::Placement
         | Route::UiFiles
         | Route::UiCluster
         | Route::UiChecks
@@ -111,7 +114,7 @@ fn at_metrics_port(route: Route) -> u16 {
 /// The status at the peer port, for a caller that has a member's id and no certificate.
 fn at_peer_port(route: Route, caller: Caller) -> u16 {
     match route {
-        Route::Version | Route::Members | Route::Probing | Route::Downgrade => 200,
+        Route::Version | Route::Members | Route::Probing | Route::Downgrade | Route::Standing => 200,
         Route::Confirm
         | Route::RaftStream
         | Route::RenewLease
