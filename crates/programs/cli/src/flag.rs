@@ -25,6 +25,7 @@ pub(crate) const ENDPOINTS: List = List("endpoints");
 /// For `mainstay demo`.
 pub const FOR: Nanos = Nanos("for");
 pub(crate) const FROM: Text = Text("from");
+pub(crate) const HOLD: Bool = Bool("hold");
 pub(crate) const HTTP_ENDPOINTS: Text = Text("http-endpoints");
 pub(crate) const IF_ABSENT: Bool = Bool("if-absent");
 pub(crate) const IF_EXISTS: Bool = Bool("if-exists");
@@ -68,6 +69,7 @@ pub(crate) const PKCS12: Bool = Bool("pkcs12");
 pub(crate) const PLAN: Text = Text("plan");
 pub(crate) const PREFIX: Bool = Bool("prefix");
 pub(crate) const RATE: Int = Int("rate");
+pub(crate) const RELEASE: Bool = Bool("release");
 pub(crate) const REQUESTS: Int = Int("requests");
 pub(crate) const RESTART: Bool = Bool("restart");
 pub(crate) const RESUME: Bool = Bool("resume");

@@ -43,6 +43,8 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     let client = context.connect().await?;
     let mut found = doctor::of_cluster(&seen, &alarms);
     hashes(context, &seen, &mut found).await?;
+    let reports = super::placement::ask(&context.settings()?, &seen).await;
+    found.extend(doctor::Layout { seen: &seen, reports: &reports }.findings());
     let has_users = has_users(&client).await;
     access(context, has_users, &seen, &mut found);
     if has_users == Some(true) {

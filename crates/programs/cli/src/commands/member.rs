@@ -1,5 +1,8 @@
 //! `member`: manages the members of a cluster.
 
+pub(crate) mod gate;
+pub(crate) mod lead;
+
 use std::net::IpAddr;
 
 use client::Client;
@@ -198,33 +201,6 @@ pub(crate) async fn promote(context: Context) -> Done {
     client.member_promote(pb::MemberPromoteRequest { id: member.id }).await?;
     member.is_learner = false;
     output::one(context.format, row(&member), format!("member {:x} is a voting member now\n", member.id))
-}
-
-pub(crate) async fn lead(context: Context) -> Done {
-    let client = context.connect().await?;
-    let member = find(&client, context.arg(0)).await?;
-    // Only the leader accepts this request.
-    let leader = client.status(pb::StatusRequest {}).await?.leader;
-    if leader == member.id {
-        return output::one(
-            context.format,
-            row(&member),
-            format!("member {:x} is the leader already\n", member.id),
-        );
-    }
-    let urls =
-        all(&client).await?.into_iter().find(|other| other.id == leader).map(|other| other.client_ur_ls);
-    let mut settings = context.settings()?;
-    settings.endpoints = urls
-        .filter(|urls| !urls.is_empty())
-        .ok_or_else(|| Failed::new("there is no leader at the moment").next("mainstay status"))?;
-    let at_leader = Client::open(&settings).await?;
-    at_leader.move_leader(pb::MoveLeaderRequest { target_id: member.id }).await?;
-    output::one(
-        context.format,
-        row(&member),
-        format!("member {:x} is the leader now, in place of {leader:x}\n", member.id),
-    )
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod member;
+mod placement;
 pub(crate) mod recover;
 pub(crate) mod status;
 pub(crate) mod top;

@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use backup::{Summary, Verdict};
 use client::{Client, Reason, Settings};
-use doctor::{Quorum, Seen, states};
+use doctor::{Layout, Quorum, Seen, states};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::backup::{answer, span};
+use super::{
+    backup::{answer, span},
+    placement,
+};
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
@@ -177,6 +180,8 @@ pub(crate) async fn status(context: Context) -> Done {
         state = state.max(State::Degraded);
         line.push_str(" \u{b7} key source failing");
     }
+    let reports = placement::ask(&settings, &seen).await;
+    let layout = Layout { seen: &seen, reports: &reports };
     let mut rows: Vec<Row> = seen.iter().map(|one| row(one, &seen)).collect();
     if context.format == Format::Plain {
         let word = Screen::of_stdout().paint(state.name(), state.tone());
@@ -191,6 +196,7 @@ pub(crate) async fn status(context: Context) -> Done {
         if !reasons.is_empty() {
             output::say(format!("{reasons}\n"))?;
         }
+        output::say(placement::text(layout))?;
         if let Some(backup) = &backup {
             output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
         }
@@ -201,6 +207,7 @@ pub(crate) async fn status(context: Context) -> Done {
         output::say(events::text(&events.unwrap_or_default(), backup::clock().0, Screen::of_stdout()))?;
     } else {
         for ((row, one), member) in rows.iter_mut().zip(&seen).zip(&keys) {
+            row.fields.extend(placement::fields(layout, one));
             row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));
             row.fields.extend(member.key().map(|key| ("encryption".to_owned(), json!(key))));
             row.fields.extend(backup.iter().map(|backup| ("backup".to_owned(), answer::document(backup))));

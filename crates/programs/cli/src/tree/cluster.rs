@@ -47,9 +47,9 @@ pub(super) static HEALTH: Command<Run> = Command {
 
 pub(super) static MEMBER: Command<Run> = Command {
     name: "member",
-    short: "List, add, remove, update and promote members; choose who leads",
+    short: "List, add, remove, update and promote members; choose who leads; check a stop",
     group: CLUSTER,
-    commands: &[&MEMBERS, &ADD, &REMOVE, &UPDATE, &PROMOTE, &LEAD],
+    commands: &[&MEMBERS, &ADD, &REMOVE, &UPDATE, &PROMOTE, &LEAD, &OK_TO_STOP],
     instead: &[
         ("delete", "mainstay member remove MEMBER"),
         ("ls", "mainstay member list"),
@@ -109,8 +109,31 @@ static LEAD: Command<Run> = Command {
     name: "lead",
     usage: "MEMBER",
     short: "Make another member the leader",
+    flags: &[flag::FOR
+        .help("how long it keeps the leadership if another member is preferred")
+        .default("15m")],
     positional: Positional::Exactly(1),
-    action: run!(member::lead),
+    action: run!(member::lead::run),
+    ..Command::NEW
+};
+
+static OK_TO_STOP: Command<Run> = Command {
+    name: "ok-to-stop",
+    usage: "MEMBER",
+    short: "Check that the cluster keeps its quorum if a member stops",
+    long: "Check that the cluster keeps its quorum if a member stops: the other voting members are a majority that is up to date \
+           and could start again, and no other tool holds a stop. The exit code is 3 otherwise. It works with any etcd.",
+    example: "  mainstay member ok-to-stop m1 --wait --hold && systemctl restart etcd",
+    flags: &[
+        flag::WAIT.help("wait until the answer is yes"),
+        flag::HOLD.help("after a yes, refuse all other checks until the member has restarted"),
+        flag::FOR.help("with --hold: time after which the hold expires").default("10m"),
+        flag::RELEASE.help("end the hold for this member, if it will not be stopped after all"),
+        flag::HTTP_ENDPOINTS
+            .help("comma-separated addresses to ask, if members use --listen-client-http-urls"),
+    ],
+    positional: Positional::Exactly(1),
+    action: run!(member::gate::run),
     ..Command::NEW
 };
 

@@ -1,0 +1,161 @@
+//! The key that says that a tool is about to stop a member.
+//!
+//! No process stays behind to remove it. The next check finds that the member has restarted, and its lease ends it if
+//! that never happens.
+
+use std::time::Duration;
+
+use client::Client;
+use proto::etcdserverpb::{
+    self as pb,
+    compare::{CompareResult, CompareTarget, TargetUnion},
+    request_op::Request,
+};
+use serde_json::{Value, json};
+
+use super::probe::{Absence, Presence};
+use crate::fail::{Done, Failed};
+
+pub(super) const KEY: &str = "mainstay/restart/hold";
+
+/// The state of a member when its stop was approved.
+#[derive(Debug, PartialEq, Eq)]
+enum Before {
+    /// It was running. The text differs for each start.
+    Started(String),
+    /// It refused connections.
+    Stopped,
+    /// It may have been running, so a later answer does not prove a restart.
+    Unknown,
+}
+
+/// An approved stop.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Hold {
+    pub(super) member: u64,
+    before: Before,
+}
+
+impl Hold {
+    pub(super) fn new(member: u64, outcome: Option<&Result<Presence, Absence>>) -> Hold {
+        let before = match outcome {
+            Some(Ok(Presence { start: Some(start), .. })) => Before::Started(start.clone()),
+            Some(Err(Absence { is_stopped: true, .. })) => Before::Stopped,
+            _ => Before::Unknown,
+        };
+        Hold { member, before }
+    }
+
+    /// Whether the member has started since the approval, and is up to date.
+    pub(super) fn is_over(&self, now: Option<&Presence>) -> bool {
+        now.is_some_and(|now| match &self.before {
+            Before::Started(start) => now.start.as_ref().is_some_and(|other| other != start),
+            Before::Stopped => true,
+            Before::Unknown => false,
+        })
+    }
+
+    fn encode(&self) -> String {
+        let member = format!("{:x}", self.member);
+        match &self.before {
+            Before::Started(start) => json!({ "member": member, "start": start }),
+            Before::Stopped => json!({ "member": member, "stopped": true }),
+            Before::Unknown => json!({ "member": member }),
+        }
+        .to_string()
+    }
+
+    fn decode(value: &[u8]) -> Option<Hold> {
+        let value: Value = serde_json::from_slice(value).ok()?;
+        let before = match value["start"].as_str() {
+            Some(start) => Before::Started(start.to_owned()),
+            None if value["stopped"] == true => Before::Stopped,
+            None => Before::Unknown,
+        };
+        Some(Hold { member: u64::from_str_radix(value["member"].as_str()?, 16).ok()?, before })
+    }
+}
+
+/// The key as it was read.
+#[derive(Default)]
+pub(super) struct Slot {
+    pub(super) hold: Option<Hold>,
+    /// 0 if there is no key.
+    mod_revision: i64,
+    lease: i64,
+}
+
+impl Slot {
+    pub(super) async fn read(client: &Client) -> Done<Slot> {
+        let reply = client.range(pb::RangeRequest { key: KEY.into(), ..Default::default() }).await?;
+        let Some(pair) = reply.kvs.first() else { return Ok(Slot::default()) };
+        let hold = Hold::decode(&pair.value).ok_or_else(|| {
+            Failed::new(format!("the key {KEY} is not a hold that this release knows"))
+                .next(format!("`mainstay del {KEY}`, if no tool is going to stop a member"))
+        })?;
+        Ok(Slot { hold: Some(hold), mod_revision: pair.mod_revision, lease: pair.lease })
+    }
+
+    /// Stores `hold` for at most `time`. Returns `false` if the key has changed since it was read.
+    pub(super) async fn replace(&self, client: &Client, hold: &Hold, time: Duration) -> Done<bool> {
+        let ttl = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+        let lease = client.lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await?.id;
+        let put =
+            pb::PutRequest { key: KEY.into(), value: hold.encode().into(), lease, ..Default::default() };
+        let replaced = self.if_unchanged(client, Request::RequestPut(put)).await;
+        // After an error the put may have happened, and must not block the next check. If the revocation fails too, the
+        // lease expires.
+        let unused = if matches!(replaced, Ok(true)) { self.lease } else { lease };
+        if unused != 0 {
+            let _ = client.lease_revoke(pb::LeaseRevokeRequest { id: unused }).await;
+        }
+        replaced
+    }
+
+    /// Deletes the key. Returns `false` if it has changed since it was read.
+    pub(super) async fn clear(&self, client: &Client) -> Done<bool> {
+        let delete = pb::DeleteRangeRequest { key: KEY.into(), ..Default::default() };
+        self.if_unchanged(client, Request::RequestDeleteRange(delete)).await
+    }
+
+    async fn if_unchanged(&self, client: &Client, request: Request) -> Done<bool> {
+        let unchanged = pb::Compare {
+            key: KEY.into(),
+            result: CompareResult::Equal.into(),
+            target: CompareTarget::Mod.into(),
+            target_union: Some(TargetUnion::ModRevision(self.mod_revision)),
+            ..Default::default()
+        };
+        let success = vec![pb::RequestOp { request: Some(request) }];
+        Ok(client
+            .txn(pb::TxnRequest { compare: vec![unchanged], success, failure: Vec::new() })
+            .await?
+            .succeeded)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_proven_restart_ends_a_hold() {
+        let up = |start: Option<&str>| Presence { start: start.map(str::to_owned), ..Presence::default() };
+        let absent = |is_stopped| Err(Absence { reason: String::new(), is_stopped });
+        for (before, expected) in [
+            (Ok(up(Some("1"))), [false, true, false]),
+            (Ok(up(None)), [false; 3]),
+            (absent(true), [true; 3]),
+            (absent(false), [false; 3]),
+        ] {
+            let hold = Hold::decode(Hold::new(0xab, Some(&before)).encode().as_bytes()).unwrap();
+            assert_eq!(
+                [Some("1"), Some("2"), None].map(|start| hold.is_over(Some(&up(start)))),
+                expected,
+                "{hold:?}"
+            );
+            assert!(hold.member == 0xab && !hold.is_over(None));
+        }
+        assert_eq!(Hold::decode(b"mine"), None);
+    }
+}

@@ -1,0 +1,88 @@
+//! `member lead`: moves the leadership, and holds it there.
+
+use std::time::Duration;
+
+use client::{Client, Endpoint, Reason, Settings, fetch, post};
+use proto::etcdserverpb as pb;
+use routes::Route;
+use serde_json::json;
+
+use super::{all, find, row};
+use crate::{
+    commands::backup::span,
+    context::Context,
+    fail::{Done, Failed},
+    flag, output,
+};
+
+pub(crate) async fn run(context: Context) -> Done {
+    let Ok(nanos) = u64::try_from(context.flags.get(flag::FOR)) else {
+        return Err(Failed::misused("--for is negative").next("--for 1h, or --for 0s to end a hold"));
+    };
+    let duration = Duration::from_secs(nanos.div_ceil(1_000_000_000));
+    let client = context.connect().await?;
+    let member = find(&client, context.arg(0)).await?;
+    let leader = client.status(pb::StatusRequest {}).await?.leader;
+    let mut plain = if leader == member.id {
+        format!("member {:x} is the leader already\n", member.id)
+    } else {
+        transfer(&context, &client, leader, member.id).await?;
+        format!("member {:x} is the leader now, in place of {leader:x}\n", member.id)
+    };
+    let mut row = row(&member);
+    match hold(&context, &member, duration).await {
+        Ok(Held::Yes) => {
+            row.fields.insert("leadership_held_seconds".into(), json!(duration.as_secs()));
+            plain.push_str(&match duration.is_zero() {
+                true => "it hands over as soon as another member is preferred\n".to_owned(),
+                false => format!(
+                    "it keeps the leadership for {}, even if another member is preferred\n",
+                    span(duration)
+                ),
+            });
+        }
+        Ok(Held::Needless) => {}
+        // After a transfer, the member holds the leadership for the default time by itself.
+        Err(_) if !context.flags.changed(flag::FOR.0) => {}
+        Err(failed) => {
+            let what =
+                format!("member {:x} leads, but --for has not taken effect: {}", member.id, failed.what);
+            return Err(failed.about(what));
+        }
+    }
+    output::one(context.format, row, plain)
+}
+
+async fn transfer(context: &Context, client: &Client, leader: u64, target_id: u64) -> Done {
+    // Only the leader accepts this request.
+    let urls =
+        all(client).await?.into_iter().find(|other| other.id == leader).map(|other| other.client_ur_ls);
+    let mut settings = context.settings()?;
+    settings.endpoints = urls
+        .filter(|urls| !urls.is_empty())
+        .ok_or_else(|| Failed::new("there is no leader at the moment").next("mainstay status"))?;
+    Client::open(&settings).await?.move_leader(pb::MoveLeaderRequest { target_id }).await?;
+    Ok(())
+}
+
+enum Held {
+    Yes,
+    /// etcd and earlier releases never hand over to a better member.
+    Needless,
+}
+
+async fn hold(context: &Context, leader: &pb::Member, duration: Duration) -> Done<Held> {
+    let address = leader.client_ur_ls.first().ok_or_else(|| Failed::new("it has no client URL"))?;
+    let client = Client::open(&context.settings()?.only(address)).await?;
+    // The other members may learn of the election first. Once the member has answered, its pages know of it too.
+    client.status(pb::StatusRequest {}).await?;
+    let settings = Settings { token: client.token(), ..client.settings().clone() };
+    let endpoint = Endpoint::parse(address, settings.secure)?;
+    match fetch(&endpoint, &settings, Route::Placement.path()).await {
+        Err(error) if error.reason() == Some(Reason::PageNotFound) => return Ok(Held::Needless),
+        fetched => fetched?,
+    };
+    post(&endpoint, &settings, &format!("{}?seconds={}", Route::HoldLeader.path(), duration.as_secs()))
+        .await?;
+    Ok(Held::Yes)
+}
