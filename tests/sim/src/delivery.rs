@@ -28,6 +28,8 @@ impl World {
                 Sent::Message(message) => {
                     let checked = self.raft.sent(&message);
                     self.judge(checked);
+                    let checked = self.check_hand_over(&message);
+                    self.judge(checked);
                     let Some(to) = self.index_of(message.to) else { continue };
                     let [first, second] = self.network.arrivals(self.now, from, to, message.kind);
                     if let Some(at) = second {

@@ -48,6 +48,7 @@ impl World {
             && !options.mixed
             && !options.membership
             && options.delay <= DELAY_MAX
+            && options.sites.is_none_or(|sites| sites.remoteness.iter().all(|delay| *delay == 0))
             && !options.small_memory;
         let is_whole = self.machines.len() == options.members && self.machines.iter().all(Machine::is_well);
         let Some(leader) = self.leader().filter(|_| is_plain && is_whole && options.members >= 3) else {
@@ -56,7 +57,10 @@ impl World {
         let (tick, timeout) = (options.tick.as_nanos() as u64, options.election_timeout());
         let hop = options.delay + options.disk_delay;
         // After earlier pauses, members tolerate a longer silence.
-        let was_calm = options.faults.is_empty() && options.loss == 0 && options.reordering == 0;
+        let was_calm = options.faults.is_empty()
+            && options.sites.is_none_or(|sites| !sites.flaps)
+            && options.loss == 0
+            && options.reordering == 0;
         let silence_max = if was_calm { timeout + tick * 3 / 2 } else { 2 * timeout - tick };
         let drift = options.drift;
         let slowest_clock = |span: u64| span + span / (1_000_000 - drift) * drift;

@@ -32,6 +32,7 @@ impl World {
         let opened = self.machines[machine_index].open_disk();
         let givers = self.bring_givers(machine_index);
         let machine = &mut self.machines[machine_index];
+        machine.config.leader_priority = self.options.sites.map_or(0, |sites| sites.priority(machine_index));
         self.trace.note(self.now, "start", &[machine_index as u64]);
         if self.options.faults.contains(&FaultKind::ClockJump) && life_seed.is_multiple_of(4) {
             machine.reset_wall_clock(self.now);

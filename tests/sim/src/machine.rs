@@ -23,7 +23,7 @@ use crate::{
     damage::{Damage, Hurt},
     encryption::KeyService,
     network::Endpoint,
-    options::Options,
+    options::{Options, Sites},
     random::Random,
 };
 
@@ -167,6 +167,7 @@ impl Machine {
             tick: options.tick,
             election_ticks: options.election_ticks,
             pre_vote: options.pre_vote,
+            leader_hold: Sites::HOLD,
             snapshot_count: options.snapshot_count,
             snapshot_catchup_entries: options.catchup_entries,
             append_bytes_max: options.append_bytes_max,
@@ -252,6 +253,7 @@ impl Machine {
         self.repair_interrupted |= may_set_aside && !self.disk.files().contains(&database);
         let stepped = stepped?;
         self.id = stepped.handle().summary().member_id;
+        self.endpoint.set_own(self.id);
         let port = stepped.handle().port();
         let driven = port.clone();
         self.life = Some(Life {

@@ -3,15 +3,15 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use consensus::{Message, MessageKind};
-use node::{PeerAddress, Peers, SnapshotImage};
+use node::{PeerAddress, Peers, SnapshotImage, Standing};
 use types::MemberId;
 
 use crate::{
-    options::{MILLIS, Options},
+    options::{MILLIS, Options, Sites},
     random::Random,
 };
 
@@ -32,6 +32,11 @@ struct Post {
     peers: Vec<PeerAddress>,
     /// The reachable members, and since when.
     active: BTreeMap<MemberId, Instant>,
+    /// The id of this member, once it has started.
+    own: MemberId,
+    announced: Option<Standing>,
+    /// The round trip to each other member, and its standing.
+    learned: BTreeMap<MemberId, (Duration, Option<Standing>)>,
     /// See [`Options::mixed`].
     mixed: bool,
 }
@@ -48,6 +53,20 @@ impl Endpoint {
     /// The messages since the last call.
     pub(crate) fn take_sent(&self) -> Vec<Sent> {
         std::mem::take(&mut self.post().sent)
+    }
+
+    pub(crate) fn set_own(&self, id: MemberId) {
+        self.post().own = id;
+    }
+
+    /// The standing that this member has last announced.
+    pub(crate) fn announced(&self) -> Option<Standing> {
+        self.post().announced
+    }
+
+    /// Member `id` has answered a request for its standing.
+    pub(crate) fn learn(&self, id: MemberId, round_trip: Duration, standing: Option<Standing>) {
+        self.post().learned.insert(id, (round_trip, standing));
     }
 
     /// Sets whether `id` is reachable, and since when.
@@ -81,6 +100,19 @@ impl Peers for Endpoint {
         !self.post().mixed || id.0.is_multiple_of(2)
     }
 
+    fn round_trip(&self, id: MemberId) -> Option<Duration> {
+        self.post().learned.get(&id).map(|(round_trip, _)| *round_trip)
+    }
+
+    fn announce(&self, standing: Standing) {
+        self.post().announced = Some(standing);
+    }
+
+    fn standing(&self, id: MemberId) -> Option<Standing> {
+        let post = self.post();
+        if id == post.own { post.announced } else { post.learned.get(&id)?.1 }
+    }
+
     fn server_version(&self, id: MemberId) -> Option<String> {
         self.post().active.contains_key(&id).then(|| node::SERVER_VERSION.to_string())
     }
@@ -95,6 +127,7 @@ pub(crate) struct Network {
     /// Connections that lose many messages, in parts per million.
     lossy: BTreeMap<(usize, usize), u64>,
     delay: u64,
+    sites: Option<Sites>,
     loss: u64,
     duplication: u64,
     reordering: u64,
@@ -122,6 +155,7 @@ impl Network {
             cut: BTreeSet::new(),
             lossy: BTreeMap::new(),
             delay: options.delay,
+            sites: options.sites,
             loss: options.loss,
             duplication: options.duplication,
             reordering: options.reordering,
@@ -202,7 +236,8 @@ impl Network {
         let way = (from, to);
         let (far, more, until) = self.far;
         let more = if far == to && now < until { more } else { 0 };
-        let usual = now + self.random.between(self.delay / 4, self.delay) + more;
+        let distance = self.sites.map_or(0, |sites| sites.distance(from, to));
+        let usual = now + self.random.between(self.delay / 4, self.delay) + more + distance;
         if kind == MessageKind::Append && self.stuck.0 == to && now < self.stuck.1 {
             // Later messages must not arrive earlier.
             self.stuck.1 += 1;

@@ -21,6 +21,8 @@ pub struct Options {
     pub pre_vote: bool,
     /// Whether about half of the members do not announce fast failover, like etcd members.
     pub mixed: bool,
+    /// Priorities and distances; `None` if the members exchange no standings.
+    pub sites: Option<Sites>,
     /// Applied entries between raft snapshots.
     pub snapshot_count: u64,
     /// Entries that are kept in memory after a raft snapshot.
@@ -90,6 +92,43 @@ pub struct Options {
     pub asks_one_member: bool,
 }
 
+/// Where the members run, and which of them should lead. The arrays repeat for further machines.
+#[derive(Clone, Copy, Debug)]
+pub struct Sites {
+    /// The priority of each machine.
+    pub priorities: [i64; 7],
+    /// For each machine, the additional delay of all messages to and from it, in nanoseconds.
+    pub remoteness: [u64; 7],
+    /// Whether the member with the highest priority fails again and again.
+    pub flaps: bool,
+}
+
+impl Sites {
+    /// How long members keep a leadership that a client has moved to them.
+    pub(crate) const HOLD: Duration = Duration::from_secs(20);
+
+    fn of(seed: u64) -> Option<Sites> {
+        let mut random = Random::stream(seed, "sites");
+        let priorities: &[i64] = if random.one_in(3) { &[0] } else { &[-1, 0, 0, 1, 2] };
+        let remoteness: &[u64] = if random.one_in(2) { &[0] } else { &[0, 0, 0, 4 * MILLIS, 30 * MILLIS] };
+        let sites = Sites {
+            priorities: std::array::from_fn(|_| *random.pick(priorities)),
+            remoteness: std::array::from_fn(|_| *random.pick(remoteness)),
+            flaps: random.one_in(3),
+        };
+        random.one_in(2).then_some(sites)
+    }
+
+    pub(crate) fn priority(self, machine_index: usize) -> i64 {
+        self.priorities[machine_index % self.priorities.len()]
+    }
+
+    /// The additional delay of a message between two machines, in nanoseconds.
+    pub(crate) fn distance(self, one: usize, other: usize) -> u64 {
+        [one, other].iter().map(|index| self.remoteness[index % self.remoteness.len()]).sum()
+    }
+}
+
 impl Options {
     /// The options for `seed`.
     pub fn of(seed: u64) -> Options {
@@ -124,6 +163,7 @@ impl Options {
             election_ticks: 10,
             pre_vote: !r.one_in(4),
             mixed: Random::stream(seed, "mixed").one_in(5),
+            sites: Sites::of(seed),
             snapshot_count: *r.pick(&[20, 100, 1_000, 10_000]),
             catchup_entries: *r.pick(&[5, 50, 5_000]),
             clients: r.between(1, 12) as usize,
@@ -175,6 +215,7 @@ impl Options {
             tick: Duration::from_millis(100),
             pre_vote: true,
             mixed: false,
+            sites: None,
             snapshot_count: 10_000,
             catchup_entries: 5_000,
             clients: 5,
@@ -232,6 +273,7 @@ impl Options {
             ("watchers", self.watchers > 0),
             ("lockers", self.lockers > 0),
             ("backup", self.backup),
+            ("sites", self.sites.is_some()),
             ("encryption", self.encryption != Encryption::Off),
             ("loss", self.loss > 0),
             ("duplication", self.duplication > 0),
@@ -253,6 +295,7 @@ impl Options {
             "watchers" => self.watchers = 0,
             "lockers" => self.lockers = 0,
             "backup" => self.backup = false,
+            "sites" => self.sites = None,
             "encryption" => self.encryption = Encryption::Off,
             "loss" => self.loss = 0,
             "duplication" => self.duplication = 0,

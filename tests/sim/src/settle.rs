@@ -53,13 +53,14 @@ impl World {
         self.compare_caches()?;
         self.wait("the backup has everything", timeout, World::is_backed_up)?;
         self.compare_backup()?;
+        self.settle_leadership()?;
         self.wait_for_leases()?;
         self.wait("all members agree at the end", timeout, World::agrees)?;
         self.drill()
     }
 
     /// Runs the simulation until `done` returns `true`. Fails after `timeout`.
-    fn wait(&mut self, what: &str, timeout: u64, done: impl Fn(&World) -> bool) -> Checked {
+    pub(crate) fn wait(&mut self, what: &str, timeout: u64, done: impl Fn(&World) -> bool) -> Checked {
         let deadline = self.now + timeout;
         while !done(self) {
             if self.now > deadline {

@@ -47,6 +47,10 @@ pub(crate) enum Event {
     Operator,
     /// A member gets a new data key.
     Rotate,
+    /// The members exchange their standings.
+    Standings,
+    /// The best member fails once more.
+    Flicker,
     /// A fault occurs.
     Strike,
     /// An additional fault occurs, outside of the regular interval.
@@ -99,6 +103,7 @@ pub(crate) struct World {
     /// Calls that clients make next.
     pub(crate) next_calls: BTreeMap<usize, crate::call::Ask>,
     pub(crate) hunt: crate::hunt::Hunt,
+    pub(crate) hand_overs: crate::sites::HandOvers,
     pub(crate) crash_loop: crate::loops::CrashLoop,
     /// Whether the operator waits for an answer.
     pub(crate) operator_waits: bool,
@@ -158,6 +163,7 @@ impl World {
             disturbances: 0,
             next_calls: BTreeMap::new(),
             hunt: crate::hunt::Hunt::default(),
+            hand_overs: crate::sites::HandOvers::default(),
             crash_loop: crate::loops::CrashLoop::default(),
             operator_waits: false,
             damage_next: false,
@@ -175,6 +181,7 @@ impl World {
         world.plan_lockers();
         world.plan_backups();
         world.plan_rotation();
+        world.plan_sites();
         world.heap.plan(10 * SECOND, Event::Strike);
         if world.options.membership || world.options.members > 2 {
             world.heap.plan(12 * SECOND, Event::Operator);
@@ -238,7 +245,9 @@ impl World {
             Event::Watcher { watcher } => self.watcher(watcher),
             Event::Backup => self.backup(),
             Event::Operator => self.operate(),
-            Event::Strike | Event::Accident | Event::Rotate if self.settling => {}
+            Event::Strike | Event::Accident | Event::Rotate | Event::Flicker if self.settling => {}
+            Event::Standings => self.exchange_standings(),
+            Event::Flicker => self.flicker(),
             Event::Rotate => self.rotate(),
             Event::Accident => self.accident(),
             Event::Strike => {

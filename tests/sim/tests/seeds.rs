@@ -62,6 +62,24 @@ fn a_steady_cluster_does_everything() {
     }
 }
 
+/// The best member flaps, and one is far away. At the end, the simulator requires that the best member leads.
+#[test]
+fn the_leadership_settles_at_the_best_member() {
+    for priorities in [[0; 7], [0, 2, 1, 0, 0, 0, 0]] {
+        let sites = sim::Sites { priorities, remoteness: [30_000_000, 0, 0, 0, 0, 0, 0], flaps: true };
+        let options = Options {
+            sites: Some(sites),
+            faults: vec![sim::FaultKind::Kill],
+            fault_gap: 10_000_000_000,
+            ..Options::steady()
+        };
+        let report = run_with(3, options, Duration::from_secs(120), false).unwrap_or_else(|f| panic!("{f}"));
+        for what in ["flap of the best member", "hand-over to a better member", "leadership settled"] {
+            assert!(report.counters.contains_key(what), "no {what}: {:?}", report.counters);
+        }
+    }
+}
+
 /// A member that is behind or disconnected does not know what others have acknowledged. If a cache relies on
 /// such a member for the latest state, the checkers must notice.
 #[test]
