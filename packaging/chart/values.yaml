@@ -7,6 +7,9 @@ replicas: 3
 # Argo CD, set this after the first start.
 existingCluster: false
 
+# `helm upgrade` first checks that each member may be stopped. Set this for an upgrade that repairs a member that is down.
+skipStopCheck: false
+
 image:
   repository: mainstay
   tag: ""            # the version of the chart when empty
@@ -92,5 +95,8 @@ podLabels: {}
 resources: {}
 nodeSelector: {}
 tolerations: []
+# Members prefer separate nodes, unless this has a podAntiAffinity of its own.
 affinity: {}
+# Members prefer separate zones when this is empty. An entry without a labelSelector selects the members.
+topologySpreadConstraints: []
 clusterDomain: cluster.local

@@ -79,6 +79,13 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             {{- include "mainstay.variables" $settings | trim | nindent 12 }}
+            {{- if not (hasKey $env "ETCD_ZONE") }}
+            # Kubernetes 1.35 and later copy this label from the node. Without it, the member has no zone.
+            - name: ETCD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             {{- include "mainstay.variables" $env | trim | nindent 12 }}
           ports:
             - name: client
@@ -149,20 +156,7 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- else }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    {{- include "mainstay.selector" . | nindent 20 }}
-      {{- end }}
+      {{- include "mainstay.placement" . | nindent 6 }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -70,6 +70,25 @@ func TestChartRenders(t *testing.T) {
 	}
 }
 
+// TestChartSpreads checks that an affinity for a pool of nodes keeps the members apart.
+func TestChartSpreads(t *testing.T) {
+	set, _ := objects(t, "affinity: {nodeAffinity: {}}")
+	pod := set.Spec.Template.Spec
+	if pod.Affinity.NodeAffinity == nil || pod.Affinity.PodAntiAffinity == nil {
+		t.Errorf("the affinity is %v", pod.Affinity)
+	}
+	for values, key := range map[string]string{
+		"": core.LabelTopologyZone,
+		"topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule}]": "rack",
+	} {
+		set, _ := objects(t, values)
+		spread := set.Spec.Template.Spec.TopologySpreadConstraints
+		if len(spread) != 1 || spread[0].TopologyKey != key || !maps.Equal(spread[0].LabelSelector.MatchLabels, set.Spec.Selector.MatchLabels) {
+			t.Errorf("with %q, pods are spread by %v", values, spread)
+		}
+	}
+}
+
 // objects renders the chart like `helm install store`. It returns the StatefulSet and the services
 // by name.
 func objects(t *testing.T, values string) (*apps.StatefulSet, map[string]*core.Service) {

@@ -1,0 +1,16 @@
+{{/* Keeps members on separate nodes and in separate zones, where there are enough of them. */}}
+{{- define "mainstay.placement" -}}
+{{- $members := dict "matchLabels" (include "mainstay.selector" . | fromYaml) -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- if not (hasKey $affinity "podAntiAffinity") -}}
+{{- $term := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members) -}}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) -}}
+{{- end -}}
+{{- $overZones := dict "maxSkew" 1 "topologyKey" "topology.kubernetes.io/zone" "whenUnsatisfiable" "ScheduleAnyway" -}}
+affinity:
+  {{- toYaml $affinity | nindent 2 }}
+topologySpreadConstraints:
+  {{- range .Values.topologySpreadConstraints | default (list $overZones) }}
+  - {{ hasKey . "labelSelector" | ternary . (set (deepCopy .) "labelSelector" $members) | toYaml | indent 4 | trim }}
+  {{- end }}
+{{- end -}}
