@@ -32,6 +32,7 @@ mod full;
 pub mod fuzzing;
 mod inspect;
 mod location;
+mod private;
 mod restore;
 mod run;
 pub mod simulated;

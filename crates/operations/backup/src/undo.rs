@@ -9,7 +9,6 @@
 mod compare;
 mod earlier;
 mod journal;
-mod private;
 mod sealing;
 mod write;
 
@@ -20,11 +19,11 @@ use proto::etcdserverpb as pb;
 use self::{
     earlier::Earlier,
     journal::{Header, Journal},
-    private::Private,
 };
 use crate::{
     Archive, Target, Time, Until,
     error::{Error, Result},
+    private::Private,
 };
 
 /// What to undo.

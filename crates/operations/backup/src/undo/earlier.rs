@@ -7,10 +7,10 @@ use prost::Message;
 use proto::mvccpb::KeyValue;
 use types::{KeyRange, Revision, bucket};
 
-use super::private::Private;
 use crate::{
     Target, Time, Until, database,
     error::{Error, Result},
+    private::Private,
     restore,
 };
 

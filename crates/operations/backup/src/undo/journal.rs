@@ -21,10 +21,12 @@ use types::Revision;
 
 use super::{
     Action, Outcome,
-    private::{Private, create},
     sealing::Sealing,
 };
-use crate::error::{Error, Result, file};
+use crate::{
+    error::{Error, Result, file},
+    private::{Private, create},
+};
 
 /// Indexed by their numbers in the file.
 pub(super) const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];

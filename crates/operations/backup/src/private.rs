@@ -24,11 +24,11 @@ use crate::{
 const SCRATCH: &str = "scratch-";
 
 /// A directory that only this user can enter.
-pub(super) struct Private(PathBuf);
+pub(crate) struct Private(PathBuf);
 
 /// A directory that is removed when this is dropped. If the process is killed, its guard or the next undo removes it.
-pub(super) struct Scratch {
-    pub(super) path: PathBuf,
+pub(crate) struct Scratch {
+    pub(crate) path: PathBuf,
     /// The lock on this file shows that the owning process is still running.
     _locked: File,
     guard: Option<Child>,
@@ -36,11 +36,11 @@ pub(super) struct Scratch {
 
 impl Private {
     /// Creates the directory if it is missing, and removes what killed processes have left in it.
-    pub(super) fn open() -> Result<Private> {
+    pub(crate) fn open() -> Result<Private> {
         Private::within(&std::env::temp_dir())
     }
 
-    pub(super) fn within(parent: &Path) -> Result<Private> {
+    pub(crate) fn within(parent: &Path) -> Result<Private> {
         let user = rustix::process::geteuid().as_raw();
         let path = parent.join(format!("mainstay-undo-{user}"));
         let unusable =
@@ -79,7 +79,7 @@ impl Private {
         Ok(())
     }
 
-    pub(super) fn scratch(&self) -> Result<Scratch> {
+    pub(crate) fn scratch(&self) -> Result<Scratch> {
         let _alone = self.lock()?;
         let path = self.0.join(format!("{SCRATCH}{:016x}", RandomState::new().hash_one(0_u8)));
         let made = DirBuilder::new().mode(0o700).create(&path).and_then(|()| File::open(&path));
@@ -88,21 +88,21 @@ impl Private {
     }
 
     /// A file without a name, which disappears with the process.
-    pub(super) fn unnamed(&self) -> Result<File> {
+    pub(crate) fn unnamed(&self) -> Result<File> {
         let scratch = self.scratch()?;
         let path = scratch.path.join("file");
         create(&path).map_err(file(&path))
     }
 
     /// The path of the journal for a prefix in a cluster.
-    pub(super) fn journal(&self, cluster: u64, prefix: &[u8]) -> PathBuf {
+    pub(crate) fn journal(&self, cluster: u64, prefix: &[u8]) -> PathBuf {
         let digest = digest::digest(&digest::SHA256, prefix);
         self.0.join(format!("journal-{cluster:x}-{}", hexadecimal(&digest.as_ref()[..16])))
     }
 }
 
 /// Creates a file that must not exist yet.
-pub(super) fn create(path: &Path) -> std::io::Result<File> {
+pub(crate) fn create(path: &Path) -> std::io::Result<File> {
     File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
 }
 
@@ -117,7 +117,7 @@ impl Scratch {
     /// Starts a guard process that removes the directory when the guard's input closes, which happens no matter how
     /// this process exits. The guard has its own process group, so that terminal signals do not reach it. Without a
     /// shell there is no guard.
-    pub(super) fn guarded(mut self) -> Scratch {
+    pub(crate) fn guarded(mut self) -> Scratch {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", r#"read -r line; exec rm -rf -- "$0""#]).arg(&self.path).process_group(0);
         self.guard = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok();
