@@ -42,6 +42,8 @@ pub enum Kind {
     Text,
     /// Texts separated by commas. Repeated flags are combined.
     List,
+    /// Any text, also with commas. Repeated flags are combined. There is no default.
+    Repeated,
 }
 
 /// The value of a flag.
@@ -57,7 +59,7 @@ pub enum Value {
     Duration(i64),
     /// See [`Kind::Text`].
     Text(String),
-    /// See [`Kind::List`].
+    /// See [`Kind::List`] and [`Kind::Repeated`].
     List(Vec<String>),
 }
 
@@ -125,6 +127,7 @@ impl Flag {
             Kind::Duration => "duration",
             Kind::Text => "string",
             Kind::List => "strings",
+            Kind::Repeated => "stringArray",
         }
     }
 
@@ -134,7 +137,7 @@ impl Flag {
             Kind::Bool => "false",
             Kind::Int | Kind::Uint | Kind::Uint32 => "0",
             Kind::Duration => "0s",
-            Kind::Text | Kind::List => "",
+            Kind::Text | Kind::List | Kind::Repeated => "",
         };
         (self.default != zero).then(|| match self.kind {
             Kind::Text => quote(self.default),
@@ -145,6 +148,9 @@ impl Flag {
 
     /// The default value. Empty if the declared default is invalid; each tool's tests catch that mistake.
     pub(crate) fn default_value(&self) -> Value {
+        if self.kind == Kind::Repeated {
+            return Value::List(Vec::new());
+        }
         self.read(self.default).unwrap_or_else(|_| Value::Text(self.default.to_owned()))
     }
 
@@ -175,6 +181,7 @@ impl Flag {
             Kind::Duration => Value::Duration(duration::parse(text)?),
             Kind::Text => Value::Text(text.to_owned()),
             Kind::List => Value::List(csv::read(text)?),
+            Kind::Repeated => Value::List(vec![text.to_owned()]),
         })
     }
 }

@@ -43,7 +43,7 @@ impl Problem {
                     Kind::Int => "must be a whole number",
                     Kind::Uint | Kind::Uint32 => "must be a whole number, 0 or more",
                     Kind::Duration => "must be a duration with a unit, such as 500ms, 5s or 2m",
-                    Kind::Text | Kind::List => "must have balanced quotes",
+                    Kind::Text | Kind::List | Kind::Repeated => "must have balanced quotes",
                 };
                 format!("--{} {wanted}, not {}", flag.name, quote(text))
             }

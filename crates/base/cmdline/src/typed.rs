@@ -56,3 +56,4 @@ typed!(Uint32, Uint32, "0", u64, Value::Uint(value) => *value);
 typed!(Nanos, Duration, "0s", i64, Value::Duration(value) => *value);
 typed!(Text, Text, "", &'a str, Value::Text(value) => value.as_str());
 typed!(List, List, "", &'a [String], Value::List(value) => value.as_slice());
+typed!(Repeated, Repeated, "", &'a [String], Value::List(value) => value.as_slice());
