@@ -1,5 +1,7 @@
 //! Writes and deletes keys, optionally only if they have not changed.
 
+use std::time::Duration;
+
 use crate::{
     Answer, Client, Entry, Error, Key, Keys, LeaseId, Revision, Value,
     call::Method,
@@ -17,22 +19,45 @@ pub struct Put {
     key: Key,
     value: Value,
     lease: i64,
+    /// The TTL of a lease that is granted for this write.
+    ttl: Option<Duration>,
     /// The `mod_revision` that the key must have; 0 if it must not exist. `None` for no condition.
     expected: Option<Revision>,
 }
 
 impl Put {
     pub(crate) fn new(client: Client, key: Key, value: Value, expected: Option<Revision>) -> Put {
-        Put { client, key, value, lease: 0, expected }
+        Put { client, key, value, lease: 0, ttl: None, expected }
     }
 
     /// Attaches the key to a lease, which deletes the key when it expires.
     pub fn lease(mut self, lease: impl Into<LeaseId>) -> Put {
         self.lease = lease.into().0;
+        self.ttl = None;
         self
     }
 
-    async fn send(self) -> Result<Revision, Error> {
+    /// Deletes the key after this time, unless it is written again. The key gets a lease of its own, which takes one
+    /// more request; many keys should share a [`Put::lease`] instead. The later of the two calls applies.
+    pub fn ttl(mut self, ttl: Duration) -> Put {
+        self.ttl = Some(ttl);
+        self
+    }
+
+    async fn send(mut self) -> Result<Revision, Error> {
+        let Some(ttl) = self.ttl else { return self.write().await };
+        let lease = self.client.lease(ttl).await?;
+        self.lease = lease.id().0;
+        let written = self.write().await;
+        // After other errors the key may have been written, and a revocation would delete it.
+        if matches!(written, Err(Error::Conflict { .. })) {
+            // If this fails, the lease expires by itself.
+            let _ = lease.revoke().await;
+        }
+        written
+    }
+
+    async fn write(self) -> Result<Revision, Error> {
         let (key, _) = Keys::from(&self.key).to_wire(&self.client.namespace);
         let value = self.value.clone().into_bytes();
         let put = wire::PutRequest { key, value, lease: self.lease, prev_kv: false };

@@ -44,6 +44,22 @@ fn keys_are_written_on_condition() {
 }
 
 #[test]
+fn a_key_with_a_ttl_is_deleted() {
+    with_server(&[], async |address| {
+        let client = connect(&address).await;
+        client.put("long", "1").ttl(Duration::from_secs(3600)).await.unwrap();
+        let refused = client.create("long", "2").ttl(Duration::from_secs(1)).await;
+        assert!(matches!(refused, Err(Error::Conflict { current: Some(found) }) if found.lease.is_some()));
+
+        let written = client.put("short", "1").ttl(Duration::from_secs(1)).await.unwrap();
+        let mut watch = client.watch("short").after(written, None).await.unwrap();
+        let changes = watch.next().await.unwrap();
+        assert!(matches!(changes.events[..], [mainstay_client::Event::Delete { .. }]), "{changes:?}");
+        assert!(client.get("long").await.unwrap().is_some());
+    });
+}
+
+#[test]
 fn transactions_execute_one_branch() {
     with_server(&[], async |address| {
         let client = connect(&address).await.namespace("ns/");
