@@ -74,6 +74,11 @@ async fn maintain(engine: Arc<Engine>) {
 
 /// Creates the system objects, and then runs the controllers.
 async fn start_and_control(engine: &Arc<Engine>) {
+    if engine.settings.past.is_some() {
+        wait_for_definitions(engine).await;
+        engine.readiness.begin();
+        return std::future::pending().await;
+    }
     let is_ready = Box::pin(begin(engine)).await;
     // The controllers run on a separate thread, so that their work does not delay the other tasks.
     let own = Arc::clone(engine);
@@ -167,10 +172,14 @@ async fn index_nodes(engine: &Arc<Engine>) {
     let _ = engine.workers.run_beside(job).await;
 }
 
-/// Tries to create the system objects, and returns whether they exist.
-async fn begin(engine: &Arc<Engine>) -> bool {
+async fn wait_for_definitions(engine: &Engine) {
     let mut defined = engine.readiness.defined.subscribe();
     while engine.registry.unreadable().is_err() && defined.changed().await.is_ok() {}
+}
+
+/// Tries to create the system objects, and returns whether they exist.
+async fn begin(engine: &Arc<Engine>) -> bool {
+    wait_for_definitions(engine).await;
     if let Err(status) = system::make(engine).await {
         if engine.readiness.start_failure().as_ref() != Some(&status.message) {
             log!(Error, "cannot create the system objects", "error" => status.message.as_str());

@@ -20,8 +20,8 @@ use crate::{metrics::Metrics, registry::Registry};
 pub(crate) struct ClusterView {
     pub(crate) store: Store,
     pub(crate) registry: Arc<Registry>,
-    /// Calls conversion webhooks.
-    pub(crate) outbound: Arc<Outbound>,
+    /// Calls conversion webhooks; `None` in a server that shows the past.
+    pub(crate) outbound: Option<Arc<Outbound>>,
     pub(crate) metrics: Arc<Metrics>,
 }
 

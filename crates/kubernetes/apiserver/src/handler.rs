@@ -224,6 +224,9 @@ async fn serve(
     }
     let resource = route(&engine.registry.served(), &target)?;
     check_method(&resource, &target, &parts.method)?;
+    if let Some(keys) = &engine.settings.past {
+        crate::past::check(keys, &target, is_passed_on(&target))?;
+    }
     let measure = measured.insert(api.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
     let mut offer = Offer::objects(matches!(resource.schema, Schema::BuiltIn(_)));
     if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {

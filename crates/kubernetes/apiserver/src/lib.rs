@@ -30,6 +30,7 @@ mod media;
 mod memory;
 mod metrics;
 mod node_index;
+mod past;
 mod proxy;
 mod quota;
 mod ranges;
@@ -45,6 +46,7 @@ mod view;
 mod workers;
 
 pub use kube_model::version::KUBERNETES_VERSION;
+pub use kube_storage::Frozen;
 pub use server::{ApiServer, StartError, start};
 pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings};
 

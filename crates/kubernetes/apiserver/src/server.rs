@@ -189,6 +189,13 @@ pub fn start(
         stop: Some(stop),
         background: Some(background),
     };
+    // The first request must find the custom resources, because nobody waits for `/readyz` of such a server.
+    while engine.settings.past.is_some() && !engine.readiness.has_begun() && !server.has_ended() {
+        if is_interrupted() {
+            return Err(StartError::Interrupted);
+        }
+        thread::sleep(STOP_PAUSE);
+    }
     let limits = network_limits(&engine);
     let config =
         serve::Config { limits, threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };

@@ -140,6 +140,8 @@ pub struct Settings {
     pub uncached: Vec<String>,
     /// Whether the server does the work of a controller manager, such as garbage collection.
     pub controllers: bool,
+    /// The keys that are served instead of a store; see [`Settings::serve_past`].
+    pub past: Option<kube_storage::Frozen>,
     /// The memory that the process may use, in bytes.
     pub memory_limit: Option<u64>,
     /// `--request-timeout`.
@@ -332,6 +334,7 @@ impl Given {
             has_flow_control: self.switch("enable-priority-and-fairness", true)?,
             uncached: self.uncached()?,
             controllers: is_ours,
+            past: None,
             memory_limit: None,
             request_timeout: self.time("request-timeout", "1m0s")?,
             ignored,

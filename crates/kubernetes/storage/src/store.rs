@@ -17,6 +17,7 @@ use crate::{
     cache::{Cache, Source},
     cluster::Cluster,
     error::Error,
+    frozen::Frozen,
     gate::{Gate, Gated},
     keys::{end_of, resource_prefix},
     memory::Memory,
@@ -91,6 +92,14 @@ impl Store {
     /// When the objects cannot be listed or watched.
     pub async fn open(client: Client, options: Options) -> Result<Store, Error> {
         Store::over(Arc::new(Cluster(client)), options).await
+    }
+
+    /// A store that shows these keys, and refuses all writes.
+    ///
+    /// # Errors
+    /// When the gate refuses a value.
+    pub async fn frozen(keys: Frozen, options: Options) -> Result<Store, Error> {
+        Store::over(Arc::new(keys), options).await
     }
 
     /// An empty store in memory, for tests.

@@ -70,7 +70,9 @@ fn refresh(engine: &Engine) {
         }
         Ok(())
     });
-    engine.aggregated.serve(remote, engine.settings.proxy_identity.as_ref());
+    if engine.settings.past.is_none() {
+        engine.aggregated.serve(remote, engine.settings.proxy_identity.as_ref());
+    }
     engine.registry.serve(custom, UnreadableApis { definitions, services });
 }
 

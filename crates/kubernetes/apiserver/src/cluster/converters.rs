@@ -52,7 +52,13 @@ async fn ask(
         "kind": "ConversionReview", "apiVersion": format!("apiextensions.k8s.io/{}", converter.review),
         "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
     });
-    let answer = cluster.outbound.ask(cluster, &converter.address, &question, TIME).await;
+    let answer = match &cluster.outbound {
+        Some(outbound) => outbound.ask(cluster, &converter.address, &question, TIME).await,
+        None => Err(
+            "a server that shows the past calls no webhook: ask for this version, as RESOURCE.VERSION.GROUP"
+                .to_owned(),
+        ),
+    };
     let converted = answer.and_then(|answer| read(converter, answer, &uid, objects, wanted));
     converted.map_err(|why| {
         let first = objects.first().copied().unwrap_or(&Value::Null);

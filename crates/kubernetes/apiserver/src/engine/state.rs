@@ -58,7 +58,8 @@ impl Engine {
         metrics: Arc<Metrics>,
         address: String,
     ) -> Engine {
-        let (registry, outbound) = (Arc::new(registry), Arc::clone(&access.outbound));
+        let registry = Arc::new(registry);
+        let outbound = settings.past.is_none().then(|| Arc::clone(&access.outbound));
         let memory = Memory::new(Limits::within(settings.memory_limit));
         let flow_control = FlowControl::new(&settings, &metrics);
         let cluster =

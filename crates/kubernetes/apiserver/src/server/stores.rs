@@ -22,6 +22,9 @@ pub(super) async fn open(
     endpoints: &mainstay_client::Settings,
     options: &Options,
 ) -> Result<Store, Error> {
+    if let Some(keys) = &settings.past {
+        return Store::frozen(keys.clone(), options.clone()).await;
+    }
     let (main, mut overrides) = (open_store(endpoints, options).await?, Vec::new());
     for own in settings.etcd_overrides.iter().filter(|own| own.servers != settings.etcd_servers) {
         let named =
