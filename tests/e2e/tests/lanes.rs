@@ -87,7 +87,7 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
         ("crates/core/mvcc/src/lib.rs", &OTHERS),
         ("crates/new/src/lib.rs", &OTHERS),
         ("crates/kubernetes/validation/src/lib.rs", &["kubernetes"]),
-        ("crates/operations/backup/src/lib.rs", &["page", "simulator", "tools"]),
+        ("crates/operations/backup/src/lib.rs", &["kubernetes", "page", "simulator", "tools"]),
         ("tests/interop/suite/history/history_test.go", &["kubernetes", "store", "tools"]),
         ("tests/ui/page.test.mjs", &["page"]),
         ("tests/sim/src/main.rs", &["simulator"]),

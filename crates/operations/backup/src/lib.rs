@@ -15,8 +15,10 @@
 //!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
 //!   `backup::restore` builds a database from a full backup and deltas, and `snapshots::NewMember` makes the
 //!   directory.
-//! - **undo**: `backup::undo` compares a database restored from the backup with the cluster, lists the differences
-//!   in a journal, and writes them by compare-and-put.
+//! - **the past**: `backup::past` builds the database of a moment in a temporary file, or loads its keys into memory.
+//!   `backup::history` scans full backups and deltas for the versions of some keys, and builds nothing.
+//! - **undo**: `backup::undo` compares such a state, or one from the cluster's own history, with the cluster, lists the
+//!   differences in a journal, and writes them by compare-and-put.
 //! - **"can I restore?"**: `backup::Inspector` lists and reads a backup target → `decide::coverage` computes the
 //!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
@@ -30,8 +32,10 @@ mod error;
 mod full;
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod history;
 mod inspect;
 mod location;
+pub mod past;
 mod private;
 mod restore;
 mod run;

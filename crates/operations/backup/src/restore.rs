@@ -129,11 +129,12 @@ pub(crate) fn database(
     until: Until,
     lineage: Option<String>,
     staging: &Path,
+    report: &dyn Fn(&str),
 ) -> Result<Database> {
     let member = NewMember::default();
     let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
     let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
-    let (Chosen { plan, time, .. }, built) = gather(&restore, &database, &|_| {})?;
+    let (Chosen { plan, time, .. }, built) = gather(&restore, &database, report)?;
     Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
 

@@ -1,4 +1,4 @@
-//! Writes an earlier state of some keys from a backup into a running cluster.
+//! Writes an earlier state of some keys into a running cluster, from a backup or from the cluster's own history.
 //!
 //! [`Undo::compare`] lists the differences in a journal, each with the `mod_revision` that the key has in the cluster.
 //! [`Changes::write`] writes a key only if it still has that revision. The guarantee therefore needs no history, so
@@ -12,31 +12,38 @@ mod journal;
 mod sealing;
 mod write;
 
+use std::path::PathBuf;
+
 use bytes::Bytes;
 use client::Client;
 use proto::etcdserverpb as pb;
+use types::KeyRange;
 
+pub use self::earlier::not_in_history;
 use self::{
-    earlier::Earlier,
+    earlier::{Copied, Earlier},
     journal::{Header, Journal},
 };
 use crate::{
-    Archive, Target, Time, Until,
+    Time, Until,
     error::{Error, Result},
+    past::{self, Source},
     private::Private,
 };
+
+/// What a journal has in place of a lineage, if the state is not from a backup.
+const OF_SNAPSHOT: &str = "snapshot";
+const OF_CLUSTER: &str = "cluster";
 
 /// What to undo.
 #[derive(Clone, Debug)]
 pub struct Undo {
-    /// Where the backup is.
-    pub target: Target,
+    /// Where the state is; `None` for the cluster's own history, which needs a revision.
+    pub source: Option<Source>,
     /// The state to go back to.
     pub until: Until,
-    /// The lineage that contains that state; `None` for the newest lineage.
-    pub lineage: Option<String>,
-    /// Only keys with this prefix are compared.
-    pub prefix: Vec<u8>,
+    /// Only keys with one of these prefixes are compared.
+    pub prefixes: Vec<Vec<u8>>,
     /// Only these kinds of differences are listed.
     pub actions: Vec<Action>,
     /// Whether to write the keys that are otherwise [`Outcome::LeaseExpired`] or [`Outcome::Leased`].
@@ -105,10 +112,10 @@ impl Totals {
 }
 
 /// The progress of a comparison.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Progress {
     /// The backup is being read.
-    Reading,
+    Reading(past::Progress),
     /// This many keys were compared.
     Compared(u64),
 }
@@ -131,44 +138,53 @@ impl Undo {
     pub async fn compare(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
         let live = self.header(client).await?;
         let private = Private::open()?;
-        report(Progress::Reading);
-        if !self.other_cluster {
-            let target = self.target.clone();
-            let archive = earlier::blocking(move || Archive::read(&target)).await?;
-            let lineages = &archive.catalogue.lineages;
-            if !lineages.is_empty()
-                && lineages.iter().all(|history| history.lineage.cluster.0 != live.cluster_id)
-            {
-                return Err(self.foreign(&format!("it has nothing from the cluster {:x}", live.cluster_id)));
+        let reading = |progress| report(Progress::Reading(progress));
+        let (lineage, revision, time, earlier) = match (&self.source, self.until) {
+            (Some(source), until) => {
+                let state = match self.other_cluster {
+                    true => source.state(until, &reading).await?,
+                    false => source.state_of(&live, until, &reading).await?,
+                };
+                let lineage = state.lineage.clone().unwrap_or_else(|| OF_SNAPSHOT.to_owned());
+                (lineage, state.revision, state.time, Earlier::Stored(Box::new(state)))
             }
-        }
-        let earlier = Earlier::read(&private, &self.target, self.until, self.lineage.clone()).await?;
-        let live = self.header(client).await?;
-        if live.revision < earlier.revision && !self.other_cluster {
-            let why = format!(
-                "the cluster is at revision {}, behind the backup's revision {}",
-                live.revision, earlier.revision
-            );
-            return Err(self.foreign(&why));
-        }
-        let header = Header {
-            lineage: earlier.lineage.clone(),
-            revision: earlier.revision,
-            live_revision: live.revision,
-            data_key_bytes: 0,
+            (None, Until::Revision(revision)) => {
+                let mut copied = Copied::new(&private, revision)?;
+                for prefix in self.disjoint_prefixes() {
+                    copied.add(client, compare::range_of(prefix)).await?;
+                }
+                (OF_CLUSTER.to_owned(), revision, None, Earlier::Copied(copied))
+            }
+            (None, _) => return Err(Error::Misused("the cluster's own history has no times".to_owned())),
         };
-        let path = private.journal(live.cluster_id, &self.prefix);
-        let mut draft = Journal::draft(&private, path, header, self.key.as_ref())?;
-        compare::compare(self, &earlier, client, &mut draft, report).await?;
-        Ok(Changes { revision: earlier.revision, time: earlier.time, earlier, journal: draft.finish()? })
+        let live = self.header(client).await?;
+        let header = Header { lineage, revision, live_revision: live.revision, data_key_bytes: 0 };
+        let mut draft = Journal::draft(&private, self.journal(&private, &live), header, self.key.as_ref())?;
+        let mut compared = 0;
+        for prefix in self.disjoint_prefixes() {
+            let mut count = |keys| {
+                compared += keys;
+                report(Progress::Compared(compared));
+            };
+            compare::compare(self, prefix, &earlier, client, &mut draft, &mut count).await?;
+        }
+        Ok(Changes { revision, time, earlier, journal: draft.finish()? })
     }
 
-    fn foreign(&self, why: &str) -> Error {
-        Error::Misused(format!(
-            "the backup at {} seems to belong to another cluster: {why}. Check --from and --endpoints; \
-             --other-cluster compares them anyway",
-            self.target.url()
-        ))
+    /// The prefixes in their order, without those that another one covers.
+    fn disjoint_prefixes(&self) -> Vec<&[u8]> {
+        let mut prefixes: Vec<&[u8]> = self.prefixes.iter().map(Vec::as_slice).collect();
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
+        prefixes
+    }
+
+    fn journal(&self, private: &Private, live: &pb::ResponseHeader) -> PathBuf {
+        let name = match self.disjoint_prefixes()[..] {
+            [only] => only.to_vec(),
+            ref several => format!("{several:?}").into_bytes(),
+        };
+        private.journal(live.cluster_id, &name)
     }
 
     /// Whether an undo of this prefix in this cluster was confirmed on this machine, and has not finished.
@@ -188,10 +204,10 @@ impl Undo {
     }
 
     async fn unfinished(&self, client: &Client) -> Result<Option<Journal>> {
-        Journal::open(Private::open()?.journal(self.header(client).await?.cluster_id, &self.prefix))
+        Journal::open(self.journal(&Private::open()?, &self.header(client).await?))
     }
 
-    /// The differences of an unfinished undo, as they were confirmed. Only the fields `target`, `prefix` and `key` are
+    /// The differences of an unfinished undo, as they were confirmed. Only the fields `source`, `prefixes` and `key` are
     /// used.
     ///
     /// # Errors
@@ -210,21 +226,50 @@ impl Undo {
                  shown; --restart compares them again"
             )));
         }
-        report(Progress::Reading);
-        let earlier =
-            Earlier::read(&Private::open()?, &self.target, Until::Revision(revision), Some(lineage)).await?;
+        let source = match (&self.source, lineage.as_str()) {
+            (None, OF_CLUSTER) => {
+                let earlier = copy_pending(client, &journal).await?;
+                return Ok(Changes { revision, time: None, earlier, journal });
+            }
+            (Some(snapshot @ Source::Snapshot(_)), OF_SNAPSHOT) => snapshot.clone(),
+            (Some(Source::Backup { target, .. }), name) if ![OF_SNAPSHOT, OF_CLUSTER].contains(&name) => {
+                Source::Backup { target: target.clone(), lineage: Some(name.to_owned()) }
+            }
+            _ => return Err(other_source()),
+        };
+        let state =
+            source.state(Until::Revision(revision), &|progress| report(Progress::Reading(progress))).await?;
+        let earlier = Earlier::Stored(Box::new(state));
         Ok(Changes { revision, time: None, earlier, journal })
     }
 
     /// Gets a response header with a read inside the prefix, because the user may have no other read permission.
     async fn header(&self, client: &Client) -> Result<pb::ResponseHeader> {
         let request = pb::RangeRequest {
-            key: compare::first_key(&self.prefix),
+            key: compare::range_of(self.prefixes.first().map_or(&[], Vec::as_slice)).key,
             count_only: true,
             ..Default::default()
         };
         Ok(client.range(request).await?.header.unwrap_or_default())
     }
+}
+
+fn other_source() -> Error {
+    let what = "the unfinished undo has read another source: give --from as it was given then, or compare the keys again \
+                with --restart";
+    Error::Misused(what.to_owned())
+}
+
+/// Reads the values that a journal has yet to write from the cluster's history.
+async fn copy_pending(client: &Client, journal: &Journal) -> Result<Earlier> {
+    let mut copied = Copied::new(&Private::open()?, journal.header.revision)?;
+    for entry in journal.entries() {
+        let entry = entry?;
+        if entry.outcome == Outcome::Pending && entry.action != Action::Delete {
+            copied.add(client, KeyRange::single(entry.key)).await?;
+        }
+    }
+    Ok(Earlier::Copied(copied))
 }
 
 impl Changes {
@@ -245,9 +290,9 @@ impl Changes {
     pub fn iter(&self) -> impl Iterator<Item = Result<Change>> {
         self.journal.entries().map(|entry| {
             let entry = entry?;
-            let key = match entry.action {
-                Action::Delete => entry.key,
-                Action::BringBack | Action::ChangeBack => self.earlier.pair(entry.row)?.key,
+            let key = match entry.key.is_empty() {
+                true => self.earlier.pair(&entry.key, entry.row)?.key,
+                false => entry.key,
             };
             Ok(Change { key, action: entry.action, outcome: entry.outcome })
         })

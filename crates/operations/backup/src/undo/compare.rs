@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use client::Client;
-use mvcc::RowRef;
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
-use types::Revision;
+use types::{KeyRange, Revision};
 
 use super::{
-    Action, Outcome, Progress, Undo,
-    earlier::Earlier,
+    Action, Outcome, Undo,
+    earlier::{Earlier, Row},
     journal::{Draft, Entry},
 };
 use crate::error::Result;
@@ -27,34 +26,36 @@ const PAGE_BYTES: usize = 4 << 20;
 /// Maximum number of leases whose existence is remembered.
 const LEASES_MAX: usize = 10_000;
 
-/// The lowest key with a prefix. The empty key does not exist.
-pub(super) fn first_key(prefix: &[u8]) -> Bytes {
-    if prefix.is_empty() { Bytes::from_static(&[0]) } else { Bytes::copy_from_slice(prefix) }
+/// The keys with a prefix. The empty key does not exist.
+pub(super) fn range_of(prefix: &[u8]) -> KeyRange {
+    let first = if prefix.is_empty() { &[0] } else { prefix };
+    KeyRange::new(first.to_vec(), client::prefix_end(prefix))
 }
 
 fn after(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
-/// Adds all differences to the journal, in the order of their keys.
+/// Adds all differences below a prefix to the journal, in the order of their keys. Calls `count` with the number of keys
+/// in each page.
 pub(super) async fn compare(
     undo: &Undo,
+    prefix: &[u8],
     earlier: &Earlier,
     client: &Client,
     journal: &mut Draft,
-    report: &dyn Fn(Progress),
+    count: &mut dyn FnMut(u64),
 ) -> Result<()> {
-    let index = earlier.index()?;
-    let end = Bytes::from(client::prefix_end(&undo.prefix));
+    let KeyRange { key: first, end } = range_of(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
-    let (mut next, mut limit, mut compared) = (Some(first_key(&undo.prefix)), PAGE_KEYS_FIRST, 0);
+    let (mut next, mut limit) = (Some(first), PAGE_KEYS_FIRST);
     while let Some(from) = next {
-        let mut rows = index.rows(from.clone(), end.clone(), limit)?;
+        let mut rows = earlier.rows(&KeyRange::new(from.clone(), end.clone()), limit)?;
         // The requested range ends at the last backup row of this page. With an open end, etcd would count all later
         // keys for each page.
         let mut bytes = 0;
-        let is_full = |row: &RowRef| {
-            bytes += row.row_len as usize;
+        let is_full = |row: &Row| {
+            bytes += row.bytes;
             bytes >= PAGE_BYTES
         };
         let last = rows.iter().position(is_full).unwrap_or(limit - 1);
@@ -72,27 +73,26 @@ pub(super) async fn compare(
         limit = (PAGE_BYTES / largest.max(1)).clamp(1, PAGE_KEYS_MAX.min(2 * limit));
 
         let mut keys: BTreeMap<Bytes, (Option<Revision>, Option<KeyValue>)> =
-            rows.into_iter().map(|row| (row.key, (Some(row.rev), None))).collect();
+            rows.into_iter().map(|row| (row.key, (Some(row.at), None))).collect();
         for pair in page.kvs {
             let both = keys.entry(pair.key.clone()).or_default();
             both.1 = Some(pair);
         }
-        compared += keys.len() as u64;
-        for (_, (row, live)) in keys.into_iter().filter(|(key, _)| !key.starts_with(OWN)) {
+        count(keys.len() as u64);
+        for (key, (row, live)) in keys.into_iter().filter(|(key, _)| !key.starts_with(OWN)) {
             let old = match row {
                 None => None,
                 Some(row) => {
-                    let pair = earlier.pair(row)?;
+                    let pair = earlier.pair(&key, row)?;
                     let is_same = live.as_ref().is_some_and(|live| live.lease == pair.lease);
                     Some(Old { row, has_expired: !is_same && leases.has_expired(pair.lease).await?, pair })
                 }
             };
             let entry = difference(old.as_ref(), live.as_ref(), undo.include_leased);
             if let Some(entry) = entry.filter(|entry| undo.actions.contains(&entry.action)) {
-                journal.add(&entry)?;
+                journal.add(&if earlier.finds_by_key() { Entry { key, ..entry } } else { entry })?;
             }
         }
-        report(Progress::Compared(compared));
     }
     Ok(())
 }

@@ -19,10 +19,7 @@ use cipher::KeySource;
 use serde::{Deserialize, Serialize};
 use types::Revision;
 
-use super::{
-    Action, Outcome,
-    sealing::Sealing,
-};
+use super::{Action, Outcome, sealing::Sealing};
 use crate::{
     error::{Error, Result, file},
     private::{Private, create},
@@ -47,7 +44,7 @@ const ENTRY_BYTES: usize = 2 + 5 * 8;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Header {
-    /// The state in the backup.
+    /// The state in the backup, or a word for another source.
     pub(super) lineage: String,
     pub(super) revision: i64,
     /// The cluster's revision at the beginning of the comparison.
@@ -72,7 +69,7 @@ pub(super) struct Entry {
     pub(super) row: Revision,
     /// The lease to write it with; 0 for none.
     pub(super) lease: i64,
-    /// The key to delete. Empty for other actions.
+    /// The key. Empty if it is in the backup.
     pub(super) key: Bytes,
     /// The position in the file; 0 until the entry was read from there.
     pub(super) at: u64,

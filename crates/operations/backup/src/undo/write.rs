@@ -141,7 +141,7 @@ impl Write {
         Ok(match entry.action {
             Action::Delete => Write { key: entry.key.clone(), value: None, entry },
             Action::BringBack | Action::ChangeBack => {
-                let KeyValue { key, value, .. } = earlier.pair(entry.row)?;
+                let KeyValue { key, value, .. } = earlier.pair(&entry.key, entry.row)?;
                 Write { key, value: Some(value), entry }
             }
         })
