@@ -30,18 +30,18 @@ const FLOORS: [(&str, &[&str]); 12] = [
     ),
     ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
     ("crates/server", &["config", "routes", "node", "peer", "rpc", "ui", "traces"]),
-    ("crates/programs", &["snapshot-commands", "etcdutl", "etcdctl", "cli", "proxy"]),
     (
         "crates/kubernetes",
         &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
     ),
+    ("crates/programs", &["snapshot-commands", "etcdutl", "etcdctl", "cli", "proxy"]),
     ("crates", &["mainstay-server", "mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),
 ];
 
 /// Dependencies that the folders would allow, but that are not wanted.
-const FORBIDDEN: [(&str, &str); 10] = [
+const FORBIDDEN: [(&str, &str); 15] = [
     ("lease", "mvcc"), // `lease` hands keys to `state`, `state` deletes them in `mvcc`
     ("mvcc", "lease"),
     ("consensus", "wal"), // the caller syncs
@@ -52,6 +52,12 @@ const FORBIDDEN: [(&str, &str); 10] = [
     ("etcdctl", "etcdutl"),
     ("cli", "ui"),              // it would bring a whole member along
     ("mainstay-server", "cli"), // the web page has its findings from `doctor`
+    // The commands only decode objects, with `kube-model`. A change of a rule must not rebuild them.
+    ("cli", "kube-cel"),
+    ("cli", "kube-validation"),
+    ("cli", "kube-storage"),
+    ("cli", "kube-access"),
+    ("cli", "apiserver"),
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
