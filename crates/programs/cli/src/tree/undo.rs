@@ -2,24 +2,29 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, YES, backup::INSTANCE_CREDENTIALS, encryption};
+use super::{BACKUPS, YES, backup::INSTANCE_CREDENTIALS, encryption, past};
 use crate::{commands::backup::undo, context::Run, flag};
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
-    short: "Roll the keys below a prefix back to an earlier time, from a backup",
-    long: "Compare the keys below a prefix with an earlier state in a backup, show what differs, ask for confirmation, and write \
-           that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4.",
-    example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run",
+    short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
+    long: "Compare the keys below a prefix with an earlier state, show what differs, ask for confirmation, and write \
+           that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4. \
+           The state comes from a backup, or without --from from the cluster's own history. With --namespace, the objects of a namespace of Kubernetes \
+           are written in an order that its controllers accept; without a time, as they were just before the deletion.",
+    example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
     group: BACKUPS,
     flags: &[
-        flag::FROM.help("where the backup is: a directory, or the URL of a bucket").required(),
+        flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's own history by default"),
         INSTANCE_CREDENTIALS,
-        flag::KEY_PREFIX.help("undo the keys that begin with this; '' for all keys"),
+        flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated"),
+        flag::NAMESPACE.help("undo the objects of this namespace of Kubernetes"),
+        flag::RESOURCE.help("with --namespace, only these objects and those they own, such as deployments/web or secrets"),
+        flag::ETCD_PREFIX.help("with --namespace, the --etcd-prefix of the API server").default("/registry"),
         flag::AT.help("go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
         flag::REVISION.help("go back to a revision"),
-        flag::LINEAGE.help("use this lineage only, by its name in `mainstay backup list`"),
-        flag::KEY_FILE.help("file with the private key, if the backup is encrypted"),
+        past::LINEAGE,
+        past::KEY_FILE,
         flag::ONLY
             .help("which keys to undo: deleted, changed or created ones")
             .default("deleted,changed,created")

@@ -1,15 +1,20 @@
-//! `undo`: writes an earlier state of some keys from a backup into the running cluster.
+//! `undo`: writes an earlier state of some keys into the running cluster.
 
 mod listing;
+mod namespace;
 
 use backup::{
     Until,
+    past::Source,
     undo::{Action, Changes, Outcome, Progress as Step, Undo},
 };
 use client::{Client, Interrupt};
 use cmdline::words;
 
-use super::{progress::ProgressPrinter, target, until};
+use super::{
+    past::{self, Reading},
+    until,
+};
 use crate::{
     context::Context,
     fail::{Done, Failed, INCOMPLETE},
@@ -20,6 +25,9 @@ use crate::{
 const RESUME: &str = "the same command with --resume writes the rest";
 
 pub(crate) async fn run(context: Context) -> Done {
+    if context.flags.changed(flag::NAMESPACE) {
+        return namespace::run(&context, &actions(&context)?).await;
+    }
     let undo = settings(&context)?;
     // Signals are caught, so that the copy of the backup's database is removed from the temporary directory.
     let mut interrupt =
@@ -64,19 +72,40 @@ pub(crate) async fn run(context: Context) -> Done {
 fn settings(context: &Context) -> Done<Undo> {
     let flags = &context.flags;
     if !flags.changed(flag::PREFIX) {
-        return Err(Failed::misused("--prefix is missing").next("--prefix app/, or --prefix '' for all keys"));
+        return Err(Failed::misused("--prefix is missing")
+            .next("--prefix app/, or --prefix '' for all keys; or --namespace NAME for Kubernetes"));
+    }
+    if let Some(name) = [flag::RESOURCE.0, flag::ETCD_PREFIX.0].into_iter().find(|name| flags.changed(name)) {
+        return Err(Failed::misused(format!("--{name} needs --namespace")));
     }
     if flags.get(flag::RESUME) && flags.get(flag::RESTART) {
         return Err(Failed::misused("--resume and --restart cannot be given together"));
     }
-    let until = until(context)?;
-    if until == Until::Newest && !flags.get(flag::RESUME) {
+    let (source, until) = (past::source(context)?, until(context)?);
+    if until == Until::Newest && source.is_none() && !flags.get(flag::RESUME) {
+        return Err(Failed::misused("no revision to go back to was given")
+            .next("--revision N; `mainstay history KEY` shows the revisions of a key"));
+    }
+    if until == Until::Newest && matches!(source, Some(Source::Backup { .. })) && !flags.get(flag::RESUME) {
         let from = super::quoted(super::location(context)?);
         let next = format!(
             "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
         );
         return Err(Failed::misused("no time or revision to go back to was given").next(next));
     }
+    Ok(Undo {
+        source,
+        until,
+        prefixes: flags.get(flag::KEY_PREFIXES).iter().map(|prefix| words::to_bytes(prefix)).collect(),
+        actions: actions(context)?,
+        include_leased: flags.get(flag::INCLUDE_LEASED),
+        other_cluster: flags.get(flag::OTHER_CLUSTER),
+        key: crate::commands::encryption::key(context)?,
+    })
+}
+
+/// The actions in `--only`.
+fn actions(context: &Context) -> Done<Vec<Action>> {
     let action = |word: &String| match word.trim() {
         "deleted" => Ok(Action::BringBack),
         "changed" => Ok(Action::ChangeBack),
@@ -84,22 +113,13 @@ fn settings(context: &Context) -> Done<Undo> {
         other => Err(Failed::misused(format!("--only does not accept {other:?}"))
             .next("deleted, changed or created, separated by commas")),
     };
-    let actions = flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;
+    let actions = context.flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;
     if actions.is_empty() {
         return Err(
             Failed::misused("--only is empty").next("deleted, changed or created, separated by commas")
         );
     }
-    Ok(Undo {
-        target: target(context)?,
-        until,
-        lineage: Some(flags.get(flag::LINEAGE).to_owned()).filter(|lineage| !lineage.is_empty()),
-        prefix: words::to_bytes(flags.get(flag::KEY_PREFIX)),
-        actions,
-        include_leased: flags.get(flag::INCLUDE_LEASED),
-        other_cluster: flags.get(flag::OTHER_CLUSTER),
-        key: crate::commands::encryption::key(context)?,
-    })
+    Ok(actions)
 }
 
 /// Finds the differences, and asks for confirmation unless this is a dry run.
@@ -113,16 +133,16 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")
             .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
-    let told = ProgressPrinter::new();
+    let reading = Reading::new();
     let report = |step| match step {
-        Step::Reading => told.draw("reading the backup"),
-        Step::Compared(keys) => told.draw(&format!("{} compared", listing::keys(keys))),
+        Step::Reading(progress) => reading.hear(progress),
+        Step::Compared(keys) => reading.show(&format!("{} compared", listing::keys(keys))),
     };
     let changes = match flags.get(flag::RESUME) {
         true => undo.resume(&client, &report).await,
         false => undo.compare(&client, &report).await,
     };
-    told.wipe();
+    reading.wipe();
     let changes = changes?;
     if is_dry {
         return Ok((client, changes));

@@ -5,7 +5,7 @@ use backup::undo::{Action, Change, Changes, Outcome, Totals};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    commands::backup::bytes,
+    commands::backup::{bytes, past},
     fail::Done,
     kv,
     output::{self, Format, shown},
@@ -32,7 +32,7 @@ fn left_out(totals: &Totals) -> u64 {
     LEFT_OUT.iter().map(|outcome| totals.with(*outcome)).sum()
 }
 
-fn action_name(action: Action) -> &'static str {
+pub(super) fn action_name(action: Action) -> &'static str {
     match action {
         Action::BringBack => "bring back",
         Action::ChangeBack => "change back",
@@ -63,8 +63,7 @@ fn line(change: &Change) -> String {
 }
 
 fn state(changes: &Changes) -> String {
-    let time = changes.time.map(|time| format!(", the newest at {time}")).unwrap_or_default();
-    format!("revision {}{time}", changes.revision)
+    past::moment(changes.revision, changes.time)
 }
 
 /// What is still to be written, in one line.
