@@ -59,6 +59,11 @@ impl Context {
         Ok(Context { flags, args: call.args, format, from_variables })
     }
 
+    /// For flags that the binary has parsed itself.
+    pub(crate) fn of_flags(flags: Flags) -> Context {
+        Context { flags, args: Vec::new(), format: Format::Plain, from_variables: Vec::new() }
+    }
+
     /// A copy with the same flags, for checking the cluster after a command has failed.
     pub(crate) fn again(&self) -> Context {
         Context {

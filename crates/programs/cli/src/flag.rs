@@ -1,10 +1,11 @@
 //! The names and types of the flags. Each command declares its own flags, with a description and a default.
 
-use cmdline::typed::{Bool, Int, List, Nanos, Text};
+use cmdline::typed::{Bool, Int, List, Nanos, Repeated, Text};
 
 pub(crate) const ACCEPT_LOSS: Bool = Bool("accept-loss");
 pub(crate) const ADD: Bool = Bool("add");
-pub(crate) const AT: Text = Text("at");
+/// Also for `mainstay apiserver`.
+pub const AT: Text = Text("at");
 pub(crate) const CACERT: Text = Text("cacert");
 pub(crate) const CAS: Bool = Bool("cas");
 pub(crate) const CERT: Text = Text("cert");
@@ -16,15 +17,18 @@ pub(crate) const COUNT: Int = Int("count");
 pub(crate) const COUNT_ONLY: Bool = Bool("count");
 pub(crate) const DATA_DIR: Text = Text("data-dir");
 pub(crate) const DAYS: Int = Int("days");
+pub(crate) const DECODE: Bool = Bool("decode");
 pub(crate) const DIR: Text = Text("dir");
 pub(crate) const DISCOVERY: Bool = Bool("discovery");
 pub(crate) const DRY_RUN: Bool = Bool("dry-run");
 pub(crate) const DURATION: Nanos = Nanos("duration");
 pub(crate) const ENCRYPT_TO: Text = Text("encrypt-to");
 pub(crate) const ENDPOINTS: List = List("endpoints");
+pub(crate) const ETCD_PREFIX: Text = Text("etcd-prefix");
 /// For `mainstay demo`.
 pub const FOR: Nanos = Nanos("for");
-pub(crate) const FROM: Text = Text("from");
+/// Also for `mainstay apiserver`.
+pub const FROM: Text = Text("from");
 pub(crate) const HOLD: Bool = Bool("hold");
 pub(crate) const HTTP_ENDPOINTS: Text = Text("http-endpoints");
 pub(crate) const IF_ABSENT: Bool = Bool("if-absent");
@@ -35,7 +39,8 @@ pub(crate) const INITIAL_ADVERTISE_PEER_URLS: Text = Text("initial-advertise-pee
 pub(crate) const INITIAL_CLUSTER: Text = Text("initial-cluster");
 pub(crate) const INITIAL_CLUSTER_TOKEN: Text = Text("initial-cluster-token");
 pub(crate) const INSECURE_SKIP_TLS_VERIFY: Bool = Bool("insecure-skip-tls-verify");
-pub(crate) const INSTANCE_CREDENTIALS: Bool = Bool("instance-credentials");
+/// Also for `mainstay apiserver`.
+pub const INSTANCE_CREDENTIALS: Bool = Bool("instance-credentials");
 pub(crate) const INTERVAL: Nanos = Nanos("interval");
 pub(crate) const IN_FLIGHT: Int = Int("in-flight");
 pub(crate) const KEEP: Text = Text("keep");
@@ -44,19 +49,25 @@ pub(crate) const KEEP_REVISIONS: Bool = Bool("keep-revisions");
 pub(crate) const KEY: Text = Text("key");
 pub(crate) const KEYS: Int = Int("keys");
 pub(crate) const KEYS_ONLY: Bool = Bool("keys-only");
-pub(crate) const KEY_FILE: Text = Text("key-file");
+/// Also for `mainstay apiserver`.
+pub const KEY_FILE: Text = Text("key-file");
+pub(crate) const KEY_PREFIXES: Repeated = Repeated("prefix");
 pub(crate) const KEY_PREFIX: Text = Text("prefix");
 /// For `mainstay demo`.
 pub const KILL_LEADER_EVERY: Nanos = Nanos("kill-leader-every");
+/// For `mainstay demo`.
+pub const KUBERNETES: Bool = Bool("kubernetes");
 pub(crate) const LEASE: Text = Text("lease");
 pub(crate) const LIMIT: Int = Int("limit");
-pub(crate) const LINEAGE: Text = Text("lineage");
+/// Also for `mainstay apiserver`.
+pub const LINEAGE: Text = Text("lineage");
 pub(crate) const LISTEN: Text = Text("listen");
 /// For `mainstay demo`.
 pub const LOAD: Int = Int("load");
 pub(crate) const LOG: Text = Text("log");
 pub(crate) const METRICS: Text = Text("metrics");
 pub(crate) const NAME: Text = Text("name");
+pub(crate) const NAMESPACE: Text = Text("namespace");
 /// For `mainstay demo`.
 pub const NODES: Int = Int("nodes");
 pub(crate) const ONCE: Bool = Bool("once");
@@ -71,13 +82,17 @@ pub(crate) const PREFIX: Bool = Bool("prefix");
 pub(crate) const RATE: Int = Int("rate");
 pub(crate) const RELEASE: Bool = Bool("release");
 pub(crate) const REQUESTS: Int = Int("requests");
+pub(crate) const RESOURCE: List = List("resource");
 pub(crate) const RESTART: Bool = Bool("restart");
 pub(crate) const RESUME: Bool = Bool("resume");
 pub(crate) const REV: Int = Int("rev");
-pub(crate) const REVISION: Int = Int("revision");
+/// Also for `mainstay apiserver`.
+pub const REVISION: Int = Int("revision");
 pub(crate) const ROLE: List = List("role");
 pub(crate) const SCHEDULE: Text = Text("schedule");
 pub(crate) const SCRATCH_DIR: Text = Text("scratch-dir");
+pub(crate) const SHOW_SECRETS: Bool = Bool("show-secrets");
+pub(crate) const SINCE: Text = Text("since");
 pub(crate) const STALE: Bool = Bool("stale");
 pub(crate) const STATE: Text = Text("state");
 /// For `mainstay demo`.
@@ -85,6 +100,7 @@ pub const STAY: Bool = Bool("stay");
 pub(crate) const TIMEOUT: Nanos = Nanos("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL: Int = Int("ttl");
+pub(crate) const TTL_TEXT: Text = Text("ttl");
 pub(crate) const USER: Text = Text("user");
 pub(crate) const VALUE_SIZE: Int = Int("value-size");
 pub(crate) const VOTER: Bool = Bool("voter");

@@ -114,6 +114,16 @@ impl Span {
 /// number of keys from the start of that page to the end of the range. Returns the revision.
 pub(crate) async fn pages(
     client: &Client,
+    request: pb::RangeRequest,
+    limit: i64,
+    page: impl FnMut(Vec<KeyValue>, i64) -> Done,
+) -> Done<i64> {
+    pages_of(async |request| Ok(client.range(request).await?), request, limit, page).await
+}
+
+/// Like [`pages`], with a function that answers the requests.
+pub(crate) async fn pages_of(
+    range: impl AsyncFn(pb::RangeRequest) -> Done<pb::RangeResponse>,
     mut request: pb::RangeRequest,
     limit: i64,
     mut page: impl FnMut(Vec<KeyValue>, i64) -> Done,
@@ -121,7 +131,7 @@ pub(crate) async fn pages(
     let mut left = if limit > 0 { limit } else { i64::MAX };
     loop {
         request.limit = left.min(PAGE);
-        let reply = client.range(request.clone()).await?;
+        let reply = range(request.clone()).await?;
         if request.revision == 0 {
             request.revision = reply.header.as_ref().map_or(0, |header| header.revision);
         }

@@ -7,6 +7,7 @@ mod commands;
 mod context;
 mod fail;
 pub mod flag;
+mod kubernetes;
 mod kv;
 mod output;
 mod progress;
@@ -37,6 +38,23 @@ pub fn is_elsewhere(name: &str) -> bool {
 /// The exit code, if the arguments only ask for help or are invalid. The help or error has already been printed.
 pub fn flags_of(words: &[String]) -> Result<Flags, ExitCode> {
     parse(words).map(|call| call.flags)
+}
+
+/// Loads the keys with a prefix from the state that `--from` names, with `--at` or `--revision`, `--lineage`, `--key-file` and
+/// `--instance-credentials`. Shows the progress on standard error.
+///
+/// # Errors
+/// The exit code. The error has already been printed.
+pub fn load_past(flags: Flags, prefix: &[u8]) -> Result<backup::past::Loaded, ExitCode> {
+    let context = Context::of_flags(flags);
+    let read =
+        event_loop().and_then(|runtime| runtime.block_on(commands::backup::past::load(&context, prefix)));
+    read.map_err(|failed| end(Err(failed)))
+}
+
+fn event_loop() -> fail::Done<tokio::runtime::Runtime> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failed::new(format!("the event loop cannot be started: {error}")))
 }
 
 /// What `MAINSTAY_` variables mean for `mainstay etcdctl`.
@@ -98,9 +116,7 @@ pub fn run(words: &[String]) -> ExitCode {
     };
     let run = call.run;
     let done = Context::new(call, variables()).and_then(|context| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime =
-            runtime.map_err(|error| Failed::new(format!("the event loop cannot be started: {error}")))?;
+        let runtime = event_loop()?;
         let again = context.again();
         let done = runtime.block_on(async {
             match run(context).await {

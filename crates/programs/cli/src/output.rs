@@ -101,6 +101,11 @@ pub(crate) fn document(value: &Value) -> String {
     usertext::escape::controls(format!("{value:#}\n"))
 }
 
+/// The lines of a text, each after four spaces.
+pub(crate) fn indented(text: &str) -> String {
+    text.lines().map(|line| format!("    {line}\n")).collect()
+}
+
 /// An argument as one word of a command that the user may paste into a shell.
 pub(crate) fn quoted(word: &str) -> String {
     usertext::escape::shell_word(&words::to_bytes(word)).into_owned()

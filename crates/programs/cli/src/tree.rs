@@ -14,6 +14,7 @@ mod completion;
 mod encryption;
 mod keys;
 mod man;
+mod past;
 mod recover;
 mod tools;
 mod undo;
@@ -26,6 +27,7 @@ use self::{
     cluster::{BENCH, COMPACT, DEBUG, DOCTOR, FLEET, HEALTH, MEMBER, STATUS, TOP},
     encryption::ENCRYPTION,
     keys::{DEL, ELECT, GET, KV, LEASE, LOCK, PUT, TXN, WATCH},
+    past::HISTORY,
     recover::RECOVER,
     tools::{
         APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, MIGRATE,
@@ -61,6 +63,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
             &DEL,
             &TXN,
             &WATCH,
+            &HISTORY,
             &KV,
             &LEASE,
             &LOCK,

@@ -5,6 +5,7 @@ mod drill;
 mod get;
 mod key;
 pub(super) mod members;
+pub(crate) mod past;
 mod progress;
 pub(crate) mod undo;
 

@@ -8,10 +8,12 @@ use proto::etcdserverpb::{
 };
 use serde_json::json;
 
+use super::{backup::past::Keys, leases};
 use crate::{
     context::Context,
     fail::{Done, FAILED, Failed},
     flag,
+    kubernetes::Viewer,
     kv::{self, Span},
     output::{self, Format, shown, size},
     table::Row,
@@ -22,7 +24,7 @@ const PART: usize = 10_000;
 
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
-    let client = context.connect().await?;
+    let keys = Keys::open(&context).await?;
     let (keys_only, limit) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::LIMIT));
     let request = pb::RangeRequest {
         revision: context.flags.get(flag::REV),
@@ -31,38 +33,57 @@ pub(crate) async fn get(context: Context) -> Done {
         ..span.request()
     };
     if context.flags.get(flag::COUNT_ONLY) {
-        let reply = client.range(pb::RangeRequest { count_only: true, ..request }).await?;
+        let reply = keys.range(pb::RangeRequest { count_only: true, ..request }).await?;
         let row = Row::new([("count", json!(reply.count))], vec![reply.count.to_string()]);
         return output::one(context.format, row, format!("{}\n", reply.count));
     }
     // A single value is printed without changes, so that it can be piped.
     let bare = span.is_one() && !keys_only;
     let (mut rows, mut widths, mut found) = (Vec::new(), Vec::new(), false);
-    kv::pages(&client, request, limit, |pairs, _| {
-        found |= !pairs.is_empty();
-        for pair in pairs {
-            match context.format {
-                Format::Plain if bare => output::say([&pair.value[..], b"\n"].concat())?,
-                Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
-                // These formats are streamed, because long lists may not fit into memory.
-                Format::Jsonl | Format::Name => output::one(context.format, kv::row(&pair, keys_only), "")?,
-                _ => rows.push(kv::row(&pair, keys_only)),
+    let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
+    kv::pages_of(
+        async |request| keys.range(request).await,
+        request,
+        limit,
+        |pairs, _| {
+            found |= !pairs.is_empty();
+            for pair in pairs {
+                let decoded = viewer.as_mut().map(|viewer| viewer.view(&pair));
+                let row = || {
+                    decoded.as_ref().map_or_else(|| kv::row(&pair, keys_only), |decoded| decoded.row(&pair))
+                };
+                match context.format {
+                    Format::Plain if let Some(decoded) = &decoded => {
+                        let head =
+                            if bare { String::new() } else { format!("---\n# {}\n", shown(&pair.key)) };
+                        output::say(head + &decoded.text(&pair.value))?;
+                    }
+                    Format::Plain if bare => output::say([&pair.value[..], b"\n"].concat())?,
+                    Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
+                    // These formats are streamed, because long lists may not fit into memory.
+                    Format::Jsonl | Format::Name => output::one(context.format, row(), "")?,
+                    _ => rows.push(row()),
+                }
             }
-        }
-        if rows.len() >= PART && matches!(context.format, Format::Plain | Format::Table) {
-            output::table_part(context.format, kv::HEADS, &std::mem::take(&mut rows), &mut widths)?;
-        }
-        Ok(())
-    })
+            if rows.len() >= PART && matches!(context.format, Format::Plain | Format::Table) {
+                output::table_part(context.format, kv::HEADS, &std::mem::take(&mut rows), &mut widths)?;
+            }
+            Ok(())
+        },
+    )
     .await?;
     if !found && bare {
         let what = format!("there is no key {:?}", shown(&span.key));
         let end_of_flags = if span.key.starts_with(b"-") { "-- " } else { "" };
         let next = format!("mainstay get --prefix {end_of_flags}{}", usertext::escape::shell_word(&span.key));
+        let next = match keys {
+            Keys::Cluster(_) => next,
+            Keys::Stored(_) => "--prefix; or another --at or --rev".to_owned(),
+        };
         return Err(Failed::new(what).next(next));
     }
     let written = matches!(context.format, Format::Jsonl | Format::Name)
-        || context.format == Format::Plain && (bare || keys_only);
+        || context.format == Format::Plain && (bare || keys_only || viewer.is_some());
     match context.format {
         _ if written => Ok(()),
         Format::Plain | Format::Table => output::table_part(context.format, kv::HEADS, &rows, &mut widths),
@@ -100,7 +121,13 @@ pub(crate) async fn put(context: Context) -> Done {
         (false, true) => Some(context.flags.get(flag::IF_REVISION)),
         (false, false) => None,
     };
+    let ttl = ttl(&context)?;
     let client = context.connect().await?;
+    let granted = match ttl {
+        Some(ttl) => Some(client.lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await?),
+        None => None,
+    };
+    let lease = granted.as_ref().map_or(lease, |granted| granted.id);
     let bytes = key.len() + value.len();
     let put = pb::PutRequest { key: key.clone().into(), value: value.into(), lease, ..Default::default() };
     let written = match wanted {
@@ -111,6 +138,9 @@ pub(crate) async fn put(context: Context) -> Done {
             .map_err(Failed::from),
         Some(wanted) => put_if(&client, &key, put, wanted).await,
     };
+    if written.as_ref().is_err_and(|failed| !failed.unanswered) && granted.is_some() {
+        revoke_if_unused(&client, lease).await;
+    }
     let revision = written.map_err(|failed| match failed.reason == Some(client::Reason::TooLarge) {
         true => failed.about(format!(
             "{} for key {} is more than the members accept",
@@ -119,8 +149,36 @@ pub(crate) async fn put(context: Context) -> Done {
         )),
         false => failed,
     })?;
-    let row = Row::new([("revision", json!(revision))], vec![revision.to_string()]);
-    output::one(context.format, row, format!("put {} at revision {revision}\n", shown(&key)))
+    let mut row = Row::new([("revision", json!(revision))], vec![revision.to_string()]);
+    let mut plain = format!("put {} at revision {revision}", shown(&key));
+    if let Some(granted) = granted {
+        row.fields.insert("lease".into(), json!(kv::lease_text(granted.id)));
+        row.fields.insert("ttl".into(), json!(granted.ttl));
+        plain.push_str(&format!(", for {} s, with the lease {}", granted.ttl, kv::lease_text(granted.id)));
+    }
+    output::one(context.format, row, plain + "\n")
+}
+
+/// The seconds in `--ttl`.
+fn ttl(context: &Context) -> Done<Option<i64>> {
+    if !context.flags.changed(flag::TTL_TEXT) {
+        return Ok(None);
+    }
+    match leases::seconds(context.flags.get(flag::TTL_TEXT))? {
+        _ if context.flags.changed(flag::LEASE) => {
+            Err(Failed::misused("--ttl and --lease cannot be used together"))
+        }
+        ..=0 => Err(Failed::misused("--ttl must be more than 0")),
+        seconds => Ok(Some(seconds)),
+    }
+}
+
+/// Removes the lease of a put that has failed. It stays if only the reply was lost. After an error it expires by itself.
+async fn revoke_if_unused(client: &client::Client, id: i64) {
+    let asked = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await;
+    if asked.is_ok_and(|lease| lease.keys.is_empty()) {
+        let _ = client.lease_revoke(pb::LeaseRevokeRequest { id }).await;
+    }
 }
 
 /// Puts a value only if the key's mod_revision is `wanted`; 0 means that the key must not exist.

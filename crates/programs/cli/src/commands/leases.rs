@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Parses a time such as `90s`, `2m` or `90`, and rounds up to seconds.
-fn seconds(text: &str) -> Done<i64> {
+pub(super) fn seconds(text: &str) -> Done<i64> {
     let flag = cmdline::Flag::new("ttl", cmdline::Kind::Duration, "0s", "");
     let wrong = || {
         Failed::misused(format!("{text:?} is not a time to live"))

@@ -9,6 +9,7 @@ pub(crate) mod disk;
 pub(crate) mod doctor;
 pub(crate) mod encryption;
 pub(crate) mod fleet;
+pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod locks;

@@ -8,6 +8,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
+    kubernetes::Viewer,
     kv::{self, Span},
     output::{self, shown},
 };
@@ -24,6 +25,7 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     let (keys_only, count) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::COUNT));
     watches.add(create).await;
+    let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
     let mut seen = 0;
     loop {
         let reply = watches.next().await?.reply;
@@ -35,12 +37,19 @@ pub(crate) async fn run(context: Context) -> Done {
                 (false, 1) => "created",
                 (false, _) => "changed",
             };
-            let mut row = kv::row(pair, keys_only || deleted);
+            let decoded = viewer.as_mut().filter(|_| !deleted).map(|viewer| viewer.view(pair));
+            let mut row =
+                decoded.as_ref().map_or_else(|| kv::row(pair, keys_only || deleted), |own| own.row(pair));
             row.fields.insert("event".into(), json!(what));
-            let value =
-                if keys_only || deleted { String::new() } else { format!(" = {}", shown(&pair.value)) };
+            let value = if keys_only || deleted || decoded.is_some() {
+                String::new()
+            } else {
+                format!(" = {}", shown(&pair.value))
+            };
             let plain = format!("{what}  {}{value}  at revision {}\n", shown(&pair.key), pair.mod_revision);
-            output::one(context.format, row, plain)?;
+            let below =
+                decoded.map(|decoded| output::indented(&decoded.text(&pair.value))).unwrap_or_default();
+            output::one(context.format, row, plain + &below)?;
             seen += 1;
             if seen == count {
                 return Ok(());

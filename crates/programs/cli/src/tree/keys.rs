@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{KEYS, YES};
+use super::{KEYS, YES, backup::INSTANCE_CREDENTIALS, past};
 use crate::{
     commands::{keys, leases, locks, transfer, txn, watch},
     context::Run,
@@ -17,7 +17,7 @@ pub(super) static GET: Command<Run> = Command {
     name: "get",
     usage: "KEY [END]",
     short: "Print a value, or a range of keys and values",
-    example: "  mainstay get greeting\n  mainstay get --prefix /registry/pods/ --keys-only\n  mainstay get --prefix '' -o jsonl",
+    example: "  mainstay get greeting\n  mainstay get --prefix /registry/pods/ --keys-only\n  mainstay get --prefix '' -o jsonl\n  mainstay get /registry/deployments/shop/web --decode --from /var/backups/etcd --at \"10m ago\"",
     group: KEYS,
     flags: &[
         PREFIX,
@@ -26,6 +26,13 @@ pub(super) static GET: Command<Run> = Command {
         flag::KEYS_ONLY.help("keys without values"),
         flag::COUNT_ONLY.help("print the number of keys only"),
         flag::STALE.help("read from the member itself, which may be behind the others"),
+        past::DECODE,
+        past::SHOW_SECRETS,
+        past::FROM,
+        flag::AT.help("with --from, as of a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        past::LINEAGE,
+        past::KEY_FILE,
+        INSTANCE_CREDENTIALS,
     ],
     positional: Positional::Between(1, 2),
     action: run!(keys::get),
@@ -40,6 +47,8 @@ pub(super) static PUT: Command<Run> = Command {
     group: KEYS,
     flags: &[
         flag::LEASE.help("attach the key to this lease"),
+        flag::TTL_TEXT
+            .help("delete the key after this time, such as 90 (seconds) or 2m, unless it is written again"),
         flag::IF_ABSENT.help("only if the key does not exist"),
         flag::IF_REVISION.help("only if this is the key's mod_revision"),
     ],
@@ -84,6 +93,8 @@ pub(super) static WATCH: Command<Run> = Command {
         flag::REV.help("start with this revision; 0 for new changes only"),
         flag::KEYS_ONLY.help("keys without values"),
         flag::COUNT.help("stop after this number of changes; 0 for never"),
+        past::DECODE,
+        past::SHOW_SECRETS,
     ],
     positional: Positional::Between(1, 2),
     action: run!(watch::run),

@@ -74,8 +74,9 @@ pub(super) static DEMO: Command<Run> = Command {
         flag::LOAD.help("puts per second"),
         flag::KILL_LEADER_EVERY.help("kill the leader at this interval; 0 for never"),
         flag::FOR.help("stop after this time; 0 to run until interrupted"),
+        flag::KUBERNETES.help("serve the Kubernetes API with a backup, look at its past, and undo a deleted namespace; needs kubectl"),
     ],
-    example: "  mainstay demo\n  mainstay demo --nodes 3 --load 500 --kill-leader-every 30s",
+    example: "  mainstay demo\n  mainstay demo --nodes 3 --load 500 --kill-leader-every 30s\n  mainstay demo --kubernetes",
     positional: Positional::Never,
     ..elsewhere!("demo", SERVE, "", "Start a member or a cluster in an empty directory and show it at work")
 };

@@ -19,7 +19,7 @@ const STEP: Duration = Duration::from_millis(100);
 
 /// Prints events, see the module.
 pub(super) struct ProgressPrinter {
-    is_terminal: bool,
+    pub(super) is_terminal: bool,
     last: Mutex<Last>,
 }
 

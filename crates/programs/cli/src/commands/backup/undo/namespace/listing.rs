@@ -7,7 +7,8 @@ use super::plan::{Outcome, Plan, Step};
 use crate::{
     commands::backup::undo::listing::action_name,
     fail::Done,
-    output::{self, Format, Row, shown},
+    output::{self, Format, shown},
+    table::Row,
 };
 
 /// Maximum number of lines of each sort before the confirmation prompt. All objects that cannot return are shown.

@@ -1,0 +1,39 @@
+//! The command and the flags that look at earlier states.
+
+use cmdline::{Action, Command, Flag, Positional};
+
+use super::{KEYS, backup::INSTANCE_CREDENTIALS};
+use crate::{commands::history, context::Run, flag};
+
+pub(super) const FROM: Flag = flag::FROM
+    .help("read this backup (a directory or the URL of a bucket) or snapshot file instead of the cluster");
+pub(super) const LINEAGE: Flag =
+    flag::LINEAGE.help("use this lineage only, by its name in `mainstay backup list`");
+pub(super) const KEY_FILE: Flag =
+    flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
+pub(super) const DECODE: Flag =
+    flag::DECODE.help("show objects of Kubernetes as YAML, or as the field `object` with --output");
+pub(super) const SHOW_SECRETS: Flag = flag::SHOW_SECRETS.help("do not hide the data of Kubernetes' Secrets");
+
+pub(super) static HISTORY: Command<Run> = Command {
+    name: "history",
+    usage: "KEY [END]",
+    short: "Print the versions of keys, and the differences between them",
+    long: "Print the versions and deletions of keys, the oldest first, with the differences between them. The cluster knows \
+           them since its last compaction. A backup also has older ones, and their times. Objects of Kubernetes are shown as YAML.",
+    example: "  mainstay history app/settings\n  mainstay history --prefix /registry/deployments/shop/ --from /var/backups/etcd --since \"2h ago\"",
+    group: KEYS,
+    flags: &[
+        flag::PREFIX.help("all keys with the prefix KEY; every key if it is empty"),
+        flag::SINCE.help("begin with this revision; with a backup also a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        flag::KEYS_ONLY.help("one line for each change, without values"),
+        SHOW_SECRETS,
+        FROM,
+        LINEAGE,
+        KEY_FILE,
+        INSTANCE_CREDENTIALS,
+    ],
+    positional: Positional::Between(1, 2),
+    action: run!(history::run),
+    ..Command::NEW
+};
