@@ -1,5 +1,7 @@
 //! Runs the Kubernetes API server, with the store of a cluster or with a store in this process.
 
+pub mod past;
+
 use std::{
     io::{self, Write},
     os::unix::fs::DirBuilderExt,
@@ -20,6 +22,7 @@ const SOCKET_PATH_MAX: usize = 100;
 /// # Errors
 /// Fails if the store or the server does not start, or if the store cannot continue.
 pub fn run(mut settings: Settings) -> Result<()> {
+    crate::demo::end_with_demo()?;
     let controllers = std::env::var_os(apiserver::CONTROLLERS_VARIABLE).unwrap_or_default();
     settings.choose_controllers(&controllers.to_string_lossy()).map_err(anyhow::Error::msg)?;
     settings.memory_limit = memory_limit();

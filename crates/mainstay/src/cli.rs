@@ -11,6 +11,7 @@ use std::{
 use apiserver::{Program, Settings};
 use cmdline::words;
 use config::{Command, LoadError, Notice, Sources};
+use mainstay::apiserver::past;
 use mainstay_server::program::{certificate_for_proxy, log_notices, text_of};
 
 use crate::logging;
@@ -98,10 +99,22 @@ fn demo(args: &[String]) -> ExitCode {
 
 /// Runs the Kubernetes API server.
 fn apiserver(program: Program, words: &[String]) -> ExitCode {
+    let is_ours = program == Program::Mainstay;
+    match is_ours.then(|| past::Request::parse(words)) {
+        None | Some(Ok(None)) => {}
+        Some(Ok(Some(request))) => {
+            return cli::load_past(request.flags.clone(), request.prefix().as_bytes())
+                .map_or_else(|code| code, |loaded| serve_api(|| request.serve(loaded)));
+        }
+        Some(Err(text)) => {
+            complain(&format!("Error: {text}\n"));
+            return ExitCode::from(MISUSED);
+        }
+    }
     let settings = match Settings::parse(program, words) {
         Ok(apiserver::Command::Serve(settings)) => *settings,
         Ok(apiserver::Command::Help(text)) => {
-            print(&text);
+            print(&if is_ours { text + &past::help() } else { text });
             return ExitCode::SUCCESS;
         }
         Ok(apiserver::Command::Version) => {
@@ -113,10 +126,15 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
             return ExitCode::from(FAILED);
         }
     };
+    serve_api(|| mainstay::apiserver::run(settings))
+}
+
+/// Runs an API server with its log.
+fn serve_api(run: impl FnOnce() -> anyhow::Result<()>) -> ExitCode {
     if let Err(error) = logging::start_default() {
         complain(&format!("{error}\n"));
     }
-    let ended = mainstay::apiserver::run(settings);
+    let ended = run();
     telemetry::log::flush();
     match ended {
         Ok(()) => ExitCode::SUCCESS,

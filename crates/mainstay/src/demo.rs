@@ -1,8 +1,9 @@
-//! Two demonstrations. One runs a put, a get and a watch against a single member that has a loopback port and an empty
-//! directory. The other runs a whole cluster.
+//! Three demonstrations. One runs a put, a get and a watch against a single member that has a loopback port and an empty
+//! directory. Another runs a whole cluster, and the third shows the past of a Kubernetes cluster.
 
 mod certificates;
 mod cluster;
+mod kubernetes;
 
 use std::{
     fmt::Display,
@@ -56,6 +57,12 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         kill_every: time(flag::KILL_LEADER_EVERY),
         time: time(flag::FOR),
     };
+    if flags.get(flag::KUBERNETES) {
+        let is_plain = plan.members == 1 && plan.load == 0 && plan.kill_every.is_none();
+        ensure!(is_plain, "--kubernetes cannot be used with --nodes, --load or --kill-leader-every");
+        kubernetes::run(plan.time)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     if plan.members == 1 && plan.load == 0 && plan.kill_every.is_none() && plan.time.is_none() {
         return one(flags.get(flag::STAY));
     }

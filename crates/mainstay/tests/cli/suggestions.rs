@@ -178,9 +178,10 @@ fn check(words: &[String]) -> Result<(), String> {
                 .find(|flag| !is_known(flag));
             unknown.map_or(Ok(()), |flag| Err(format!("there is no flag {flag}")))
         }
-        ["mainstay", "apiserver", ..] => {
-            apiserver::Settings::parse(apiserver::Program::Mainstay, &words[2..]).map(drop)
-        }
+        ["mainstay", "apiserver", ..] => match mainstay::apiserver::past::Request::parse(&words[2..])? {
+            Some(_) => Ok(()),
+            None => apiserver::Settings::parse(apiserver::Program::Mainstay, &words[2..]).map(drop),
+        },
         ["mainstay", ..] => cli::check_words(&words[1..]),
         ["etcdutl", ..] => etcdutl::check_words("etcdutl", &words[1..]),
         _ => etcdctl::check_words(&words[1..]),
