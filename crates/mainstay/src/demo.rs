@@ -47,7 +47,7 @@ pub(crate) fn end_with_demo() -> Result<()> {
 /// # Errors
 /// Fails if a flag is invalid, if a member does not start, or if a response is wrong.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
-    let time = |name: typed::Nanos| {
+    let time = |name: typed::Period| {
         Some(flags.get(name)).filter(|nanos| *nanos > 0).map(|nanos| Duration::from_nanos(nanos as u64))
     };
     let members = usize::try_from(flags.get(flag::NODES)).ok().filter(|count| (1..=7).contains(count));

@@ -23,6 +23,8 @@ pub struct Flag {
     pub required: bool,
     /// The possible values, for completion.
     pub values: &'static [&'static str],
+    /// Whether it also accepts units that Go lacks: those of sizes for an integer, and days for a duration.
+    pub has_units: bool,
 }
 
 /// The kind of a flag's value.
@@ -66,7 +68,17 @@ pub enum Value {
 impl Flag {
     /// Creates a flag. The default must be valid for its kind.
     pub const fn new(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-        Flag { name, short: None, kind, default, help, hidden: false, required: false, values: &[] }
+        Flag {
+            name,
+            short: None,
+            kind,
+            default,
+            help,
+            hidden: false,
+            required: false,
+            values: &[],
+            has_units: false,
+        }
     }
 
     /// Sets the default, which must be valid for the kind.
@@ -170,6 +182,10 @@ impl Flag {
             Kind::Bool => {
                 Value::Bool(parse_bool(text).ok_or_else(|| number("ParseBool", NumberError::Syntax))?)
             }
+            Kind::Int if self.has_units => {
+                Value::Int(parse_signed(text).or_else(|_| units::parse_size(text).map(u64::cast_signed))?)
+            }
+            Kind::Duration if self.has_units => Value::Duration(units::parse_duration(text)?),
             Kind::Int => Value::Int(parse_signed(text).map_err(|e| number("ParseInt", e))?),
             Kind::Uint => Value::Uint(parse_unsigned(text).map_err(|e| number("ParseUint", e))?),
             Kind::Uint32 => {

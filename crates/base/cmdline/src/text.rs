@@ -10,14 +10,8 @@ pub fn shown(bytes: &[u8]) -> String {
 
 /// A size with a unit, such as `412 MB`.
 pub fn size(bytes: i64) -> String {
-    const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
-    let (mut number, mut unit) = (bytes as f64, 0);
-    while number >= 999.5 && unit + 1 < UNITS.len() {
-        number /= 1000.0;
-        unit += 1;
-    }
-    let digits = usize::from(unit > 0 && number < 9.95);
-    format!("{number:.digits$} {}", UNITS[unit])
+    let sign = if bytes < 0 { "-" } else { "" };
+    format!("{sign}{}", units::format_size(bytes.unsigned_abs()))
 }
 
 #[cfg(test)]

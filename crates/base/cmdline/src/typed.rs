@@ -16,14 +16,17 @@ pub trait Typed: Copy + AsRef<str> {
 
 macro_rules! typed {
     ($name:ident, $kind:ident, $zero:literal, $read:ty, $pattern:pat => $value:expr) => {
-        #[doc = concat!("The name of a flag of [`Kind::", stringify!($kind), "`].")]
+        typed!($name, $kind, $zero, $read, $pattern => $value, has_units: false);
+    };
+    ($name:ident, $kind:ident, $zero:literal, $read:ty, $pattern:pat => $value:expr, has_units: $has_units:literal) => {
+        #[doc = concat!("The name of a flag of [`Kind::", stringify!($kind), "`]. [`Flag::has_units`] is ", $has_units, ".")]
         #[derive(Clone, Copy, Debug)]
         pub struct $name(pub &'static str);
 
         impl $name {
             /// Declares the flag with this description. Its default is zero or empty.
             pub const fn help(self, help: &'static str) -> Flag {
-                Flag::new(self.0, Kind::$kind, $zero, help)
+                Flag { has_units: $has_units, ..Flag::new(self.0, Kind::$kind, $zero, help) }
             }
         }
 
@@ -54,6 +57,8 @@ typed!(Int, Int, "0", i64, Value::Int(value) => *value);
 typed!(Uint, Uint, "0", u64, Value::Uint(value) => *value);
 typed!(Uint32, Uint32, "0", u64, Value::Uint(value) => *value);
 typed!(Nanos, Duration, "0s", i64, Value::Duration(value) => *value);
+typed!(Size, Int, "0", i64, Value::Int(value) => *value, has_units: true);
+typed!(Period, Duration, "0s", i64, Value::Duration(value) => *value, has_units: true);
 typed!(Text, Text, "", &'a str, Value::Text(value) => value.as_str());
 typed!(List, List, "", &'a [String], Value::List(value) => value.as_slice());
 typed!(Repeated, Repeated, "", &'a [String], Value::List(value) => value.as_slice());

@@ -259,7 +259,7 @@ impl Given {
         let mut settings = Settings {
             program,
             data_dir: self.path("data-dir"),
-            quota_bytes: self.parsed("quota-backend-bytes", "0", "a number of bytes")?,
+            quota_bytes: self.size("quota-backend-bytes", "0")?,
             etcd_servers: self.list("etcd-servers"),
             etcd_overrides: overrides::read(&mut self, &mut ignored)?,
             etcd_ca: self.path("etcd-cafile"),
@@ -478,7 +478,7 @@ mod tests {
             ("--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2", "cannot have its own store"),
             ("--data-dir d --runtime-config=batch/v1=off", "true or false"),
             ("--etcd-servers e:1 --quota-backend-bytes 1000", "needs --data-dir"),
-            ("--data-dir d --quota-backend-bytes 2G", "a number of bytes"),
+            ("--data-dir d --quota-backend-bytes 2X", "is not a size"),
             ("--data-dir d --no-such-flag", "unknown flag: --no-such-flag"),
             ("--data-dir d --etcd-servers e:1", "mutually exclusive"),
             ("", "no store: specify"),

@@ -1,16 +1,17 @@
 //! The names and types of the flags. Each command declares its own flags, with a description and a default.
 
-use cmdline::typed::{Bool, Int, List, Nanos, Repeated, Text};
+use cmdline::typed::{Bool, Int, List, Period, Repeated, Size, Text};
 
 pub(crate) const ACCEPT_LOSS: Bool = Bool("accept-loss");
 pub(crate) const ADD: Bool = Bool("add");
 /// Also for `mainstay apiserver`.
 pub const AT: Text = Text("at");
+pub(crate) const BYTES: Text = Text("bytes");
 pub(crate) const CACERT: Text = Text("cacert");
 pub(crate) const CAS: Bool = Bool("cas");
 pub(crate) const CERT: Text = Text("cert");
 pub(crate) const CERTS_DIR: Text = Text("certs-dir");
-pub(crate) const CHECK_EVERY: Nanos = Nanos("check-every");
+pub(crate) const CHECK_EVERY: Period = Period("check-every");
 pub(crate) const CLIENTS: Int = Int("clients");
 pub(crate) const COMPRESS: Bool = Bool("compress");
 pub(crate) const COUNT: Int = Int("count");
@@ -21,12 +22,14 @@ pub(crate) const DECODE: Bool = Bool("decode");
 pub(crate) const DIR: Text = Text("dir");
 pub(crate) const DISCOVERY: Bool = Bool("discovery");
 pub(crate) const DRY_RUN: Bool = Bool("dry-run");
-pub(crate) const DURATION: Nanos = Nanos("duration");
+pub(crate) const DURATION: Period = Period("duration");
+pub(crate) const EACH: Bool = Bool("each");
 pub(crate) const ENCRYPT_TO: Text = Text("encrypt-to");
 pub(crate) const ENDPOINTS: List = List("endpoints");
 pub(crate) const ETCD_PREFIX: Text = Text("etcd-prefix");
 /// For `mainstay demo`.
-pub const FOR: Nanos = Nanos("for");
+pub const FOR: Period = Period("for");
+pub(crate) const FOR_USER: Text = Text("for-user");
 /// Also for `mainstay apiserver`.
 pub const FROM: Text = Text("from");
 pub(crate) const HOLD: Bool = Bool("hold");
@@ -41,23 +44,25 @@ pub(crate) const INITIAL_CLUSTER_TOKEN: Text = Text("initial-cluster-token");
 pub(crate) const INSECURE_SKIP_TLS_VERIFY: Bool = Bool("insecure-skip-tls-verify");
 /// Also for `mainstay apiserver`.
 pub const INSTANCE_CREDENTIALS: Bool = Bool("instance-credentials");
-pub(crate) const INTERVAL: Nanos = Nanos("interval");
+pub(crate) const INTERVAL: Period = Period("interval");
 pub(crate) const IN_FLIGHT: Int = Int("in-flight");
 pub(crate) const KEEP: Text = Text("keep");
 pub(crate) const KEEP_COUNT: Int = Int("keep");
 pub(crate) const KEEP_REVISIONS: Bool = Bool("keep-revisions");
 pub(crate) const KEY: Text = Text("key");
 pub(crate) const KEYS: Int = Int("keys");
+pub(crate) const KEYS_MAX: Text = Text("keys");
 pub(crate) const KEYS_ONLY: Bool = Bool("keys-only");
 /// Also for `mainstay apiserver`.
 pub const KEY_FILE: Text = Text("key-file");
 pub(crate) const KEY_PREFIXES: Repeated = Repeated("prefix");
 pub(crate) const KEY_PREFIX: Text = Text("prefix");
 /// For `mainstay demo`.
-pub const KILL_LEADER_EVERY: Nanos = Nanos("kill-leader-every");
+pub const KILL_LEADER_EVERY: Period = Period("kill-leader-every");
 /// For `mainstay demo`.
 pub const KUBERNETES: Bool = Bool("kubernetes");
 pub(crate) const LEASE: Text = Text("lease");
+pub(crate) const LEASES: Text = Text("leases");
 pub(crate) const LIMIT: Int = Int("limit");
 /// Also for `mainstay apiserver`.
 pub const LINEAGE: Text = Text("lineage");
@@ -97,14 +102,16 @@ pub(crate) const STALE: Bool = Bool("stale");
 pub(crate) const STATE: Text = Text("state");
 /// For `mainstay demo`.
 pub const STAY: Bool = Bool("stay");
-pub(crate) const TIMEOUT: Nanos = Nanos("timeout");
+pub(crate) const TIMEOUT: Period = Period("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL: Int = Int("ttl");
 pub(crate) const TTL_TEXT: Text = Text("ttl");
 pub(crate) const USER: Text = Text("user");
-pub(crate) const VALUE_SIZE: Int = Int("value-size");
+pub(crate) const VALUE_SIZE: Size = Size("value-size");
 pub(crate) const VOTER: Bool = Bool("voter");
 pub(crate) const WAIT: Bool = Bool("wait");
 pub(crate) const WAL_DIR: Text = Text("wal-dir");
+pub(crate) const WATCHES: Text = Text("watches");
 pub(crate) const WITHIN: Int = Int("within");
+pub(crate) const WRITE_RATE: Text = Text("write-rate");
 pub(crate) const YES: Bool = Bool("yes");

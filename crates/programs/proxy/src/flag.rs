@@ -1,6 +1,6 @@
 //! The names and types of the flags. Each command declares its own with a description and a default.
 
-use cmdline::typed::{Bool, Int, List, Nanos, Text, Uint, Uint32};
+use cmdline::typed::{Bool, Int, List, Nanos, Size, Text, Uint, Uint32};
 
 pub(crate) const ADVERTISE_CLIENT_URL: Text = Text("advertise-client-url");
 pub(crate) const AUTO_TLS: Bool = Bool("auto-tls");
@@ -30,8 +30,8 @@ pub(crate) const KEY_FILE: Text = Text("key-file");
 pub(crate) const LISTEN_ADDR: Text = Text("listen-addr");
 pub(crate) const LISTEN_CIPHER_SUITES: List = List("listen-cipher-suites");
 pub(crate) const MAX_CONCURRENT_STREAMS: Uint32 = Uint32("max-concurrent-streams");
-pub(crate) const MAX_RECV_BYTES: Int = Int("max-recv-bytes");
-pub(crate) const MAX_SEND_BYTES: Int = Int("max-send-bytes");
+pub(crate) const MAX_RECV_BYTES: Size = Size("max-recv-bytes");
+pub(crate) const MAX_SEND_BYTES: Size = Size("max-send-bytes");
 pub(crate) const METRICS_ADDR: Text = Text("metrics-addr");
 pub(crate) const NAMESPACE: Text = Text("namespace");
 pub(crate) const PERMIT_WITHOUT_STREAM: Bool = Bool("permit-without-stream");

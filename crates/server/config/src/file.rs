@@ -119,6 +119,10 @@ fn value(flag: &'static Flag, key: &'static str, json: &Json) -> Result<Value, F
             FileError::Value(reason) => FileError::Url { key, reason },
             other => other,
         }),
+        // An invalid size gets the error of any text in the place of a number.
+        (_, Json::String(text)) if flag.is_size => {
+            flag.parse(text).or_else(|_| of_kind(flag.kind, key, json))
+        }
         _ => of_kind(flag.kind, key, json),
     }
 }

@@ -1,6 +1,6 @@
 //! Flags and the values that they accept.
 
-use golang::{NumberError, duration, quote};
+use golang::{NumberError, quote};
 use serde_json::Value as Json;
 
 use crate::{
@@ -24,6 +24,8 @@ pub struct Flag {
     pub effect: Effect,
     /// The description in the help text.
     pub help: &'static str,
+    /// Whether its number is a size in bytes, which may have a unit.
+    pub is_size: bool,
 }
 
 /// The values that a flag accepts.
@@ -39,7 +41,7 @@ pub enum Kind {
     Signed,
     /// Any text.
     Text,
-    /// A duration in the format of Go, such as `1h30m`; an integer of nanoseconds in the configuration file.
+    /// A duration in the format of Go, such as `1h30m`, or with days; an integer of nanoseconds in the configuration file.
     Duration,
     /// Texts separated by commas; a list in the configuration file.
     List,
@@ -80,12 +82,17 @@ impl Flag {
         default: &'static str,
         help: &'static str,
     ) -> Flag {
-        Flag { name, key: Some(name), kind, default, effect: Effect::Full, help }
+        Flag { name, key: Some(name), kind, default, effect: Effect::Full, help, is_size: false }
     }
 
     /// Sets the path in the configuration file.
     pub(crate) const fn at(self, key: &'static str) -> Flag {
         Flag { key: Some(key), ..self }
+    }
+
+    /// Lets the number have the unit of a size, as in `8GiB`.
+    pub(crate) const fn in_bytes(self) -> Flag {
+        Flag { is_size: true, ..self }
     }
 
     /// Marks the flag as not allowed in the configuration file.
@@ -110,6 +117,9 @@ impl Flag {
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
         match self.kind {
             Kind::Urls if text.is_empty() && !self.default.is_empty() => self.parse(self.default),
+            kind if self.is_size => kind.parse(text).or_else(|error| {
+                units::parse_size(text).map_or(Err(error), |bytes| kind.parse(&bytes.to_string()))
+            }),
             kind => kind.parse(text),
         }
     }
@@ -136,7 +146,7 @@ impl Kind {
             Kind::Unsigned32 => parse_unsigned32(text).map(Value::Unsigned),
             Kind::Signed => golang::parse_signed(text).map(Value::Signed).map_err(flag_error),
             Kind::Text => Ok(Value::Text(text.into())),
-            Kind::Duration => duration::parse(text).map(Value::Nanos).map_err(|_| "parse error".into()),
+            Kind::Duration => units::parse_duration(text).map(Value::Nanos).map_err(|_| "parse error".into()),
             Kind::List => Ok(Value::List(split(text))),
             Kind::Set | Kind::Hosts => {
                 let mut texts = split(text);

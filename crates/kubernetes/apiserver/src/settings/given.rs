@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use golang::{duration, parse_bool};
+use golang::parse_bool;
 
 /// The specified flags with all their values.
 pub(super) struct Given(pub(super) BTreeMap<String, Vec<String>>);
@@ -55,8 +55,18 @@ impl Given {
         text.parse().map_err(|_| format!("--{name} must be {what}, not {text:?}"))
     }
 
+    /// A number of bytes, which may be negative or have a unit.
+    pub(super) fn size(&mut self, name: &str, default: &str) -> Result<i64, String> {
+        let text = self.text(name, default);
+        let size = text.parse().or_else(|_| units::parse_size(&text).map(u64::cast_signed));
+        size.map_err(|why| format!("--{name}: {why}"))
+    }
+
     pub(super) fn time(&mut self, name: &str, default: &str) -> Result<Duration, String> {
-        duration::parse_length(&self.text(name, default))
+        let nanos = units::parse_duration(&self.text(name, default)).ok();
+        nanos
+            .and_then(|nanos| u64::try_from(nanos).ok())
+            .map(Duration::from_nanos)
             .ok_or_else(|| format!("--{name} must be a duration such as {default}"))
     }
 

@@ -42,7 +42,10 @@ pub(crate) enum Kind {
 }
 
 /// The value of a flag that must be above zero.
-pub(super) fn positive(context: &Context, flag: typed::Int) -> Done<usize> {
+pub(super) fn positive(
+    context: &Context,
+    flag: impl for<'a> typed::Typed<Value<'a> = i64> + std::fmt::Display,
+) -> Done<usize> {
     usize::try_from(context.flags.get(flag))
         .ok()
         .filter(|number| *number > 0)

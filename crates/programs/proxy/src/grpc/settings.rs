@@ -182,7 +182,7 @@ pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::
     }
     let keepalive = time(flags, flag::DIAL_KEEPALIVE_TIME);
     let defaults = client::Settings::default();
-    let limit = |name: typed::Int, default| match usize::try_from(flags.get(name)) {
+    let limit = |name: typed::Size, default| match usize::try_from(flags.get(name)) {
         Ok(0) | Err(_) => default,
         Ok(limit) => limit,
     };

@@ -54,11 +54,12 @@ pub(super) fn build(values: &Values) -> Result<Compaction, Problem> {
 fn auto(mode: &str, retention: &str) -> Result<AutoCompaction, Problem> {
     let periodic = mode == "periodic";
     let retention = if retention.is_empty() { "0" } else { retention };
+    let invalid = |reason: String| Problem::Start(format!("error parsing CompactionRetention: {reason}"));
     let amount = match decimal(retention) {
         Some(number) if periodic => number.saturating_mul(HOUR),
         Some(number) => number,
-        None => duration::parse(retention)
-            .map_err(|reason| Problem::Start(format!("error parsing CompactionRetention: {reason}")))?,
+        None if periodic => units::parse_duration(retention).map_err(invalid)?,
+        None => duration::parse(retention).map_err(invalid)?,
     };
     match amount {
         0 => Ok(AutoCompaction::Off),

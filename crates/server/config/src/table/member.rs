@@ -85,8 +85,9 @@ pub(super) const MEMBER: &[Flag] = &[
         "quota-backend-bytes",
         Kind::Signed,
         "0",
-        "Maximum size of the backend file, in bytes; 0 for 2 GiB, negative for no limit. Above it, writes are refused.",
-    ),
+        "Maximum size of the backend file, in bytes or as 8GiB; 0 for 2 GiB, negative for no limit. Above it, writes are refused.",
+    )
+    .in_bytes(),
     Flag::new(
         "backend-bbolt-freelist-type",
         Kind::Text,
@@ -116,8 +117,9 @@ pub(super) const MEMBER: &[Flag] = &[
         "max-request-bytes",
         Kind::Unsigned,
         text::REQUEST_BYTES_MAX,
-        "Maximum size of a request in bytes.",
-    ),
+        "Maximum size of a request, in bytes or as 4MiB.",
+    )
+    .in_bytes(),
     Flag::new(
         "max-concurrent-streams",
         Kind::Unsigned32,

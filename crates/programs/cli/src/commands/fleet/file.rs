@@ -136,7 +136,10 @@ fn cluster(
         _ => return Err("`user` and `password-file` must be given together".into()),
     };
     let age = |age: &str| {
-        golang::duration::parse_length(age)
+        units::parse_duration(age)
+            .ok()
+            .and_then(|nanos| u64::try_from(nanos).ok())
+            .map(Duration::from_nanos)
             .ok_or_else(|| format!("`backup-age` {age:?} is not a duration such as 26h"))
     };
     let backup_age = text("backup-age")?.map(age).transpose()?;
