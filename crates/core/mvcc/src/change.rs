@@ -61,6 +61,7 @@ pub struct Change {
 
 impl Change {
     /// The changed key.
+    #[inline]
     pub fn key(&self) -> &[u8] {
         row::key(&self.row)
     }

@@ -137,6 +137,7 @@ impl Store {
     fn sweep_step(&mut self, running: &mut Running, max: usize) {
         let Phase::Sweep(from) = &running.phase else { return };
         let swept = self.index.sweep(running.target.revision, from, max.max(1));
+        self.sweeps += u64::from(!swept.victims.is_empty());
         for (revision, tombstone) in swept.victims {
             running.victims.insert(revision, tombstone);
         }

@@ -9,6 +9,7 @@ mod older;
 mod packed;
 mod record;
 mod tree;
+mod usage;
 
 use std::ops::{Add, ControlFlow};
 
@@ -18,13 +19,17 @@ use types::{
     mutant::{self, Mutant},
 };
 
+pub use self::usage::Usage;
 pub(crate) use self::{batch::Batch, older::Changes, record::Record};
 use self::{
     older::OlderSlots,
     record::Head,
     tree::{Entry, Tree},
 };
-use crate::{limits::EXPECTED_KEYS_MAX, row::framed_len};
+use crate::{
+    limits::EXPECTED_KEYS_MAX,
+    row::{framed_len, stored_len},
+};
 
 /// The index of all keys.
 #[derive(Default)]
@@ -100,6 +105,8 @@ struct Trim {
     key: Vec<u8>,
     /// One flag for each covered older change, oldest first; see `Older::retain`.
     keep: Vec<bool>,
+    /// Bytes ([`stored_len`]) of the older changes that are removed.
+    freed_bytes: u64,
     /// The newest change is a tombstone below the target, so the key is removed.
     drop_head: bool,
 }
@@ -346,6 +353,7 @@ impl KeyIndex {
         let cut = covered > *budget && changes.count_up_to(target - 1) >= *budget;
         let looks = if cut { *budget } else { covered };
         *budget = budget.saturating_sub(looks.max(1));
+        let mut freed_bytes = 0;
         let mut keep: Vec<bool> = (0..looks)
             .map(|position| {
                 let record = changes.record(position);
@@ -358,6 +366,9 @@ impl KeyIndex {
                 if !kept {
                     swept.victims.push((record.rev, record.tombstone));
                 }
+                if !kept && position < changes.older_len() {
+                    freed_bytes += stored_len(record.row_len);
+                }
                 kept
             })
             .collect();
@@ -366,7 +377,7 @@ impl KeyIndex {
             return (None, all);
         }
         let drop_head = keep.len() > changes.older_len() && keep.pop() == Some(false);
-        (Some(Trim { key: Key { index: self, entry }.to_vec(), keep, drop_head }), all)
+        (Some(Trim { key: Key { index: self, entry }.to_vec(), keep, freed_bytes, drop_head }), all)
     }
 
     fn apply(&mut self, trim: &Trim) {
@@ -375,7 +386,7 @@ impl KeyIndex {
         self.tree.upsert(&trim.key, |head| {
             let head = head.expect("`trim` just saw the key");
             older_left = head.older.and_then(|slot| older.retain(slot, &trim.keep));
-            Head { older: older_left, ..head }
+            Head { older: older_left, older_bytes: head.older_bytes - trim.freed_bytes, ..head }
         });
         if trim.drop_head {
             assert!(older_left.is_none(), "the newest change is removed only after all older ones");
@@ -387,11 +398,10 @@ impl KeyIndex {
 /// The entry of a key after the change `record`. The previous newest change moves to `older`.
 #[inline]
 fn follow(head: Option<Head>, record: Record, older: &mut OlderSlots) -> Head {
-    let slot = head.map(|head| {
-        assert!(record.rev > head.record.rev, "revision {} after {}", record.rev, head.record.rev);
-        older.push(head.older, &head.record)
-    });
-    Head { record, older: slot }
+    let Some(head) = head else { return Head::only(record) };
+    assert!(record.rev > head.record.rev, "revision {} after {}", record.rev, head.record.rev);
+    let slot = older.push(head.older, &head.record);
+    Head { record, older: Some(slot), older_bytes: head.older_bytes + stored_len(head.record.row_len) }
 }
 
 /// A key visited by [`KeyIndex::visit`], whose bytes have not been copied out of the leaf yet.
@@ -423,6 +433,12 @@ impl KeyIndex {
     /// Checks all invariants of the structure.
     pub(crate) fn check(&self) {
         self.tree.check();
+        let _ = self.tree.walk(None, None, &mut |_| false, &mut |entry| {
+            let changes = self.changes(&entry.head);
+            let older = (0..changes.older_len()).map(|position| stored_len(changes.record(position).row_len));
+            assert_eq!(entry.head.older_bytes, older.sum::<u64>());
+            ControlFlow::Continue(())
+        });
     }
 
     /// Every key with all its changes, oldest first.

@@ -17,7 +17,7 @@
 //! by a [`Pin`].
 //!
 //! The modules, from the top down: opening (`restore`), compaction (`compact`), hashes (`hash`), history (`history`),
-//! writes (`parts`, `txn`) and reads (`rows`, `read`) work on the [`Store`] (`store`). It owns the index (`index`: a
+//! writes (`parts`, `txn`) and reads (`rows`, `read`, `usage`) work on the [`Store`] (`store`). It owns the index (`index`: a
 //! counted B+tree of packed leaves, and the older changes), the operations that are not written yet (`outbox`), `pins`
 //! and `compactions`. `row` has the format of rows.
 //!
@@ -43,6 +43,7 @@ mod rows;
 mod store;
 mod stored;
 mod txn;
+mod usage;
 mod varint;
 
 #[cfg(test)]
@@ -54,11 +55,11 @@ pub use compactions::KvHash;
 pub use error::{Corruption, MvccError};
 pub use hash::{HashAll, HashJob, HashKv, HashPlan, HashStep, hash_all};
 pub use history::{History, HistoryRow};
-pub use index::{At, Totals};
+pub use index::{At, Totals, Usage};
 pub use outbox::Released;
 pub use pins::Pin;
 pub use read::{Keys, Listing, Walk};
-pub use row::{KeyValue, framed_len};
+pub use row::{KeyValue, framed_len, stored_len};
 pub use rows::Rows;
 pub use store::Store;
 pub use txn::{Paused, WriteTxn};

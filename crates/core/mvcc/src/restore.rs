@@ -58,6 +58,7 @@ impl Store {
             pins: Pins::default().into(),
             compaction: Compaction::restored(finished, scheduled),
             hashes: CompactionHashes::default(),
+            sweeps: 0,
             spare_changes: Vec::new(),
         };
         let leases = restored.leases.into_iter().map(|(key, lease)| (lease, Bytes::from(key)));

@@ -156,6 +156,15 @@ pub fn framed_len(row_len: u32) -> u64 {
     1 + varint::len(u64::from(row_len)) as u64 + u64::from(row_len)
 }
 
+/// The bytes that the file needs for a row beyond its [`framed_len`]: 17 for its revision and 16 for its header in a
+/// page, less the three of a typical frame.
+pub(crate) const ROW_OVERHEAD: u64 = 30;
+
+/// The space that a row of `row_len` bytes occupies in the file, without the unused parts of pages.
+pub fn stored_len(row_len: u32) -> u64 {
+    framed_len(row_len) + ROW_OVERHEAD
+}
+
 fn bytes_field_len(bytes: &[u8]) -> usize {
     if bytes.is_empty() { 0 } else { 1 + varint::len(bytes.len() as u64) + bytes.len() }
 }

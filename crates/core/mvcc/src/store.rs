@@ -35,6 +35,8 @@ pub struct Store {
     pub(crate) pins: RefCell<Pins>,
     pub(crate) compaction: Compaction,
     pub(crate) hashes: CompactionHashes,
+    /// Steps of compaction that have removed changes from the index.
+    pub(crate) sweeps: u64,
     /// Always empty. The next transaction reuses its allocation for its changes.
     pub(crate) spare_changes: Vec<Change>,
 }
@@ -61,6 +63,11 @@ impl Store {
     /// Number of rows that compaction has deleted since this store was opened.
     pub fn rows_compacted(&self) -> u64 {
         self.compaction.deleted()
+    }
+
+    /// Changes whenever compaction has reduced the [`usage`](Store::usage) of keys.
+    pub fn sweeps(&self) -> u64 {
+        self.sweeps
     }
 
     /// Number of keys that exist now.

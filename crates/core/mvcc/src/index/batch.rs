@@ -44,7 +44,7 @@ impl Batch {
         // Both numbers fit in `u32`: the batch was not full, and a row is shorter than 2^31 bytes.
         self.locations.push(Location { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
         self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(&Head { record, older: None }.encode());
+        self.bytes.extend_from_slice(&Head::only(record).encode());
     }
 
     /// Moves all changes to `index`. `complete` gets each record and the newest change of its key, and returns what

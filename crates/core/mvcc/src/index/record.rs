@@ -25,6 +25,8 @@ pub(super) struct Head {
     pub(super) record: Record,
     /// Slot of the older changes that are not compacted yet; `None` when there are none.
     pub(super) older: Option<u32>,
+    /// The sum of [`stored_len`](crate::stored_len) over the older changes; 0 when there are none.
+    pub(super) older_bytes: u64,
 }
 
 /// A packed [`Head`], stored on the stack.
@@ -33,8 +35,8 @@ pub(super) struct Payload {
     len: usize,
 }
 
-/// The last field of the longest payload begins after 34 bytes, and is written as a whole word.
-const PAYLOAD_MAX: usize = 42;
+/// The last field of the longest payload begins after 40 bytes, and is written as a whole word.
+const PAYLOAD_MAX: usize = 48;
 
 impl Payload {
     /// Appends the lowest `width` bytes.
@@ -91,9 +93,17 @@ const AGE: u32 = 8;
 const VERSION: u32 = 12;
 const VERSION_MAX: u64 = 7;
 const FIELD_MASK: u64 = 15;
+/// `older_bytes` takes two bytes after the slot. This value there means that it follows in a word of its own.
+const LONG_HISTORY: u64 = u16::MAX as u64;
 
 impl Head {
-    /// The packed form, which has 7 to 13 bytes for a store with up to a billion changes.
+    /// The entry of a key without older changes.
+    #[inline]
+    pub(super) fn only(record: Record) -> Head {
+        Head { record, older: None, older_bytes: 0 }
+    }
+
+    /// The packed form, which has 7 to 13 bytes for a store with up to a billion changes, and 6 more with older changes.
     ///
     /// Values read from disk may be arbitrary, so the age is computed with wrapping arithmetic, which `decode`
     /// reverses.
@@ -121,7 +131,10 @@ impl Head {
             payload.push(sub, 4);
         }
         if let Some(slot) = self.older {
-            payload.push(u64::from(slot), 4);
+            payload.push(u64::from(slot) | self.older_bytes.min(LONG_HISTORY) << 32, 6);
+            if self.older_bytes >= LONG_HISTORY {
+                payload.push(self.older_bytes, 8);
+            }
         }
         payload
     }
@@ -147,7 +160,12 @@ impl Head {
             row_len,
             tombstone: head & TOMBSTONE != 0,
         };
-        Head { record, older: (head & HAS_OLDER != 0).then(|| take(&mut bytes, 4) as u32) }
+        if head & HAS_OLDER == 0 {
+            return Head::only(record);
+        }
+        let word = take(&mut bytes, 6);
+        let older_bytes = if word >> 32 == LONG_HISTORY { take(&mut bytes, 8) } else { word >> 32 };
+        Head { record, older: Some(word as u32), older_bytes }
     }
 }
 
@@ -166,9 +184,11 @@ mod tests {
         fn comes_back(
             main in 0..=i64::MAX, sub in 0..=i64::from(u32::MAX), create_revision in any::<i64>(), version in any::<i64>(),
             row_len in 0..1_u32 << 31, tombstone in any::<bool>(), older in proptest::option::of(any::<u32>()),
+            older_bytes in prop_oneof![0..LONG_HISTORY, LONG_HISTORY - 1..LONG_HISTORY + 2, any::<u64>()],
         ) {
             let rev = Revision { main, sub };
-            let head = Head { record: Record { rev, create_revision, version, row_len, tombstone }, older };
+            let older_bytes = older.map_or(0, |_| older_bytes);
+            let head = Head { record: Record { rev, create_revision, version, row_len, tombstone }, older, older_bytes };
             let payload = head.encode();
             prop_assert_eq!(Head::decode(&payload), head);
             prop_assert_eq!(Head::decode(&[&payload, &[0xff; 9][..]].concat()), head);
@@ -179,7 +199,7 @@ mod tests {
     fn the_common_case_is_small() {
         let rev = Revision { main: 1_000_000, sub: 0 };
         let record = Record { rev, create_revision: 900_000, version: 3, row_len: 600, tombstone: false };
-        let len = Head { record, older: None }.encode().len();
+        let len = Head::only(record).encode().len();
         assert!(len <= 10, "{len}");
     }
 }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     limits::{INNER_CHILDREN_MAX, LEAF_BYTES_MAX, LEAF_ENTRIES_MAX, NODE_ENTRIES_MIN},
-    row::framed_len,
+    row::{framed_len, stored_len},
 };
 
 /// Totals over the entries of a subtree.
@@ -24,6 +24,8 @@ pub(super) struct Stats {
     pub(super) live: u64,
     /// Framed bytes ([`framed_len`]) of the newest rows of live keys.
     pub(super) framed: u64,
+    /// Bytes ([`stored_len`]) of all other rows: older changes and tombstones.
+    pub(super) history: u64,
     /// Entries with changes that compaction may remove: older changes, or a tombstone.
     pub(super) aged: u64,
     /// No entry in the subtree has a change with a greater main revision than this.
@@ -32,11 +34,12 @@ pub(super) struct Stats {
 
 impl Stats {
     #[inline]
-    fn of(head: &Head) -> Stats {
+    pub(super) fn of(head: &Head) -> Stats {
         let live = !head.record.tombstone;
         Stats {
             live: u64::from(live),
             framed: if live { framed_len(head.record.row_len) } else { 0 },
+            history: head.older_bytes + if live { 0 } else { stored_len(head.record.row_len) },
             aged: u64::from(!live || head.older.is_some()),
             newest: head.record.rev.main,
         }
@@ -48,6 +51,7 @@ impl Stats {
         Stats {
             live: new.live.wrapping_sub(old.live),
             framed: new.framed.wrapping_sub(old.framed),
+            history: new.history.wrapping_sub(old.history),
             aged: new.aged.wrapping_sub(old.aged),
             newest: new.newest,
         }
@@ -58,6 +62,7 @@ impl Stats {
     fn add(&mut self, more: &Stats) {
         self.live = self.live.wrapping_add(more.live);
         self.framed = self.framed.wrapping_add(more.framed);
+        self.history = self.history.wrapping_add(more.history);
         self.aged = self.aged.wrapping_add(more.aged);
         self.newest = self.newest.max(more.newest);
     }

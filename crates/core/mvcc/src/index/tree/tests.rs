@@ -59,7 +59,7 @@ fn check_node(
 fn head(main: i64, tombstone: bool) -> Head {
     let record =
         Record { rev: Revision { main, sub: 0 }, create_revision: 1, version: 1, row_len: 9, tombstone };
-    Head { record, older: None }
+    Head::only(record)
 }
 
 fn key(number: u16) -> Vec<u8> {
