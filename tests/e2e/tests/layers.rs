@@ -12,11 +12,23 @@ use std::{
 const FLOORS: [(&str, &[&str]); 12] = [
     (
         "crates/base",
-        &["types", "usertext", "golang", "os", "vfs", "telemetry", "tls", "signing", "proto", "cmdline"],
+        &[
+            "types",
+            "usertext",
+            "golang",
+            "units",
+            "os",
+            "vfs",
+            "telemetry",
+            "tls",
+            "signing",
+            "proto",
+            "cmdline",
+        ],
     ),
     ("crates/net", &["http2", "serve"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
-    ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
+    ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state", "quota"]),
     (
         "crates/clients",
         &[
@@ -61,9 +73,10 @@ const FORBIDDEN: [(&str, &str); 15] = [
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
-const DETERMINISTIC: [&str; 13] = [
+const DETERMINISTIC: [&str; 15] = [
     "types",
     "golang",
+    "units",
     "http2",
     "proto",
     "wal",
@@ -75,6 +88,7 @@ const DETERMINISTIC: [&str; 13] = [
     "consensus",
     "watch",
     "state",
+    "quota",
 ];
 
 /// Modules of other crates that must be deterministic.

@@ -94,6 +94,14 @@ impl RangeSet {
         })
     }
 
+    /// The first contiguous range of the set's keys at or after `key`.
+    pub fn first_from(&self, key: &[u8]) -> Option<KeyRange> {
+        let passed = self.spans.partition_point(|span| span.end.as_ref().is_some_and(|end| &end[..] <= key));
+        let span = self.spans.get(passed)?;
+        let start = Bytes::copy_from_slice(key.max(&span.start));
+        Some(KeyRange::new(start, span.end.clone().unwrap_or(KeyRange::all().end)))
+    }
+
     fn span_of(&self, key: &[u8]) -> Option<&Span> {
         let after = self.spans.partition_point(|span| &span.start[..] <= key);
         let span = &self.spans[after.checked_sub(1)?];

@@ -43,6 +43,11 @@ impl Hub {
         }
     }
 
+    /// The number of watchers of a stream.
+    pub fn watcher_count(&self, stream: StreamId) -> usize {
+        self.by_id.get(&stream).map_or(0, |stream| self.outbox.streams[*stream].watchers.len())
+    }
+
     /// All watchers that were not cancelled by a compaction: stream, id and range.
     pub fn watchers(&self) -> impl Iterator<Item = (StreamId, i64, &KeyRange)> {
         self.registry.watchers.iter().filter(|(_, watcher)| watcher.state != State::Compacted).map(
