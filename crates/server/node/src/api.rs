@@ -19,6 +19,7 @@ mod signal;
 pub(crate) mod simple_token;
 mod snapshot_image;
 pub(crate) mod streamed_reply;
+mod usage;
 pub(crate) mod watch;
 pub(crate) mod write;
 

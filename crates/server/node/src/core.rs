@@ -33,6 +33,7 @@ mod kept_values;
 mod large_reads;
 mod leadership;
 mod leases;
+mod limits;
 mod local;
 mod maintenance;
 mod member_changes;
@@ -85,6 +86,7 @@ use self::{
     large_reads::LargeReads,
     leadership::Leadership,
     leases::LeaseDriver,
+    limits::Limits,
     local::Local,
     membership::Membership,
     meters::Meters,
@@ -101,7 +103,7 @@ use crate::{
 };
 
 pub(crate) use build::Parts;
-pub use figures::RaftFigures;
+pub use figures::{RaftFigures, SpaceFigures};
 pub(crate) use persist::SnapshotBase;
 
 type Raft = RawNode<MemLog>;
@@ -118,6 +120,7 @@ pub(crate) struct Core {
     leadership: Leadership,
     identities: Identities,
     proposals: Proposals,
+    limits: Limits,
     barrier: ReadBarrier,
     large_reads: LargeReads,
     apply_queue: ApplyQueue,
@@ -223,10 +226,23 @@ impl Core {
                 self.watches.open(port, stream, caller, &self.local);
             }
             Input::Watch { stream, request } => {
-                self.watches.request(stream, request, &mut self.identities, &self.state, &self.local);
+                self.watches.request(
+                    stream,
+                    request,
+                    &mut self.identities,
+                    &mut self.limits,
+                    &self.state,
+                    &self.local,
+                );
             }
             Input::WatchOverBudget { stream } => {
-                self.watches.over_budget(stream, &mut self.identities, &self.state, &self.local);
+                self.watches.over_budget(
+                    stream,
+                    &mut self.identities,
+                    &mut self.limits,
+                    &self.state,
+                    &self.local,
+                );
             }
             Input::WatchGathers { stream, interval } => self.watches.hub.gather(stream, interval),
             Input::WatchTaken { stream, frames } => self.watches.hub.sent(stream, frames),
@@ -273,14 +289,35 @@ impl Core {
 
     /// Proposes an operation for a client, which gets its answer when the entry is applied.
     fn propose(&mut self, reply_to: ReplyTo, draft: Draft, subject: Subject) {
-        let Core { raft, state, persist, journal, local, proposals, .. } = self;
+        let Core { raft, state, persist, journal, local, proposals, limits, .. } = self;
         if let Some(keys) = &draft.kept_keys
             && let Err(error) = kept_values::check(keys, &subject, state, local.config.request_bytes_max)
         {
             return self.outbox.reply(reply_to, Err(error));
         }
+        let is_checked = limits.quotas.is_active(state.auth());
+        if is_checked {
+            let request = ::quota::Request {
+                entry: draft.entry(),
+                user: &subject.user,
+                store: state.store(),
+                auth: state.auth(),
+                now: local.now,
+                is_in_flight: &|id| proposals.is_awaited(id),
+            };
+            if let Err(refusal) = limits.quotas.admit(&request) {
+                return self.outbox.reply(reply_to, Err(limits.refuse(refusal, &subject.user, local.now)));
+            }
+        }
         let room = *proposals.room.get_or_insert_with(|| Room::now(raft, state, persist, journal, local));
-        let Err(refusal) = proposals.offer(draft, &subject, reply_to, room, local) else { return };
+        let refusal = match proposals.offer(draft, &subject, reply_to, room, local) {
+            Ok(id) if is_checked => return limits.quotas.proposed(id, &subject.user),
+            Ok(_) => return,
+            Err(refusal) => refusal,
+        };
+        if is_checked {
+            limits.quotas.withdraw();
+        }
         let error = match refusal {
             Refusal::Other(error) => error,
             Refusal::DiskFull => {

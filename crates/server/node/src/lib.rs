@@ -112,6 +112,7 @@ pub use donation::find_entries;
 pub use donors::{Donors, EntryName, RepairRequest};
 pub use lease::LeaseError;
 pub use mvcc::{KvHash, Totals};
+pub use quota::{Breakdown, Report as QuotaReport};
 pub use received::check_received;
 pub use release::Release;
 pub use standing::Standing;

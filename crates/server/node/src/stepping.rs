@@ -31,7 +31,10 @@ use crate::{
     space::Space,
 };
 
-pub use crate::{clock::ManualClock, core::RaftFigures};
+pub use crate::{
+    clock::ManualClock,
+    core::{RaftFigures, SpaceFigures},
+};
 
 /// The workers other than the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -231,6 +234,11 @@ impl Stepped {
     /// The state of raft and of the store; `None` once the core has ended.
     pub fn figures(&self) -> Option<RaftFigures> {
         self.core.as_ref().map(Core::figures)
+    }
+
+    /// The children of `prefix`, and all limits; `None` in the middle of an entry, and once the core has ended.
+    pub fn space_figures(&mut self, prefix: &[u8]) -> Option<SpaceFigures> {
+        self.core.as_mut()?.space_figures(prefix)
     }
 
     /// Entries in the in-memory log from `low` to `high`, both inclusive. Missing ones are skipped.

@@ -11,6 +11,7 @@ mod large;
 mod leases;
 mod persistence;
 mod preference;
+mod quotas;
 mod reads;
 
 use std::{

@@ -26,6 +26,10 @@ macro_rules! reasons {
             /// The request exceeds a limit that etcd does not have: code ResourceExhausted.
             #[error("mainstay: {0}")]
             OverLimit(String),
+            /// The request exceeds a limit of a prefix or a user: code FailedPrecondition. Clients do not retry that
+            /// code, and scripts that repair a full database do not mistake it for NOSPACE.
+            #[error("mainstay: {0}")]
+            QuotaExceeded(String),
             /// The write has taken effect, or may have, in a case that etcd does not have: code Unavailable.
             #[error("mainstay: {0}")]
             InDoubt(String),
@@ -41,6 +45,7 @@ macro_rules! reasons {
                     $(Reason::$variant => Status { code: Code::$code, message: Cow::Borrowed($text) },)*
                     Reason::Unsupported(_) => Status::new(Code::Unimplemented, self.to_string()),
                     Reason::OverLimit(_) => Status::new(Code::ResourceExhausted, self.to_string()),
+                    Reason::QuotaExceeded(_) => Status::new(Code::FailedPrecondition, self.to_string()),
                     Reason::InDoubt(_) => Status::new(Code::Unavailable, self.to_string()),
                     Reason::Other(text) => Status::new(Code::Unknown, text.clone()),
                 }
@@ -151,6 +156,7 @@ impl Reason {
             | Reason::PermissionNotGiven
             | Reason::TimeoutWaitApplied
             | Reason::Unsupported(_)
+            | Reason::QuotaExceeded(_)
             | Reason::InDoubt(_)
             | Reason::Other(_) => self,
             known => Reason::Other(known.to_string()),

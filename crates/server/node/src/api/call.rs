@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use mvcc::{KvHash, Totals};
 use proto::{Operation, etcdserverpb as pb};
+use quota::{Scan, Survey};
 use state::{AuthReply, RangeRows};
 
 use super::{
@@ -134,6 +135,10 @@ calls! {
     pub(super) range_rows: RangeRows(RangeId) -> RangeRows;
     /// The current number of keys in a range, and the total size of their rows. Does not visit each key.
     pub weigh: Weigh(pb::RangeRequest) -> Totals;
+    /// A step of [`Port::usage`].
+    pub(super) scan_step: Scan(Box<Scan>) -> Box<Scan>;
+    /// A step of [`Port::quotas`].
+    pub(super) survey_step: Survey(Box<Survey>) -> Box<Survey>;
     /// Removes old revisions.
     pub compact: Compact(pb::CompactionRequest) -> pb::CompactionResponse;
     /// Creates a lease.

@@ -33,6 +33,9 @@ pub enum Error {
         /// The limit.
         bytes_max: usize,
     },
+    /// The request would exceed a limit of a prefix or a user.
+    #[error(transparent)]
+    QuotaExceeded(Box<quota::Exceeded>),
     /// Raft refused the proposal: leadership is being handed over.
     #[error("raft proposal dropped")]
     ProposalDropped,
@@ -109,6 +112,7 @@ impl Error {
             | Error::TooManyRequests
             | Error::SortTooLarge
             | Error::KeptValuesTooLarge { .. }
+            | Error::QuotaExceeded(_)
             | Error::ProposalDropped
             | Error::NoLeader
             | Error::Unproposed

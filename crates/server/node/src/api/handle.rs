@@ -56,6 +56,7 @@ struct Texts {
     alarms: Vec<AlarmMember>,
     learners: Vec<MemberId>,
     slow_watchers: Vec<SlowWatcher>,
+    quotas: Arc<quota::Report>,
 }
 
 impl Summary {
@@ -156,6 +157,15 @@ impl Summary {
     /// Up to 20 watchers that are catching up, starting with the one furthest behind.
     pub fn slow_watchers(&self) -> Vec<SlowWatcher> {
         self.texts().slow_watchers.clone()
+    }
+
+    /// All limits with their use, some seconds ago.
+    pub fn quotas(&self) -> Arc<quota::Report> {
+        Arc::clone(&self.texts().quotas)
+    }
+
+    pub(crate) fn set_quotas(&self, report: Arc<quota::Report>) {
+        self.texts().quotas = report;
     }
 
     fn texts(&self) -> MutexGuard<'_, Texts> {

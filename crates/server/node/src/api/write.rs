@@ -61,6 +61,11 @@ impl Draft {
         Draft { entry, cost: cost as u64, helps, kept_keys }
     }
 
+    /// The entry without its header.
+    pub(crate) fn entry(&self) -> &[u8] {
+        &self.entry
+    }
+
     /// Completes the entry with the id of its proposal and its user.
     pub(crate) fn sign(mut self, id: u64, subject: &Subject) -> Bytes {
         proto::push_header(&mut self.entry, id, &subject.user, subject.revision);

@@ -125,10 +125,12 @@ impl Core {
             match self.state.apply_part(entry, |request_id| self.proposals.is_awaited(request_id)) {
                 Ok(None) => {
                     self.apply_queue.begun = Some((mark, since));
+                    self.limits.quotas.applied_part();
                     self.large_reads.help_entry(&mut self.state);
                     break;
                 }
                 Ok(Some(applied)) => {
+                    self.limits.applied(&applied, entry, &self.state, self.local.now);
                     renewals_waited |= matches!(
                         applied.outcome,
                         Ok(state::Reply::LeaseRevoke(_) | state::Reply::LeaseCheckpoint(_))

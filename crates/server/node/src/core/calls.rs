@@ -80,7 +80,13 @@ impl Core {
                     self.call(reply_to, caller, request);
                 }
                 Unidentified::Watch(stream) => {
-                    self.watches.resume(stream, &mut self.identities, &self.state, &self.local);
+                    self.watches.resume(
+                        stream,
+                        &mut self.identities,
+                        &mut self.limits,
+                        &self.state,
+                        &self.local,
+                    );
                 }
             }
         }
@@ -111,6 +117,8 @@ impl Core {
             Request::Range(range) => self.read_after_barrier(reply_to, caller, Read::Range(range)),
             Request::RangeChunk(range) => self.run_read(reply_to, caller, Read::RangeChunk(range)),
             Request::Weigh(range) => self.run_read(reply_to, caller, Read::Weigh(range)),
+            Request::Scan(scan) => self.run_read(reply_to, caller, Read::Scan(scan)),
+            Request::Survey(survey) => self.run_read(reply_to, caller, Read::Survey(survey)),
             Request::ReadOnlyTxn(txn) if is_serializable(&txn) => {
                 self.run_read(reply_to, caller, Read::Txn(txn));
             }

@@ -1,8 +1,9 @@
 //! A core's state, exposed for checks by a simulator.
 
+use quota::{Breakdown, CHILDREN_MAX, Readable, Report, Scan, Sources, Survey};
 use types::{Write, raft::Entry};
 
-use super::Core;
+use super::{Core, compaction};
 
 /// The state of raft and of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +30,46 @@ pub struct RaftFigures {
     pub renews_leases: bool,
 }
 
+/// The space of keys and the use of limits, at one revision.
+#[derive(Debug)]
+pub struct SpaceFigures {
+    /// The store's revision.
+    pub revision: i64,
+    /// The store's compacted revision; `None` while a compaction is running.
+    pub compacted: Option<i64>,
+    /// The children of the prefix that was asked for.
+    pub breakdown: Breakdown,
+    /// All limits.
+    pub report: Report,
+}
+
 impl Core {
+    /// `None` while an entry is partly applied.
+    pub(crate) fn space_figures(&mut self, prefix: &[u8]) -> Option<SpaceFigures> {
+        if self.state.is_mid_entry() {
+            return None;
+        }
+        let store = self.state.store();
+        let mut scan = Scan::new(prefix, CHILDREN_MAX);
+        while !scan.is_done() {
+            scan.step(store, Readable::All);
+        }
+        let watches = |user: &str| self.watches.count_of(user);
+        let sources =
+            Sources { store, watches: &watches, now: self.local.now, user: "", readable: Readable::All };
+        let mut survey = Survey::default();
+        while !survey.is_done() {
+            survey.step(&mut self.limits.quotas, &sources);
+        }
+        let compacted = (!compaction::is_running(&self.state)).then(|| store.compacted());
+        Some(SpaceFigures {
+            revision: store.revision(),
+            compacted,
+            breakdown: scan.finish(),
+            report: survey.finish(),
+        })
+    }
+
     pub(crate) fn figures(&self) -> RaftFigures {
         let status = self.raft.basic_status();
         RaftFigures {

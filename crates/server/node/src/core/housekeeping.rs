@@ -80,6 +80,8 @@ impl Core {
         self.journal.sync_side();
         meters::show_sums(&self.persist, &self.watches.hub);
         self.local.summary.set_slow_watchers(self.watches.slowest());
+        self.limits.quotas.tidy(&|id| self.proposals.is_awaited(id));
+        self.limits.keep_house(&self.state, &|user| self.watches.count_of(user), local);
         let leases = leases::due(&self.raft, &mut self.state, local);
         let compaction = self.compaction.auto.propose(&self.state, leads(&self.raft), local.now);
         self.propose_as_leader(leases.into_iter().chain(compaction));

@@ -172,6 +172,7 @@ impl Core {
             self.identities.revoke(auth::Tokens::DropAll);
         }
         let old = std::mem::replace(&mut self.state, state);
+        self.limits.reload(&self.state);
         let plans = self.large_reads.keep_state(old);
         let put_bytes = self.state.counts().put_bytes;
         let after_flush = self.persist.replaced(committed, size, &snapshot, put_bytes);

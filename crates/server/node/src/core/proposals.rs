@@ -119,6 +119,7 @@ impl Proposals {
     }
 
     /// Queues a client's proposal if there is `room` for it. The client gets its answer when it is applied.
+    /// Returns the id of the proposal.
     ///
     /// # Errors
     /// Why it was not accepted. The caller must answer the client.
@@ -129,7 +130,7 @@ impl Proposals {
         reply_to: ReplyTo,
         room: Room,
         local: &Local,
-    ) -> Result<(), Refusal> {
+    ) -> Result<u64, Refusal> {
         let disk_has_room = match room.level {
             Level::Ample => true,
             Level::Tight => draft.cost == 0,
@@ -157,7 +158,7 @@ impl Proposals {
         }
         self.keep(id, Waiter::new(reply_to, local.now, None));
         self.gather(id, data, Origin::Client);
-        Ok(())
+        Ok(id)
     }
 
     /// Queues a change of membership for a client. The entries up to `committed` must be applied before it.

@@ -10,7 +10,7 @@ use state::State;
 use telemetry::log;
 use types::Moment;
 
-use super::{Raft, local::Local, persist::Persist};
+use super::{Raft, limits, local::Local, persist::Persist};
 use crate::{log_thread::Journal, space::Level};
 
 /// Number of committed but unapplied entries beyond which proposals are refused (contract/semantics.md 9.12).
@@ -69,7 +69,8 @@ impl Quota {
             return None;
         }
         self.alarm_proposed = Some(local.now);
-        log!(Warn, "database space exceeded; raising alarm", "size" => persist.size().total);
+        log!(Warn, "database space exceeded; raising alarm",
+            "size" => persist.size().total, "largest" => limits::holders(state).to_string());
         let (action, alarm) = (AlarmAction::Activate as i32, AlarmType::Nospace as i32);
         Some(AlarmRequest { action, member_id, alarm }.into())
     }

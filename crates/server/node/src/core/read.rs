@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
+use quota::{Readable, Scan, Sources, Survey};
 use state::{Failure, RangeAnswer, Rejection, State, Subject};
 use types::{KeyRange, LeaseId};
 
 use super::{
     Core,
     identity::{Identity, judge, judge_read},
-    leases, member_changes, versions,
+    leases, limits, member_changes, versions,
 };
 use crate::api::{
     Credentials, Error, MaybeCaller,
@@ -25,6 +26,8 @@ pub(super) enum Read {
     Range(pb::RangeRequest),
     RangeChunk(pb::RangeRequest),
     Weigh(pb::RangeRequest),
+    Scan(Box<Scan>),
+    Survey(Box<Survey>),
     /// A transaction without writes.
     Txn(pb::TxnRequest),
     MemberList(pb::MemberListRequest),
@@ -42,6 +45,8 @@ impl From<Read> for Request {
             Read::Range(request) => Request::Range(request),
             Read::RangeChunk(request) => Request::RangeChunk(request),
             Read::Weigh(request) => Request::Weigh(request),
+            Read::Scan(scan) => Request::Scan(scan),
+            Read::Survey(survey) => Request::Survey(survey),
             Read::Txn(request) => Request::ReadOnlyTxn(request),
             Read::MemberList(request) => Request::MemberList(request),
             Read::LeaseKeepAlive(request) => Request::LeaseKeepAlive(request),
@@ -58,6 +63,9 @@ impl Read {
             Read::Range(request) | Read::RangeChunk(request) | Read::Weigh(request) => {
                 judge_read(state, subject, request)
             }
+            Read::Scan(scan) => limits::judge_scan(state, subject, scan),
+            // Like the status, it needs only valid credentials. The report leaves out what the user may not read.
+            Read::Survey(_) => judge_read(state, subject, &pb::StatusRequest {}),
             Read::Txn(request) => judge_read(state, subject, request),
             Read::MemberList(request) => judge(state, subject, request),
             Read::LeaseKeepAlive(request) => judge(state, subject, request),
@@ -92,6 +100,21 @@ impl Core {
             Read::Range(range) => return self.range(reply_to, subject, &range),
             Read::RangeChunk(range) => range_chunk(&range, state, local.header(state)),
             Read::Weigh(range) => weigh(range, state),
+            Read::Scan(mut scan) => {
+                self.limits.scan(&mut scan, &subject.user, state, local.now);
+                Ok(Reply::Scan(scan))
+            }
+            Read::Survey(mut survey) => {
+                let sources = Sources {
+                    store: state.store(),
+                    watches: &|user| self.watches.count_of(user),
+                    now: local.now,
+                    user: &subject.user,
+                    readable: Readable::of(state.auth(), &subject.user),
+                };
+                survey.step(&mut self.limits.quotas, &sources);
+                Ok(Reply::Survey(survey))
+            }
             Read::Txn(txn) => {
                 let answer = self.large_reads.txn(reply_to, txn, state, local);
                 return self.answer_read(answer);

@@ -1,12 +1,13 @@
 //! Watch streams: passes requests to the hub, and the hub's frames to the network threads.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 
 use mvcc::{Change, MvccError};
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use quota::Refusal;
 use state::{Rejection, State};
 use telemetry::metrics;
 use types::Moment;
@@ -15,6 +16,7 @@ use watch::{Behind, Effect, HeaderFacts, HistoryChunk, Hub, JobId, Request};
 use super::{
     identity::{Identities, Identity, Unidentified, judge},
     large_reads::LargeReads,
+    limits::Limits,
     local::Local,
     outbox::Outbox,
     revoked_watches::Login,
@@ -37,6 +39,8 @@ const PROGRESS_JITTER_PERCENT: u64 = 10;
 pub(super) struct Watches {
     pub(super) hub: Hub,
     pub(super) streams: BTreeMap<StreamId, OpenStream>,
+    /// The streams that have a login, by its user.
+    by_user: BTreeMap<String, BTreeSet<StreamId>>,
     /// Empty between turns. Reused for the hub's effects, to save allocations.
     effects: Vec<Effect>,
 }
@@ -69,7 +73,7 @@ enum MayWatch {
 
 impl Watches {
     pub(super) fn new(hub: Hub) -> Watches {
-        Watches { hub, streams: BTreeMap::new(), effects: Vec::new() }
+        Watches { hub, streams: BTreeMap::new(), by_user: BTreeMap::new(), effects: Vec::new() }
     }
 
     pub(super) fn open(&mut self, port: PortId, stream: StreamId, caller: MaybeCaller, local: &Local) {
@@ -85,10 +89,27 @@ impl Watches {
     }
 
     pub(super) fn close(&mut self, stream: StreamId) {
-        if self.streams.remove(&stream).is_some() {
-            self.hub.close_stream(stream);
-            metrics().debugging_mvcc_watch_stream_total.add(-1);
+        let Some(open) = self.streams.remove(&stream) else { return };
+        self.hub.close_stream(stream);
+        metrics().debugging_mvcc_watch_stream_total.add(-1);
+        if let Some(Login { user, .. }) = open.login
+            && let Some(streams) = self.by_user.get_mut(&user)
+        {
+            streams.remove(&stream);
+            if streams.is_empty() {
+                self.by_user.remove(&user);
+            }
         }
+    }
+
+    /// The number of a user's watchers.
+    pub(super) fn count_of(&self, user: &str) -> u64 {
+        self.by_user
+            .get(user)
+            .into_iter()
+            .flatten()
+            .map(|stream| self.hub.watcher_count(*stream) as u64)
+            .sum()
     }
 
     /// Handles a client's request.
@@ -97,11 +118,12 @@ impl Watches {
         stream: StreamId,
         request: WatchRequest,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) {
         if let Some(request) = Request::from_wire(request) {
-            self.enqueue(stream, Queued::Request(request), identities, state, local);
+            self.enqueue(stream, Queued::Request(request), identities, limits, state, local);
         }
     }
 
@@ -110,10 +132,11 @@ impl Watches {
         &mut self,
         stream: StreamId,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) {
-        self.enqueue(stream, Queued::OverBudget, identities, state, local);
+        self.enqueue(stream, Queued::OverBudget, identities, limits, state, local);
     }
 
     fn enqueue(
@@ -121,12 +144,13 @@ impl Watches {
         stream: StreamId,
         request: Queued,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         if open.held.is_empty() {
-            return self.run(stream, request, identities, state, local);
+            return self.run(stream, request, identities, limits, state, local);
         }
         // Later requests must wait too, to keep the order.
         open.held.push_back(request);
@@ -141,12 +165,13 @@ impl Watches {
         stream: StreamId,
         request: Queued,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) {
         let Queued::Request(request) = request else { return self.refuse_over_budget(stream) };
         let judged = match &request {
-            Request::Create(create) => self.may_watch(stream, create, identities, state, local),
+            Request::Create(create) => self.may_watch(stream, create, identities, limits, state, local),
             Request::Cancel { .. } | Request::Progress => Ok(MayWatch::Yes),
         };
         match judged {
@@ -157,6 +182,10 @@ impl Watches {
                     identities.wait(index, Unidentified::Watch(stream), local.deadline());
                 }
             }
+            Err(Error::QuotaExceeded(exceeded)) => {
+                let reason = format!("rpc error: code = FailedPrecondition desc = mainstay: {exceeded}");
+                self.hub.request(stream, request, Err(&reason));
+            }
             Err(error) => self.hub.request(stream, request, Err(refusal(&error))),
         }
     }
@@ -166,13 +195,14 @@ impl Watches {
         stream: StreamId,
         create: &watch::Create,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) -> Result<MayWatch, Error> {
         if !state.auth().is_enabled() {
             return Ok(MayWatch::Yes);
         }
-        let Some(open) = self.streams.get_mut(&stream) else { return Ok(MayWatch::Yes) };
+        let Some(open) = self.streams.get(&stream) else { return Ok(MayWatch::Yes) };
         match identities.identify(&open.caller, state, local)? {
             Identity::Later(_) if open.has_timed_out => Err(Error::InvalidToken),
             Identity::Later(index) => Ok(MayWatch::Later(index)),
@@ -184,7 +214,15 @@ impl Watches {
                     ..WatchCreateRequest::default()
                 };
                 judge(state, &subject, &wanted)?;
-                open.login = Some(Login::new(subject.user, state));
+                let user = subject.user;
+                let admitted = limits.quotas.admit_watch(&user, || self.count_of(&user));
+                admitted.map_err(|exceeded| limits.refuse(Refusal::Exceeded(exceeded), &user, local.now))?;
+                if let Some(open) = self.streams.get_mut(&stream) {
+                    if open.login.is_none() {
+                        self.by_user.entry(user.clone()).or_default().insert(stream);
+                    }
+                    open.login = Some(Login::new(user, state));
+                }
                 Ok(MayWatch::Yes)
             }
         }
@@ -195,6 +233,7 @@ impl Watches {
         &mut self,
         stream: StreamId,
         identities: &mut Identities,
+        limits: &mut Limits,
         state: &State,
         local: &Local,
     ) {
@@ -203,7 +242,7 @@ impl Watches {
             match self.streams.get_mut(&stream) {
                 // An earlier request had to wait again.
                 Some(open) if !open.held.is_empty() => open.held.push_back(request),
-                Some(_) => self.run(stream, request, identities, state, local),
+                Some(_) => self.run(stream, request, identities, limits, state, local),
                 None => return,
             }
         }
