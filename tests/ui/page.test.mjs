@@ -203,7 +203,10 @@ test('space is told in bytes', async () => {
   await heaviest.getByText('text/').waitFor();
   assert.match(await heaviest.innerText(), /1\.0 MB/);
   await heaviest.getByRole('link').click();
-  await page.getByText('keys at this level').waitFor();
+  await page.getByRole('navigation', { name: 'Prefix' }).waitFor();
+  // Its children are single keys, which lead nowhere.
+  assert.match(await heaviest.innerText(), /1 key\s+1\.0 MB/);
+  assert.equal(await heaviest.getByRole('link').count(), 0);
   await done(page);
 });
 

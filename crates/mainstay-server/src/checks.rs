@@ -47,7 +47,21 @@ pub(crate) fn findings(
     found.extend(backup.and_then(doctor::of_backup));
     found.extend(crate::placement::findings(seen, learners));
     doctor::of_encryption(&reports.collect::<Vec<_>>(), &mut found);
+    found.extend(quota_findings(seen, &summary.quotas()));
     doctor::document(found)
+}
+
+/// Everybody may read these findings, so they name only what the metrics name: no children, and no other keys.
+fn quota_findings(seen: &[Seen], report: &quota::Report) -> Vec<doctor::Finding> {
+    let mut public = quota::Report { rules: report.rules.clone(), ignored: Vec::new() };
+    public.rules.iter_mut().flat_map(|rule| &mut rule.gauges).for_each(|gauge| gauge.child = None);
+    let mut found = doctor::of_quotas(&[public]);
+    let is_lax =
+        |one: &&Seen| one.error.is_none() && !one.facts.as_ref().is_some_and(|facts| facts.enforces_quotas);
+    if !report.rules.is_empty() {
+        found.extend(seen.iter().filter(is_lax).map(|one| doctor::of_unenforced_quotas(one.id.clone())));
+    }
+    found
 }
 
 #[cfg(test)]

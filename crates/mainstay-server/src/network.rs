@@ -98,7 +98,7 @@ pub(crate) fn rpc_config(
     handle: &node::NodeHandle,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
 ) -> rpc::Config {
-    let scraper = Scraper::new(counters, network.extensive_metrics);
+    let scraper = Scraper::new(counters, handle.summary(), network.extensive_metrics);
     let versions = handle.summary();
     let vars = handle.summary();
     rpc::Config {

@@ -1,5 +1,7 @@
 //! The metrics page, `/metrics`.
 
+mod quotas;
+
 use std::sync::{Arc, OnceLock};
 
 use rpc::{Metrics, MetricsPage};
@@ -12,16 +14,21 @@ const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub(crate) struct Scraper {
     /// The counters of the server, after it was started.
     server: Arc<OnceLock<Arc<Metrics>>>,
+    summary: Arc<node::Summary>,
     /// `--metrics=extensive`.
     extensive: bool,
 }
 
 impl Scraper {
-    pub(crate) fn new(server: Arc<OnceLock<Arc<Metrics>>>, extensive: bool) -> Scraper {
+    pub(crate) fn new(
+        server: Arc<OnceLock<Arc<Metrics>>>,
+        summary: Arc<node::Summary>,
+        extensive: bool,
+    ) -> Scraper {
         for code in ["200", "500", "503"] {
             metrics().promhttp_metric_handler_requests_total.with(&[code]);
         }
-        Scraper { server, extensive }
+        Scraper { server, summary, extensive }
     }
 
     /// The current page.
@@ -32,7 +39,7 @@ impl Scraper {
         // The page counts the current scrape as in flight. The scrape is added to the total only afterwards.
         let in_flight = &metrics().promhttp_metric_handler_requests_in_flight;
         in_flight.add(1);
-        let body = telemetry::page();
+        let body = telemetry::page() + &quotas::series(&self.summary.quotas());
         in_flight.add(-1);
         metrics().promhttp_metric_handler_requests_total.with(&["200"]).inc();
         MetricsPage { content_type: CONTENT_TYPE, body }

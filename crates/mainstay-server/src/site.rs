@@ -106,7 +106,11 @@ pub(crate) fn insight(site: Site) -> rpc::Insight {
         }),
         page: Arc::new(move |peer, request, shown| match shown {
             rpc::Shown::Busy { with_keys } => site.top(peer, request, with_keys),
-            rpc::Shown::Space(totals) => site.space(peer, request, totals.count, totals.framed_bytes),
+            rpc::Shown::Space(totals) => {
+                site.figures(peer, request, &json!({ "keys": totals.count, "bytes": totals.framed_bytes }))
+            }
+            rpc::Shown::Usage(breakdown) => site.figures(peer, request, &json!(breakdown)),
+            rpc::Shown::Quotas(report) => site.figures(peer, request, &json!(report)),
         }),
     }
 }

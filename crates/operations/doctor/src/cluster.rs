@@ -156,6 +156,11 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
     }
 }
 
+/// Whether the database has reached 80 % of its quota. Only servers since 3.6 report their quota.
+pub(crate) fn is_nearly_full(status: &pb::StatusResponse) -> bool {
+    status.db_size_quota > 0 && status.db_size > status.db_size_quota / 10 * 8
+}
+
 fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
     for alarm in alarms {
         let (why, next) = match alarm.alarm() {
@@ -182,9 +187,8 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         });
     }
     for (one, status) in states(seen) {
-        // Only servers since 3.6 report their quota.
         let quota = status.db_size_quota;
-        if quota > 0 && status.db_size > quota / 10 * 8 {
+        if is_nearly_full(status) {
             found.push(Finding {
                 weight: Weight::Warn,
                 what: format!("the database uses {} of its quota of {}", size(status.db_size), size(quota)),

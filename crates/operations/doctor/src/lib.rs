@@ -8,6 +8,7 @@ mod metrics;
 mod pages;
 mod peer_port;
 mod placement;
+mod quotas;
 mod seen;
 
 pub use cluster::{of_backup, of_cluster, of_lag};
@@ -17,4 +18,5 @@ pub use metrics::Metrics;
 pub use pages::from_metrics;
 pub use peer_port::PeerPort;
 pub use placement::{Layout, Placement, PlacementReport, Zone};
+pub use quotas::{is_filling, of_holders, of_quotas, of_unenforced_quotas};
 pub use seen::{Quorum, Seen, states};

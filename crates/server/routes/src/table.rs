@@ -37,7 +37,7 @@ table! {
     GatewayBeta: Member [Client] "POST" "/v3beta/" => AsTheCall,
         "the same";
     Metrics: Member [Client, Metrics] "GET" "/metrics" => Anyone,
-        "counts, sizes and durations; ids of members and of the encryption key";
+        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits";
     Health: Member [Client, Metrics] "GET" "/health" => Anyone,
         "whether the member is healthy, and why not";
     Live: Member [Client, Metrics] "GET" "/livez" => Anyone,
@@ -60,6 +60,10 @@ table! {
         "rates and durations of calls. Reserved: busy keys, clients and slow watchers";
     Space: Member [Client] "GET" "/mainstay/space" => AsTheCall,
         "the number and size of the keys in a range; judged as a read of that range";
+    Usage: Member [Client] "GET" "/mainstay/usage" => AsTheCall,
+        "the largest children of a prefix, with their history; only keys that the caller may read are counted";
+    Quotas: Member [Client] "GET" "/mainstay/quotas" => AsTheCall,
+        "limits and their use: those of the caller, and of prefixes that the caller may read";
     Events: Member [Client] "GET" "/mainstay/events" => Anyone,
         "recent elections and failures of members";
     Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Response, request::Parts};
-use node::Totals;
+use node::{Breakdown, QuotaReport, Totals};
 use serve::Peer;
 
 use crate::method::Method;
@@ -26,7 +26,7 @@ pub struct Sampled<'a> {
 }
 
 /// The content of a page.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Shown {
     /// The load of the member.
     Busy {
@@ -35,6 +35,10 @@ pub enum Shown {
     },
     /// The storage used by the keys in a range that the caller may read.
     Space(Totals),
+    /// The children of a prefix that the caller may read.
+    Usage(Breakdown),
+    /// The limits that the caller may see.
+    Quotas(QuotaReport),
 }
 
 /// Renders a page.
@@ -45,6 +49,6 @@ pub type InsightPage = Arc<dyn Fn(&Peer, &Parts, Shown) -> Response<Bytes> + Sen
 pub struct Insight {
     /// Called when a sampled call begins. It runs on network threads, so it must be fast.
     pub sample: Arc<dyn Fn(&Sampled<'_>) + Send + Sync>,
-    /// The pages at `/mainstay/top` and `/mainstay/space` for clients.
+    /// Renders the pages of [`Shown`] for clients.
     pub page: InsightPage,
 }

@@ -69,6 +69,12 @@ pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<
         if route == Route::Space {
             return insight::space(&thread, insight, &peer, &parts).await;
         }
+        if route == Route::Usage {
+            return insight::usage(&thread, insight, &peer, &parts).await;
+        }
+        if route == Route::Quotas {
+            return insight::quotas(&thread, insight, &peer, &parts).await;
+        }
     }
     if common.routes.has_page(peer.traffic, parts.uri.path()) {
         return common.routes.answer(peer, Request::from_parts(parts, body)).await;

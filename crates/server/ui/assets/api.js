@@ -198,10 +198,13 @@ export const data = (name, signal) => figures(`data/${name}`, signal);
  */
 export const busy = (signal) => figures('/mainstay/top', signal);
 
+/** @typedef {{ keys: number, live_bytes: number, history_bytes: number, recent_bytes: number }} Usage */
+
 /**
- * The number of keys in a range, and the total size of keys and values in bytes.
- * @param {{ key: string, range_end: string }} range in URL-safe base64
+ * The largest children of a prefix, of the keys that the user may read. Names are in base64.
+ * @param {string} prefix in URL-safe base64
  * @param {AbortSignal} [signal]
- * @returns {Promise<{ keys: number, bytes: number }>}
+ * @returns {Promise<{ total: Usage, children: ({ name: string, is_prefix: boolean } & Usage)[], omitted: number,
+ *   recent_seconds: number | null, is_partial: boolean }>}
  */
-export const weight = (range, signal) => figures(`/mainstay/space?${new URLSearchParams(range)}`, signal);
+export const usage = (prefix, signal) => figures(`/mainstay/usage?prefix=${prefix}`, signal);

@@ -1,7 +1,7 @@
 // Reads keys, a limited number at a time.
 
-import { call, weight } from './api.js';
-import { endOf, fromBase64, toBase64, toLink } from './bytes.js';
+import { call } from './api.js';
+import { endOf, fromBase64, toBase64 } from './bytes.js';
 import { whileQuorum } from './cluster.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
@@ -95,13 +95,6 @@ export async function count(span, signal) {
   const reply = await range({ ...asked(span), count_only: true }, signal);
   return Number(reply.count ?? 0);
 }
-
-/**
- * The number of keys in a span, and their size in bytes.
- * @param {Span} span
- * @param {AbortSignal} [signal]
- */
-export const weigh = ({ from, end }, signal) => weight({ key: toLink(from === '' ? '\0' : from), range_end: toLink(end) }, signal);
 
 /**
  * One level of the tree: keys, and folders for keys with a further slash. The scan skips the rest of a folder after

@@ -1,22 +1,19 @@
 // The size of keys by prefix, the busiest prefixes and clients, and slow watchers.
 
-import { busy, session } from './api.js';
-import { endOf, fromBase64, fromLink, toLink } from './bytes.js';
-import { view } from './cluster.js';
+import { busy, session, usage } from './api.js';
+import { fromBase64, fromLink, toLink } from './bytes.js';
 import { empty, h, heading, repeat, show } from './dom.js';
-import { below, level, weigh } from './ranges.js';
-import { readable } from './rights.js';
 import { counted, keyText, number, plain, size, spanText } from './text.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
-/** @typedef {import('./ranges.js').Span} Span */
-/** @typedef {{ keys: number, bytes: number }} Weight */
+/** @typedef {import('./api.js').Usage} Usage */
 
-/** Maximum number of prefixes whose size is read at once. */
-const AT_ONCE = 6;
 const BUSY_PERIOD = 5000;
 /** Maximum number of rows of each list. */
 const BUSY_MAX = 8;
+
+/** @param {Usage} part */
+const bytesOf = (part) => part.live_bytes + part.history_bytes;
 
 /**
  * @param {HTMLElement} main
@@ -28,67 +25,31 @@ export async function space(main, [link = ''], signal) {
   try {
     show(main, ...await partsOf(prefix, signal), prefix === '' && inUse(signal));
   } catch (error) {
-    const user = session()?.user;
-    if (!(/** @type {any} */ (error).isDenied) || !user) throw error;
-    show(main, ...await permitted(user, signal));
+    if (!(/** @type {any} */ (error).isDenied) || !session()?.user) throw error;
+    show(main, heading('Space'), crumbs(prefix), empty('You may read no keys here', 'None of your roles has a read permission for them.'));
   }
 }
 
 /**
- * The subfolders of a prefix, the largest first.
+ * The children of a prefix, the largest first.
  * @param {Bytes} prefix
  * @param {AbortSignal} signal
  */
 async function partsOf(prefix, signal) {
-  const [all, { entries, next }] = await Promise.all([weigh(below(prefix), signal), level(prefix, below(prefix), signal)]);
-  const folders = entries.filter((entry) => entry.folder).map(({ bytes }) => bytes);
-  const weights = await weighAll(folders.map(below), signal);
-  const rest = weights.reduce((left, { keys, bytes }) => ({ keys: left.keys - keys, bytes: Math.max(left.bytes - bytes, 0) }), all);
-  const bars = folders.map((bytes, place) => ({ label: keyText(bytes.slice(prefix.length)), weight: weights[place], href: `#/space/${toLink(bytes)}` }));
-  bars.sort((a, b) => b.weight.bytes - a.weight.bytes);
-  const lead = `${counted(all.keys, 'key')} ${all.keys === 1 ? 'takes' : 'take'} ${size(all.bytes)}.`;
-  const facts = factsOfThis();
+  const { total, children, omitted, is_partial: isPartial } = await usage(toLink(prefix), signal);
+  const bars = children.map((child) => {
+    const name = fromBase64(child.name);
+    return bar(keyText(name.slice(prefix.length) || name), child, total, child.is_prefix ? `#/space/${toLink(name)}` : null);
+  });
+  const left = (/** @type {keyof Usage} */ field) => children.reduce((rest, child) => rest - child[field], total[field]);
+  const others = { keys: left('keys'), live_bytes: left('live_bytes'), history_bytes: left('history_bytes'), recent_bytes: left('recent_bytes') };
+  const lead = `${counted(total.keys, 'key')} ${total.keys === 1 ? 'takes' : 'take'} ${size(bytesOf(total))}.`;
   return [
-    heading('Space', lead, prefix === '' && facts && ` Including older versions, the database holds ${size(facts.db_bytes_in_use)}.`),
+    heading('Space', lead, total.history_bytes > 0 && ` Of that, ${size(total.history_bytes)} are older versions, which a compaction removes.`,
+      isPartial && ' Only keys that you may read are counted.'),
     crumbs(prefix),
-    all.keys === 0 ? empty('There are no keys here') : h('ul', { class: 'bars' }, ...bars.map(({ label, weight, href }) => bar(label, weight, all, href)),
-      rest.keys > 0 && bar(next === null ? 'keys at this level' : 'all others', rest, all, null)),
+    bars.length === 0 ? empty('There are no keys here') : h('ul', { class: 'bars' }, ...bars, omitted > 0 && bar(`${number(omitted)} others`, others, total, null)),
   ];
-}
-
-/** The figures of the member that serves this page. */
-function factsOfThis() {
-  const now = view();
-  return now && 'members' in now ? now.members.find(({ id }) => id === now.self)?.facts : null;
-}
-
-/**
- * The readable ranges of a user who may not read every key.
- * @param {string} user
- * @param {AbortSignal} signal
- */
-async function permitted(user, signal) {
-  const spans = await readable(user, signal);
-  const weights = await weighAll(spans, signal);
-  const all = weights.reduce((sum, { keys, bytes }) => ({ keys: sum.keys + keys, bytes: sum.bytes + bytes }), { keys: 0, bytes: 0 });
-  return [
-    heading('Space', 'Only keys that you may read are counted.'),
-    spans.length === 0 ? empty('You may read no keys', 'None of your roles has a read permission.') : h('ul', { class: 'bars' }, ...spans.map((span, place) =>
-      bar(spanText(span), weights[place], all, span.end === endOf(span.from) ? `#/space/${toLink(span.from)}` : null))),
-  ];
-}
-
-/**
- * @param {Span[]} spans
- * @param {AbortSignal} signal
- */
-async function weighAll(spans, signal) {
-  /** @type {Weight[]} */
-  const weights = [];
-  for (let at = 0; at < spans.length; at += AT_ONCE) {
-    weights.push(...await Promise.all(spans.slice(at, at + AT_ONCE).map((span) => weigh(span, signal))));
-  }
-  return weights;
 }
 
 /**
@@ -124,13 +85,15 @@ function inUse(signal) {
 
 /**
  * @param {import('./dom.js').Child} label
- * @param {Weight} weight
- * @param {Weight} all
+ * @param {Usage} part
+ * @param {Usage} all
  * @param {string | null} href
  */
-function bar(label, { keys, bytes }, all, href) {
-  const content = [h('span', { class: 'bar-name' }, label), h('span', { class: 'count' }, counted(keys, 'key')), h('span', { class: 'bar-size' }, size(bytes)),
-    h('meter', { min: 0, max: 1, value: (bytes / Math.max(all.bytes, 1)).toFixed(4), 'aria-hidden': 'true' })];
+function bar(label, part, all, href) {
+  const notes = [part.history_bytes > 0 && `${size(part.history_bytes)} of older versions`, part.recent_bytes > 0 && `${size(part.recent_bytes)} written in the last minutes`].filter(Boolean);
+  const content = [h('span', { class: 'bar-name' }, label), h('span', { class: 'count' }, counted(part.keys, 'key')), h('span', { class: 'bar-size' }, size(bytesOf(part))),
+    h('meter', { min: 0, max: 1, value: (bytesOf(part) / Math.max(bytesOf(all), 1)).toFixed(4), 'aria-hidden': 'true' }),
+    notes.length > 0 && h('span', { class: 'bar-note' }, notes.join(', '))];
   return h('li', {}, href ? h('a', { href }, ...content) : h('div', {}, ...content));
 }
 

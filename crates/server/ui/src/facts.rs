@@ -44,6 +44,8 @@ pub struct Facts {
     pub disk_stalled: bool,
     /// Seconds since it started.
     pub up_seconds: u64,
+    /// Whether it enforces the limits of prefixes and users. Earlier releases do not.
+    pub enforces_quotas: bool,
     /// The active alarms of the cluster.
     pub alarms: Vec<Alarm>,
     /// Whether the backup that it keeps can be restored; `None` if it keeps none.
@@ -89,6 +91,7 @@ impl Facts {
             sync_seconds,
             disk_stalled: summary.disk_stalled().is_some(),
             up_seconds: up.as_secs(),
+            enforces_quotas: true,
             alarms: alarms.iter().map(alarm).collect(),
             backup: None,
             events: summary

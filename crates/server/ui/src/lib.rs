@@ -10,7 +10,8 @@
 //! - `/mainstay/top`: the load of the member ([`Site::top`]), which `mainstay top` shows too. Key prefixes
 //!   and clients are included only for users who may read every key.
 //! - `/mainstay/events`: the recent events of all members ([`Site::mount_events`]), for `mainstay status`.
-//! - `/mainstay/space`: the number and size of the keys in a range ([`Site::space`]).
+//! - `/mainstay/usage` and `/mainstay/quotas`: the children of a prefix with their sizes, and the limits
+//!   ([`Site::figures`]).
 //!
 //! `assets/state.js` derives the state of the cluster from the figures. The member adds the doctor's findings.
 //!

@@ -188,10 +188,10 @@ impl Site {
         refusal.unwrap_or_else(|| data(&self.0.busy.json(STEP, &slow, with_keys)))
     }
 
-    /// The number and size of some keys. The caller must have checked that the user may read these keys.
-    pub fn space(&self, peer: &Peer, request: &Parts, keys: u64, bytes: u64) -> Response<Bytes> {
+    /// Figures about keys. The caller must have checked that the user may read these keys.
+    pub fn figures(&self, peer: &Peer, request: &Parts, figures: &Value) -> Response<Bytes> {
         let refusal = refuse_site(&self.0.names, peer.secure, request);
-        refusal.unwrap_or_else(|| data(&json!({ "keys": keys, "bytes": bytes })))
+        refusal.unwrap_or_else(|| data(figures))
     }
 
     /// The refusal of a request that names another host, or comes from another site.

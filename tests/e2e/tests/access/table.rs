@@ -64,6 +64,7 @@ fn request(route: Route) -> Request {
         Route::LiveCheck | Route::ReadyCheck => request.path += "serializable_read",
         // From `bob/` to `bob0`.
         Route::Space => request.path += "?key=Ym9iLw&range_end=Ym9iMA",
+        Route::Usage => request.path += "?prefix=Ym9iLw",
         _ => {}
     }
     request
@@ -73,9 +74,13 @@ fn request(route: Route) -> Request {
 fn at_client_port(route: Route, caller: Caller) -> u16 {
     let from = |min: Caller, status: u16| if caller >= min { status } else { caller.refusal() };
     match route {
-        Route::Gateway | Route::GatewayBeta | Route::UiCalls | Route::Space | Route::UiBackups => {
-            from(Caller::ReaderOfAll, 200)
-        }
+        Route::Gateway
+        | Route::GatewayBeta
+        | Route::UiCalls
+        | Route::Space
+        | Route::Usage
+        | Route::UiBackups => from(Caller::ReaderOfAll, 200),
+        Route::Quotas => from(Caller::Limited, 200),
         // The member has no key to rotate.
         Route::Rotate => from(Caller::Root, 409),
         // The request names no time.

@@ -1,4 +1,4 @@
-//! The pages that show the load of a member and the storage used by a key range.
+//! The pages that show the load of a member, the storage that keys use, and their limits.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
@@ -11,6 +11,9 @@ use crate::{
     insight::{Insight, Shown},
     thread::Thread,
 };
+
+/// The number of children in the page about a prefix, unless the query has `max`.
+const CHILDREN: usize = 50;
 
 /// The page about the load.
 pub(super) fn top(insight: &Insight, peer: &Peer, request: &Parts, extent: Extent) -> Answer {
@@ -29,12 +32,36 @@ pub(super) async fn space(thread: &Thread, insight: &Insight, peer: &Peer, reque
     }
 }
 
+/// The page about the children of a prefix: `?prefix=…&max=N`. Both are optional, and the prefix is in URL-safe base64
+/// without padding.
+pub(super) async fn usage(thread: &Thread, insight: &Insight, peer: &Peer, request: &Parts) -> Answer {
+    let query = request.uri.query().unwrap_or_default();
+    let prefix = URL_SAFE_NO_PAD.decode(parameter(query, "prefix").unwrap_or_default());
+    let (Ok(prefix), Ok(max)) = (prefix, parameter(query, "max").map_or(Ok(CHILDREN), str::parse)) else {
+        let text = "prefix must be in URL-safe base64 without padding, and max must be a number";
+        return Answer::error(StatusCode::BAD_REQUEST, text);
+    };
+    match thread.member.port.usage(caller_of(thread, peer, &request.headers), &prefix, max).await {
+        Ok(breakdown) => (insight.page)(peer, request, Shown::Usage(breakdown)).into(),
+        Err(error) => refused(error),
+    }
+}
+
+/// The page about the limits of prefixes and users.
+pub(super) async fn quotas(thread: &Thread, insight: &Insight, peer: &Peer, request: &Parts) -> Answer {
+    match thread.member.port.quotas(caller_of(thread, peer, &request.headers)).await {
+        Ok(report) => (insight.page)(peer, request, Shown::Quotas(report)).into(),
+        Err(error) => refused(error),
+    }
+}
+
+fn parameter<'a>(query: &'a str, name: &str) -> Option<&'a str> {
+    query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
 /// The range that a query names.
 fn range_of(query: &str) -> Option<RangeRequest> {
-    let value = |name: &str| {
-        let text = query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))?;
-        URL_SAFE_NO_PAD.decode(text).ok().map(Bytes::from)
-    };
+    let value = |name: &str| URL_SAFE_NO_PAD.decode(parameter(query, name)?).ok().map(Bytes::from);
     let key = value("key").filter(|key| !key.is_empty())?;
     Some(RangeRequest { key, range_end: value("range_end")?, ..RangeRequest::default() })
 }

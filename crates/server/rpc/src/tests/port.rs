@@ -72,6 +72,25 @@ impl Port {
         }
     }
 
+    pub(crate) async fn usage(
+        &self,
+        caller: Caller,
+        prefix: &[u8],
+        max: usize,
+    ) -> Result<node::Breakdown, Error> {
+        match self {
+            Port::Member(port) => port.usage(caller, prefix, max).await,
+            Port::Script(_) => Err(Error::Stopped),
+        }
+    }
+
+    pub(crate) async fn quotas(&self, caller: Caller) -> Result<node::QuotaReport, Error> {
+        match self {
+            Port::Member(port) => port.quotas(caller).await,
+            Port::Script(_) => Err(Error::Stopped),
+        }
+    }
+
     pub(crate) async fn txn_streamed(
         &self,
         caller: Caller,

@@ -1,0 +1,141 @@
+//! Findings about the limits of prefixes and users, and about who fills the database.
+
+use std::collections::BTreeMap;
+
+use proto::etcdserverpb as pb;
+use quota::{Gauge, Holders, Report, Resource, Scope, Target};
+
+use crate::{Finding, Seen, Weight, cluster::is_nearly_full, states};
+
+/// Maximum number of limits with a finding of their own.
+const LISTED_MAX: usize = 10;
+
+/// Finds limits that are used to 80 % at one of these members, or are not enforced.
+pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
+    let mut fullest: BTreeMap<(&Target, Resource), &Gauge> = BTreeMap::new();
+    for rule in reports.iter().flat_map(|report| &report.rules) {
+        for gauge in rule.gauges.iter().filter(|gauge| gauge.used > 0 && percent(gauge) >= 80) {
+            let known = fullest.entry((&rule.target, gauge.resource)).or_insert(gauge);
+            if percent(gauge) > percent(known) {
+                *known = gauge;
+            }
+        }
+    }
+    let mut fullest: Vec<_> = fullest.into_iter().collect();
+    fullest.sort_by_key(|(_, gauge)| std::cmp::Reverse(percent(gauge)));
+    let mut found: Vec<Finding> =
+        fullest.iter().take(LISTED_MAX).map(|((target, _), gauge)| of_gauge(target, gauge)).collect();
+    if fullest.len() > LISTED_MAX {
+        found.push(Finding {
+            weight: Weight::Warn,
+            what: format!("{} more limits are used to 80 % or more", fullest.len() - LISTED_MAX),
+            at: Vec::new(),
+            why: "requests are refused at a limit",
+            next: "run `mainstay quota list`".into(),
+        });
+    }
+    found.extend(reports.iter().flat_map(|report| &report.ignored).map(|ignored| Finding {
+        weight: Weight::Warn,
+        what: format!("the limit in the key {} is not enforced: {}", ignored.key, ignored.reason),
+        at: Vec::new(),
+        why: "what it should limit can fill the database",
+        next: format!("run `mainstay del {}`, and set the limit again", ignored.key.argument()),
+    }));
+    found
+}
+
+fn percent(gauge: &Gauge) -> u128 {
+    u128::from(gauge.used) * 100 / u128::from(gauge.max.max(1))
+}
+
+fn of_gauge(target: &Target, gauge: &Gauge) -> Finding {
+    let resource = gauge.resource;
+    let holder = match (&gauge.child, target.scope) {
+        (Some(child), _) => child.to_string(),
+        (None, Scope::Each) => format!("a child of {}", target.name),
+        (None, Scope::Prefix | Scope::User) => target.to_string(),
+    };
+    let raise = target.raise_command(resource);
+    let (why, next) = match resource {
+        Resource::Bytes | Resource::Keys => {
+            let prefix = gauge.child.as_ref().unwrap_or(&target.name).argument();
+            (
+                "at its limit it gets no new keys",
+                format!("see what it holds with `mainstay du {prefix}`, or run `{raise}`"),
+            )
+        }
+        Resource::WriteRate => {
+            ("faster writes are refused", format!("find the writer with `mainstay top`, or run `{raise}`"))
+        }
+        Resource::Leases | Resource::Watches => (
+            "at the limit it gets no more of them",
+            format!("check whether its program leaks them, or run `{raise}`"),
+        ),
+    };
+    let what = format!(
+        "{holder} uses {} of its limit of {}",
+        resource.format(gauge.used),
+        resource.format(gauge.max)
+    );
+    Finding { weight: Weight::Warn, what, at: Vec::new(), why, next }
+}
+
+/// The finding for a member that knows nothing of limits, in a cluster that has some.
+pub fn of_unenforced_quotas(member: String) -> Finding {
+    Finding {
+        weight: Weight::Warn,
+        what: "the member does not enforce the limits of prefixes and users".into(),
+        at: vec![member],
+        why: "it runs etcd or an earlier release; its clients can exceed the limits, and change them without being root",
+        next: "upgrade the member, or keep clients away from it".into(),
+    }
+}
+
+/// Whether a database is so full that it matters who holds its space.
+pub fn is_filling(seen: &[Seen], alarms: &[pb::AlarmMember]) -> bool {
+    alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace)
+        || states(seen).any(|(_, status)| is_nearly_full(status))
+}
+
+/// Names the keys that fill a database; `None` if there are none.
+pub fn of_holders(holders: &Holders) -> Option<Finding> {
+    let largest = &holders.largest()?.name;
+    let prefix = Target { scope: Scope::Prefix, name: largest.clone() };
+    Some(Finding {
+        weight: Weight::Warn,
+        what: format!("the most space is held by {holders}"),
+        at: Vec::new(),
+        why: "without a limit, one writer can stop the writes of all",
+        next: format!(
+            "look closer with `mainstay du {}`, and limit it with `{}`",
+            largest.argument(),
+            prefix.raise_command(Resource::Bytes)
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use quota::{Name, RuleStatus};
+
+    use super::*;
+
+    fn report(used: u64) -> Report {
+        let gauge = Gauge { resource: Resource::Keys, used, max: 100, child: Some(Name(b"/t/a b/".into())) };
+        let target = Target { scope: Scope::Each, name: Name(b"/t/".into()) };
+        let rules = vec![RuleStatus { target, limit: String::new(), gauges: vec![gauge], refusals: 0 }];
+        Report { rules, ignored: Vec::new() }
+    }
+
+    #[test]
+    fn a_limit_is_found_from_80_percent_at_the_fullest_member() {
+        assert!(of_quotas(&[report(79)]).is_empty());
+        let found = of_quotas(&[report(80), report(90), report(10)]);
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert_eq!(found[0].what, r#""/t/a b/" uses 90 keys of its limit of 100 keys"#);
+        assert!(
+            found[0].next.contains("du '/t/a b/'`, or run `mainstay quota set --keys N --each /t/`"),
+            "{found:?}"
+        );
+    }
+}
