@@ -87,6 +87,8 @@ impl From<Error> for Failed {
 fn advice(text: &str) -> &'static str {
     const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
     const ADVICE: &[(&str, &str)] = &[
+        // First, because the text contains a prefix, which may contain any of the other texts.
+        ("quota exceeded", "`mainstay quota list` shows the limits, and `mainstay du` what holds the space"),
         ("user name is empty", "log in with --user NAME:PASSWORD"),
         ("authentication failed", "check name and password in --user NAME:PASSWORD"),
         (

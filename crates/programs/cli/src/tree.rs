@@ -15,6 +15,7 @@ mod encryption;
 mod keys;
 mod man;
 mod past;
+mod quota;
 mod recover;
 mod tools;
 mod undo;
@@ -28,6 +29,7 @@ use self::{
     encryption::ENCRYPTION,
     keys::{DEL, ELECT, GET, KV, LEASE, LOCK, PUT, TXN, WATCH},
     past::HISTORY,
+    quota::{DU, QUOTA},
     recover::RECOVER,
     tools::{
         APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, MIGRATE,
@@ -73,6 +75,8 @@ pub(crate) static PROGRAM: Program<Run> = Program {
             &HEALTH,
             &MEMBER,
             &COMPACT,
+            &DU,
+            &QUOTA,
             &ENCRYPTION,
             &DOCTOR,
             &FLEET,

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod peer_ports;
+mod quotas;
 
 use backup::{MemberAnswer, Summary, Verdict};
 use client::{Client, Endpoint, Reason};
@@ -50,6 +51,7 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     if has_users == Some(true) {
         peer_ports::look(&client, &seen, &mut found).await;
     }
+    quotas::look(&client, &seen, &alarms, &mut found).await;
     certificates::look(context, &seen, &mut found).await?;
     let pages = pages(context, &seen).await?;
     let backup = keepers::ask(&context.settings()?, &seen).await.or_else(|| {

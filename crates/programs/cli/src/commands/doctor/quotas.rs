@@ -1,0 +1,57 @@
+//! Checks the limits of prefixes and users, and finds who fills the database.
+
+use client::{Client, Settings};
+use doctor::{Finding, Seen, Weight};
+use proto::etcdserverpb as pb;
+use quota::Holders;
+
+use crate::commands::{quota::rule_keys, space_pages};
+
+/// Checks each member that answers.
+pub(super) async fn look(
+    client: &Client,
+    seen: &[Seen],
+    alarms: &[pb::AlarmMember],
+    found: &mut Vec<Finding>,
+) {
+    let settings = space_pages::logged_in(client);
+    let (mut reports, mut lax, mut silent, mut reporter) = (Vec::new(), Vec::new(), Vec::new(), None);
+    for member in space_pages::quotas_of(seen, &settings).await {
+        match member.report {
+            Ok(Some(report)) => {
+                reports.push(report);
+                reporter.get_or_insert(member.endpoint);
+            }
+            Ok(None) => lax.push(member.label),
+            Err(failed) => silent.push(Finding {
+                weight: Weight::Note,
+                what: format!("the limits of prefixes and users were not checked: {}", failed.what),
+                at: vec![member.label],
+                why: "a limit may be nearly used up, or not be enforced",
+                next: "run `mainstay quota list`".into(),
+            }),
+        }
+    }
+    let has_limits = reports.iter().any(|report| !report.rules.is_empty()) || {
+        let count = pb::RangeRequest { count_only: true, serializable: true, ..rule_keys() };
+        client.range(count).await.is_ok_and(|reply| reply.count > 0)
+    };
+    if has_limits {
+        found.extend(lax.into_iter().map(doctor::of_unenforced_quotas).chain(silent));
+    }
+    found.extend(doctor::of_quotas(&reports));
+    if let Some(endpoint) = reporter.filter(|_| doctor::is_filling(seen, alarms)) {
+        found.extend(holders(&endpoint, &settings).await.as_ref().and_then(doctor::of_holders));
+    }
+}
+
+/// `None` if the member does not say, or if the user may not read every key: an innocent prefix might be named then.
+async fn holders(endpoint: &str, settings: &Settings) -> Option<Holders> {
+    let mut holders = Holders::default();
+    while let Some(prefix) = holders.wanted() {
+        let page =
+            space_pages::at(endpoint, settings, &space_pages::usage_path(&prefix.0, Holders::MAX)).await;
+        holders.add(page.ok()?.filter(|breakdown: &quota::Breakdown| !breakdown.is_partial)?);
+    }
+    Some(holders)
+}
