@@ -30,13 +30,27 @@ pub struct Work {
 pub type Run = Box<dyn FnMut(u64)>;
 
 /// All benchmarks.
-pub const WORKS: [Work; 15] = [
+pub const WORKS: [Work; 17] = [
     Work {
         name: "core-put",
         each: "the core thread's whole work for a put",
         count: 10_000,
         counted: Some(member::COUNTED),
         start: member::put,
+    },
+    Work {
+        name: "core-put-beside",
+        each: "the same put, beside 10,000 keys that look like limits but are none",
+        count: 10_000,
+        counted: Some(member::COUNTED),
+        start: member::put_beside_keys,
+    },
+    Work {
+        name: "core-put-limited",
+        each: "the same put, into one of 10,000 limited prefixes",
+        count: 10_000,
+        counted: Some(member::COUNTED),
+        start: member::limited_put,
     },
     Work {
         name: "core-get",

@@ -100,6 +100,19 @@ impl Member {
         }
     }
 
+    /// Runs a call that the core answers in several steps.
+    fn finish<T>(&mut self, call: impl Future<Output = T>) -> T {
+        let (mut call, mut context) = (pin!(call), Context::from_waker(Waker::noop()));
+        loop {
+            if let Poll::Ready(result) = call.as_mut().poll(&mut context) {
+                return result;
+            }
+            assert!(pin!(self.port.drive()).poll(&mut context).is_pending(), "the member runs");
+            self.settle();
+            assert!(pin!(self.port.drive()).poll(&mut context).is_pending(), "the member runs");
+        }
+    }
+
     fn put(&mut self, count: u64, number: &mut u64) {
         self.serve(count, |port| {
             *number += 1;
@@ -115,6 +128,33 @@ impl Member {
 pub(crate) fn put() -> Run {
     let (mut member, mut number) = (Member::start(), 0);
     member.put(KEYS, &mut number);
+    Box::new(move |count| member.put(count, &mut number))
+}
+
+/// Like [`put`], with the larger key index of [`limited_put`]. The difference between the two is what limits cost.
+pub(crate) fn put_beside_keys() -> Run {
+    put_beside("mainstay/other/prefix/", 0)
+}
+
+/// Like [`put`], but each key is a prefix with a limit of its own, for bytes, keys and the write rate.
+pub(crate) fn limited_put() -> Run {
+    put_beside("mainstay/quota/prefix/", KEYS)
+}
+
+/// Writes a limit for each key below `prefix`. Checks that `in_force` of them count the puts.
+fn put_beside(prefix: &str, in_force: u64) -> Run {
+    let (mut member, mut number) = (Member::start(), 0);
+    member.serve(KEYS, |port| {
+        number += 1;
+        let key = [prefix.as_bytes(), &key(number % KEYS)].concat().into();
+        let value = "bytes=1GB keys=100000 write-rate=1GB".into();
+        let request = PutRequest { key, value, ..PutRequest::default() };
+        Box::pin(async move { port.put(Caller::default(), request).await.map(drop) })
+    });
+    member.put(KEYS, &mut number);
+    let port = member.port.clone();
+    let report = member.finish(port.quotas(Caller::default())).expect("the member answers");
+    assert_eq!(report.rules.iter().filter(|rule| rule.gauges[0].used > 0).count() as u64, in_force);
     Box::new(move |count| member.put(count, &mut number))
 }
 

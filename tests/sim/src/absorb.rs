@@ -47,6 +47,7 @@ impl World {
                 "{id:x} renews leases before it has applied the entries of earlier terms"
             ));
         }
+        self.compare_space(machine_index)?;
         self.raft.stands(id, figures)
     }
 

@@ -11,6 +11,7 @@ pub(crate) mod members;
 pub(crate) mod model;
 pub(crate) mod raft;
 pub(crate) mod range;
+pub(crate) mod space;
 pub(crate) mod users;
 pub(crate) mod watch;
 

@@ -11,6 +11,7 @@ use crate::{
     lockers::LOCKERS,
     machine::{Life, OpenCall},
     options::{MILLIS, SECOND},
+    quotas::changes_limit,
     world::{Event, World},
 };
 
@@ -62,7 +63,7 @@ impl World {
         let Some(mut machine_index) = self.serving() else {
             return self.heap.plan(self.now + SECOND, Event::Client { client });
         };
-        let ask = self.next_calls.remove(&client).unwrap_or_else(|| {
+        let ask = self.next_calls.remove(&client).or_else(|| self.change_of_limit()).unwrap_or_else(|| {
             let model = &self.history.model;
             let alarm = model.alarms.now().first().copied();
             let seen = Seen { revision: model.revision, compacted: model.compacted, alarm };
@@ -156,6 +157,7 @@ impl World {
             Ask::Auth(_) | Ask::Alarm(_) if self.load.random.below(8) > 0 => {
                 self.load.root(self.history.model.users.now())
             }
+            _ if changes_limit(&ask) => self.load.root(self.history.model.users.now()),
             _ => self.load.who(self.history.model.users.now()),
         };
         let applied = self.raft.applied_by(self.machines[machine_index].id.0);
@@ -279,6 +281,7 @@ impl World {
     fn write_failed(&mut self, ask: &Ask, error: &node::Error) {
         match error {
             node::Error::NoLeader if matches!(ask, Ask::Put(_)) => self.count("put refused without a leader"),
+            node::Error::QuotaExceeded(_) => self.count("refused by a limit"),
             node::Error::TooManyRequests => self.count("refused for lack of memory"),
             node::Error::AppliedButRowsGone | node::Error::AppliedButSortTooLarge => {
                 self.count("reply of a write lost");

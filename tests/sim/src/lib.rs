@@ -35,6 +35,7 @@ mod mutants;
 mod network;
 mod operator;
 mod options;
+mod quotas;
 mod random;
 mod receive;
 mod replacing;

@@ -49,6 +49,8 @@ pub struct Options {
     pub backup: bool,
     /// Which members encrypt their data.
     pub encryption: Encryption,
+    /// Whether root sets, changes and removes limits of prefixes.
+    pub quotas: bool,
     /// Whether an operator adds, promotes and removes members.
     pub membership: bool,
     /// How often each kind of call is made, relative to the others.
@@ -182,6 +184,7 @@ impl Options {
                 Encryption::On,
                 Encryption::Mixed,
             ]),
+            quotas: Random::stream(seed, "has quotas").one_in(4),
             membership: r.one_in(3),
             ops,
             delay: if slow { r.between(10, 80) * MILLIS } else { r.between(1, 20) * MILLIS / 10 },
@@ -226,6 +229,7 @@ impl Options {
             watchers: 3,
             lockers: 0,
             backup: false,
+            quotas: false,
             small_steps: false,
             small_memory: false,
             slow_readers: false,
@@ -274,6 +278,7 @@ impl Options {
             ("lockers", self.lockers > 0),
             ("backup", self.backup),
             ("sites", self.sites.is_some()),
+            ("quotas", self.quotas),
             ("encryption", self.encryption != Encryption::Off),
             ("loss", self.loss > 0),
             ("duplication", self.duplication > 0),
@@ -296,6 +301,7 @@ impl Options {
             "lockers" => self.lockers = 0,
             "backup" => self.backup = false,
             "sites" => self.sites = None,
+            "quotas" => self.quotas = false,
             "encryption" => self.encryption = Encryption::Off,
             "loss" => self.loss = 0,
             "duplication" => self.duplication = 0,

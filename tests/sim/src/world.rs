@@ -96,6 +96,7 @@ pub(crate) struct World {
     pub(crate) fates: FateChecks,
     pub(crate) lockers: Vec<Locker>,
     pub(crate) backups: Option<Backups>,
+    pub(crate) quotas: crate::quotas::Quotas,
     pub(crate) trace: Trace,
     pub(crate) counters: BTreeMap<&'static str, u64>,
     /// Number of network faults so far.
@@ -158,6 +159,7 @@ impl World {
             fates: FateChecks::default(),
             lockers: Vec::new(),
             backups: None,
+            quotas: crate::quotas::Quotas::new(seed),
             trace: Trace::default(),
             counters: BTreeMap::new(),
             disturbances: 0,

@@ -106,6 +106,24 @@ fn backups_restore_what_there_was() {
     assert!(restored >= 3, "only {restored} states were restored");
 }
 
+/// Limits are set and changed while members crash, compact, apply entries in parts and receive databases.
+#[test]
+fn limits_and_space_follow_the_keys() {
+    let options = Options {
+        quotas: true,
+        small_steps: true,
+        think: 200_000_000,
+        fault_gap: 3_000_000_000,
+        snapshot_count: 20,
+        catchup_entries: 5,
+        ..Options::steady()
+    };
+    let report = run_with(3, options, Duration::from_secs(60), false).unwrap_or_else(|f| panic!("{f}"));
+    for what in ["limits compared", "refused by a limit", "compact", "crash", "database received"] {
+        assert!(report.counters.contains_key(what), "no {what}: {:?}", report.counters);
+    }
+}
+
 /// Encrypted and unencrypted members in one cluster: the checkers find markers only on the unencrypted disks.
 #[test]
 fn members_rotate_keys_and_are_converted() {

@@ -23,7 +23,7 @@ pub(super) fn is_entry_of(call: &AuthCall, entry: &pb::InternalRaftRequest) -> b
 }
 
 /// All operations of a transaction, including nested ones.
-fn ops_of(txn: &pb::TxnRequest) -> Vec<&OpRequest> {
+pub(super) fn ops_of(txn: &pb::TxnRequest) -> Vec<&OpRequest> {
     let mut ops: Vec<&OpRequest> = Vec::new();
     for op in txn.success.iter().chain(&txn.failure).filter_map(|op| op.request.as_ref()) {
         match op {

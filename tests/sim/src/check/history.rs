@@ -10,6 +10,7 @@ use super::{
     Checked,
     asks::{is_entry_of, leases_of, revisions_of},
     model::Model,
+    space::may_change_limits,
     users::{Need, Users, needs_of},
     violation,
     watch::Watched,
@@ -131,7 +132,10 @@ impl History {
     /// A refusal must be correct at some position of the log at which the member may have been.
     fn check_denial(&self, who: &Who, ask: &Ask, called: Called, rejection: &AuthRejection) -> Checked {
         let mut users = self.model.users.since(called.applied);
-        let needs = needs_of(ask);
+        let mut needs = needs_of(ask);
+        if may_change_limits(&self.model, ask) {
+            needs.push(Need::Admin);
+        }
         let lease = needs.iter().any(|need| matches!(need, Need::Lease(_)));
         let other_revision = |users: &Users| {
             // Reads require credentials with exactly the revision that the member has.

@@ -67,7 +67,7 @@ pub(crate) struct Model {
     /// All revisions to which the history was compacted.
     pub(crate) compactions: BTreeSet<i64>,
     /// Oldest version first.
-    keys: BTreeMap<Bytes, Vec<Version>>,
+    pub(super) keys: BTreeMap<Bytes, Vec<Version>>,
     /// By revision.
     pub(crate) changes: BTreeMap<i64, Vec<Change>>,
     pub(crate) written: BTreeMap<i64, Written>,
