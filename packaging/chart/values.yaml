@@ -67,6 +67,13 @@ autoMaintenance:
   enabled: false
   retention: 1h
 
+# Limits that keep one writer from filling the database. Each installation and upgrade sets them. An entry without any
+# amount removes its limit; an entry that is taken out of the list does not.
+quotas: []
+#  - {prefix: /registry/, each: true, bytes: 40%}
+#  - {prefix: shop/, bytes: 500Mi, keys: 100000, writeRate: 1MB/s}
+#  - {user: shop, leases: 1000, watches: 1000}
+
 # For the Prometheus Operator. It finds both by their labels.
 podMonitor:
   enabled: false

@@ -153,3 +153,22 @@ volumes:
       secretName: {{ quote . }}
   {{- end }}
 {{- end -}}
+
+{{/* The command that sets an entry of `quotas`. It removes the limits that the entry does not name. */}}
+{{- define "mainstay.quotaCommand" -}}
+{{- $words := list "mainstay" "quota" "set" "--timeout=30s" -}}
+{{- $flags := dict "bytes" "bytes" "keys" "keys" "writeRate" "write-rate" -}}
+{{- if hasKey . "user" }}{{ $flags = dict "leases" "leases" "watches" "watches" }}{{ end -}}
+{{- range $field, $flag := $flags -}}
+{{- $amount := hasKey $ $field | ternary (get $ $field) "none" -}}
+{{- /* Helm would print a million as 1e+06. */ -}}
+{{- $words = append $words (printf "--%s=%v" $flag (kindIs "string" $amount | ternary $amount (int64 $amount))) -}}
+{{- end -}}
+{{- /* Kubernetes would expand $(NAME). */ -}}
+{{- if hasKey . "user" -}}
+{{- $words = append $words (printf "--for-user=%s" (replace "$" "$$" .user)) -}}
+{{- else -}}
+{{- $words = concat $words (list (printf "--each=%t" (.each | default false)) "--" (replace "$" "$$" .prefix)) -}}
+{{- end -}}
+{{- toJson $words -}}
+{{- end -}}

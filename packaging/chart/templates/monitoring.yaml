@@ -57,6 +57,14 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: A database of {{ $job }} has reached 80 % of its quota.
+        {{- if .Values.quotas }}
+        - alert: QuotaFilling
+          expr: mainstay_quota_used{{ $own }} / mainstay_quota_limit{{ $own }} > 0.8
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: A prefix or a user of {{ $job }} has reached 80 % of a limit.
+        {{- end }}
         {{- if (.Values.backup).to }}
         - alert: BackupNotCurrent
           expr: mainstay_backup_state{job={{ quote $job }},state="current"} == 0

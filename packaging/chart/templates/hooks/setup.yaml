@@ -1,12 +1,19 @@
-{{- /* Waits until the cluster answers, and enables authentication. The image has no shell, so each step is a container. */ -}}
+{{- /* Waits until the cluster answers, sets limits, and enables authentication. The image has no shell, so each step is a container. */ -}}
 {{- $wait := list "etcdctl" "member" "list" "--dial-timeout=1m" "--command-timeout=1m" | toJson }}
-{{- if or (and .Release.IsInstall (include "mainstay.isLive" .)) (include "mainstay.isUnfinished" .) (.Values.auth).enabled }}
+{{- if or (and .Release.IsInstall (include "mainstay.isLive" .)) (include "mainstay.isUnfinished" .) (.Values.auth).enabled .Values.quotas }}
 {{ include "mainstay.job" (dict "root" . "name" "setup" "hooks" "post-install,post-upgrade" "retries" 10) }}
-      {{- if (.Values.auth).enabled }}
+      {{- if or (.Values.auth).enabled .Values.quotas }}
       initContainers:
         - name: wait
           command: {{ $wait }}
           {{- include "mainstay.client" . | nindent 10 }}
+      {{- end }}
+      {{- range $index, $quota := .Values.quotas }}
+        - name: quota-{{ $index }}
+          command: {{ include "mainstay.quotaCommand" $quota }}
+          {{- include "mainstay.client" $ | nindent 10 }}
+      {{- end }}
+      {{- if (.Values.auth).enabled }}
         # Unlike `etcdctl user add`, `cert user` accepts a user that exists. The certificate that it makes is not used.
         - name: scratch-authority
           command: [mainstay, cert, init, --dir=/tmp/unused, --overwrite]
@@ -20,7 +27,7 @@
           {{- include "mainstay.client" . | nindent 10 }}
       {{- else }}
       containers:
-        - name: wait
+        - name: {{ if .Values.quotas }}done{{ else }}wait{{ end }}
           command: {{ $wait }}
           {{- include "mainstay.client" . | nindent 10 }}
       {{- end }}
