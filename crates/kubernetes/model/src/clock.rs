@@ -2,10 +2,13 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use tz::UtcDateTime;
+use chrono::{DateTime, Datelike, Timelike};
 
 /// A billion years. Protobuf can carry later times, which cannot be formatted as dates.
 const SECONDS_MAX: i64 = 1 << 55;
+/// The calendar repeats every 400 years.
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_SECONDS: i64 = 146_097 * 24 * 60 * 60;
 
 /// A point in time, in seconds and nanoseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,9 +28,13 @@ impl Moment {
 
     /// As `2026-12-21T08:30:00Z`, without fractions of a second.
     pub fn text(self) -> String {
-        let time = UtcDateTime::from_timespec(self.seconds.clamp(-SECONDS_MAX, SECONDS_MAX), 0);
-        let time = time.expect("the year fits in 32 bits");
-        let (year, month, day) = (time.year(), time.month(), time.month_day());
+        let seconds = self.seconds.clamp(-SECONDS_MAX, SECONDS_MAX);
+        // Whole cycles are counted apart, because the library's dates end with the year 262,142.
+        let time =
+            DateTime::from_timestamp(seconds % CYCLE_SECONDS, 0).expect("it is within 400 years of 1970");
+        let year = i64::from(time.year()) + seconds / CYCLE_SECONDS * CYCLE_YEARS;
+        let month = time.month();
+        let day = time.day();
         format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", time.hour(), time.minute(), time.second())
     }
 
@@ -43,7 +50,7 @@ impl Moment {
 
     /// Parses either form, with any offset from UTC.
     pub fn parse(text: &str) -> Option<Moment> {
-        let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
+        let time = DateTime::parse_from_rfc3339(text).ok()?;
         let nanos = time.timestamp_subsec_nanos();
         // Unlike Go, the library accepts a leap second, a space for the T, and Unicode's minus sign.
         let is_strict = nanos < 1_000_000_000 && text.bytes().all(|byte| byte.is_ascii_graphic());
@@ -63,6 +70,7 @@ mod tests {
             ("2026-12-21T02:18:06Z", 1_797_819_486),
             ("1969-12-31T23:59:59Z", -1),
             ("0001-01-01T00:00:00Z", -62_135_596_800),
+            ("9999-12-31T23:59:59Z", 253_402_300_799),
         ] {
             let moment = Moment::parse(text).unwrap();
             assert_eq!((moment.seconds, moment.text().as_str()), (seconds, text));

@@ -38,3 +38,4 @@ pub mod version;
 pub mod view;
 pub mod webhook;
 pub mod yaml;
+pub mod zones;

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use chrono::{DateTime, SecondsFormat};
 pub use golang::duration::format_length as duration;
-use tz::UtcDateTime;
 
 /// The last second of the year 9999.
 const SECONDS_MAX: u64 = 253_402_300_799;
@@ -11,12 +11,8 @@ const SECONDS_MAX: u64 = 253_402_300_799;
 /// Formats a time as `2006-01-02T15:04:05.000000Z` in UTC.
 pub fn timestamp(time: SystemTime) -> String {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let time =
-        UtcDateTime::from_timespec(since.as_secs().min(SECONDS_MAX).cast_signed(), since.subsec_nanos());
-    let time = time.expect("the year is below 10,000");
-    let (year, month, day) = (time.year(), time.month(), time.month_day());
-    let (hour, minute, second, micros) = (time.hour(), time.minute(), time.second(), since.subsec_micros());
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
+    let time = DateTime::from_timestamp(since.as_secs().min(SECONDS_MAX).cast_signed(), since.subsec_nanos());
+    time.expect("the year is below 10,000").to_rfc3339_opts(SecondsFormat::Micros, true)
 }
 
 /// Formats a size with decimal units: `37 kB`, `2.1 GB`.

@@ -1,6 +1,6 @@
 //! Splits a certificate into its fields (RFC 5280, 4.1).
 
-use time::{Date, Month};
+use chrono::NaiveDate;
 
 use super::{BOOLEAN, EXTENSIONS, INTEGER, OCTET_STRING, OID, SEQUENCE, VERSION, element, elements};
 
@@ -101,9 +101,9 @@ fn seconds(bytes: &[u8]) -> Option<i64> {
         GENERALIZED_TIME => (text.get(..4)?.parse().ok()?, text.get(4..)?),
         _ => return None,
     };
-    let part = |at: usize| rest.get(at..at + 2)?.parse::<u8>().ok();
-    let date = Date::from_calendar_date(year, Month::try_from(part(0)?).ok()?, part(2)?).ok()?;
-    Some(date.with_hms(part(4)?, part(6)?, part(8)?).ok()?.assume_utc().unix_timestamp())
+    let part = |at: usize| rest.get(at..at + 2)?.parse::<u32>().ok();
+    let date = NaiveDate::from_ymd_opt(year, part(0)?, part(2)?)?;
+    Some(date.and_hms_opt(part(4)?, part(6)?, part(8)?)?.and_utc().timestamp())
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
-use time::{Date, Month, UtcDateTime};
 
 /// Milliseconds since 1970, in UTC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,6 +14,8 @@ pub(crate) const SECOND: u64 = 1000;
 pub(crate) const MINUTE: u64 = 60 * SECOND;
 pub(crate) const HOUR: u64 = 60 * MINUTE;
 pub(crate) const DAY: u64 = 24 * HOUR;
+/// The last second of the year 9999.
+const SECONDS_MAX: u64 = 253_402_300_799;
 
 impl Time {
     /// Milliseconds since `earlier`; 0 if that is later than this time.
@@ -69,10 +71,9 @@ fn parse_date(text: &str) -> Option<Time> {
     let (date, rest) = text.split_at_checked(10)?;
     let mut parts = date.splitn(3, '-').map(digits);
     let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
-    let date = Date::from_calendar_date(year.try_into().ok()?, month, day.try_into().ok()?).ok()?;
+    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?)?;
     // Fails for dates before 1970.
-    let midnight = u64::try_from(date.midnight().assume_utc().unix_timestamp()).ok()? * SECOND;
+    let midnight = u64::try_from(date.and_time(NaiveTime::MIN).and_utc().timestamp()).ok()? * SECOND;
     if rest.is_empty() {
         return Some(Time(midnight));
     }
@@ -116,13 +117,10 @@ pub(crate) fn parse_clock(text: &str) -> Option<u64> {
 /// Formats whole seconds as in RFC 3339.
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = UtcDateTime::from_unix_timestamp((self.0 / SECOND).cast_signed());
         // The name of a stored object may contain a time after the last date that can be shown.
-        let time = time.unwrap_or(UtcDateTime::MAX);
-        let (year, month, day) = time.to_calendar_date();
-        let (hour, minute, second) = time.as_hms();
-        let month = u8::from(month);
-        f.pad(&format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"))
+        let seconds = (self.0 / SECOND).min(SECONDS_MAX).cast_signed();
+        let time = DateTime::from_timestamp(seconds, 0).ok_or(fmt::Error)?;
+        f.pad(&time.to_rfc3339_opts(SecondsFormat::Secs, true))
     }
 }
 
