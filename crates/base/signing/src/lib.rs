@@ -1,11 +1,11 @@
-//! The keys and signatures of JSON web tokens, for etcd's users and for Kubernetes' service accounts.
+//! The keys and signatures of JSON web tokens, for etcd's users, Kubernetes' service accounts and OpenID Connect.
 //!
 //! `ring` computes the signatures, and the RustCrypto crates parse the keys. Callers read the claims
-//! themselves, because etcd and Kubernetes each accept different claim formats than `jsonwebtoken` does.
+//! themselves, because etcd and Kubernetes accept different formats.
 
 use pkcs8::{
     ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef,
-    der::{Decode, SliceReader},
+    der::{Decode, Encode, SliceReader, asn1::UintRef},
 };
 use ring::{
     rand::SystemRandom,
@@ -93,6 +93,15 @@ impl PublicKey {
             _ => return None,
         };
         Some(PublicKey { key_type, bytes: info.subject_public_key.as_bytes()?.to_vec() })
+    }
+
+    /// An RSA key from its big-endian numbers, which may have leading zeros.
+    pub fn from_rsa_numbers(modulus: &[u8], exponent: &[u8]) -> Option<PublicKey> {
+        let key = pkcs1::RsaPublicKey {
+            modulus: UintRef::new(modulus).ok()?,
+            public_exponent: UintRef::new(exponent).ok()?,
+        };
+        Some(PublicKey { key_type: KeyType::Rsa, bytes: key.to_der().ok()? })
     }
 
     /// The modulus and the exponent of an RSA key, without leading zeros.

@@ -8,6 +8,7 @@ mod front_proxy;
 mod jwt;
 mod keys;
 mod service_accounts;
+mod signed_token;
 mod token_file;
 mod token_size;
 mod webhook;

@@ -3,15 +3,13 @@
 mod config;
 mod keys;
 mod mapping;
-mod signatures;
 
-use jsonwebtoken::{Algorithm, Validation, dangerous::insecure_decode};
 use kube_model::{clock::Moment, user::User};
 use serde_json::Value;
 
 pub use self::config::{AuthenticationConfig, OidcFlags};
 use self::{keys::Keys, mapping::Mapping};
-use super::{Identity, TokenAuthenticator, common};
+use super::{Identity, TokenAuthenticator, common, signed_token::SignedToken};
 use crate::cluster::{Cluster, Pending};
 
 /// How far the issuer's clock may be ahead, in seconds. A token that has expired gets no such grace.
@@ -22,7 +20,7 @@ struct Issuer {
     url: String,
     /// A token must be issued for one of these audiences.
     audiences: Vec<String>,
-    algorithms: Vec<Algorithm>,
+    algorithms: Vec<&'static str>,
     keys: Keys,
     mapping: Mapping,
 }
@@ -47,29 +45,34 @@ impl TokenAuthenticator for Issuers {
 impl Issuers {
     async fn user(&self, token: &str) -> Option<User> {
         // The unverified contents of the token are used only to select a configured issuer and one of its keys.
-        let said = insecure_decode::<Value>(token).ok()?;
+        let token = SignedToken::parse(token)?;
+        let mut claims = token.claims()?;
         let issuer = self
             .0
             .iter()
-            .find(|own| said.claims["iss"] == own.url && own.algorithms.contains(&said.header.alg))?;
-        // Checked first, so that an expired token does not wait for the issuer's keys.
-        if !is_current(&said.claims, Moment::now().seconds) {
-            return None;
-        }
-        let mut validation = Validation::new(said.header.alg);
-        validation.set_audience(&issuer.audiences);
-        validation.set_required_spec_claims(&["aud"]);
-        validation.validate_exp = false;
-        let mut claims = issuer.keys.verify(token, said.header.kid.as_deref(), &validation).await?;
+            .find(|own| claims["iss"] == own.url && own.algorithms.contains(&token.algorithm()))?;
         let is_well_formed = (claims["sub"].is_string() || claims["sub"].is_null())
             && (claims["iat"].is_number() || claims["iat"].is_null());
+        // Checked first, so that an expired token does not wait for the issuer's keys.
+        if !is_well_formed
+            || !is_for(&claims, &issuer.audiences)
+            || !is_current(&claims, Moment::now().seconds)
+        {
+            return None;
+        }
         // Fetching the keys can take a while.
-        if !is_well_formed || !is_current(&claims, Moment::now().seconds) {
+        if !issuer.keys.have_signed(&token).await || !is_current(&claims, Moment::now().seconds) {
             return None;
         }
         make_doubles(&mut claims);
         issuer.mapping.user(&claims)
     }
+}
+
+/// Whether a token is issued for one of these audiences. Its `aud` is a string or a list of strings.
+fn is_for(claims: &Value, audiences: &[String]) -> bool {
+    let named = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
+    named.iter().all(Value::is_string) && audiences.iter().any(|own| named.iter().any(|name| name == own))
 }
 
 /// Whether `now` is within the validity period of a token. Fractions of seconds are dropped, as in Kubernetes.
@@ -107,6 +110,20 @@ mod tests {
             (json!({"nbf": 900}), false),
         ] {
             assert_eq!(is_current(&claims, 1000), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn a_token_must_name_one_of_the_audiences() {
+        for (audience, expected) in [
+            (json!("b"), true),
+            (json!(["c", "a"]), true),
+            (json!("c"), false),
+            (json!([]), false),
+            (json!(["a", 1]), false),
+            (Value::Null, false),
+        ] {
+            assert_eq!(is_for(&json!({"aud": audience}), &["a".into(), "b".into()]), expected, "{audience}");
         }
     }
 

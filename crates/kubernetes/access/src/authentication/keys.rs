@@ -9,6 +9,7 @@ use rustls_pki_types::pem::{PemObject, SectionKind};
 use serde_json::{Value, json};
 use signing::{Algorithm, KeyType, PrivateKey};
 
+use super::signed_token::SignedToken;
 use crate::files::{self, FileError};
 
 const NOT_PEM: &str = "this is not PEM: expected base64 between BEGIN and END lines";
@@ -80,9 +81,8 @@ impl PublicKey {
         Some(PublicKey { key, algorithm, in_certificates })
     }
 
-    pub(super) fn has_signed(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
-        algorithm == self.algorithm
-            && Algorithm::named(algorithm).is_some_and(|own| self.key.verifies(own, text, signature))
+    pub(super) fn has_signed(&self, token: &SignedToken<'_>) -> bool {
+        token.algorithm() == self.algorithm && token.is_signed_by(&self.key)
     }
 
     /// The key ID in tokens. As in Kubernetes, it is the hash of the key's `SubjectPublicKeyInfo`.
@@ -163,12 +163,15 @@ mod tests {
             fs::write(&path, public.replace('\n', "\r\n")).unwrap();
             let keys = public_keys(&path).unwrap();
             assert_eq!(keys, std::slice::from_ref(&signer.public));
-            let (name, signature) = (signer.public.algorithm, signer.sign(b"text").unwrap());
-            assert!(keys[0].has_signed(name, b"text", &signature));
-            assert!(
-                !keys[0].has_signed(name, b"other", &signature)
-                    && !keys[0].has_signed("none", b"text", &signature)
-            );
+            let header = |name: &str| URL_SAFE_NO_PAD.encode(json!({"alg": name}).to_string());
+            let name = signer.public.algorithm;
+            let signature = signer.sign(format!("{}.text", header(name)).as_bytes()).unwrap();
+            let is_valid = |name: &str, claims: &str| {
+                let token = format!("{}.{claims}.{}", header(name), URL_SAFE_NO_PAD.encode(&signature));
+                keys[0].has_signed(&SignedToken::parse(&token).unwrap())
+            };
+            assert!(is_valid(name, "text"));
+            assert!(!is_valid(name, "other") && !is_valid("none", "text"));
         }
     }
 

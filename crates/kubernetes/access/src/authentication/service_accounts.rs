@@ -27,6 +27,7 @@ use super::{
     claims::{Bound, Claims, LEEWAY, LEGACY, Reference},
     common, hash,
     keys::{PublicKey, Signer, public_keys},
+    signed_token::SignedToken,
 };
 use crate::{
     cluster::{BuiltIn, Cluster, METADATA, Pending, WHOLE},
@@ -215,15 +216,11 @@ impl ServiceAccounts {
 
     /// Verifies a token. Returns `None` if it is invalid, expired, or for other audiences.
     fn read(&self, token: &str, audiences: &[String], now: i64) -> Option<Claims> {
-        let (signed, signature) = token.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        let part = |text: &str| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(text).ok()?).ok();
-        let (header, signature) = (part(header)?, URL_SAFE_NO_PAD.decode(signature).ok()?);
-        let algorithm = header["alg"].as_str()?;
-        if !self.known.iter().any(|key| key.has_signed(algorithm, signed.as_bytes(), &signature)) {
+        let token = SignedToken::parse(token)?;
+        if !self.known.iter().any(|key| key.has_signed(&token)) {
             return None;
         }
-        let claims = part(claims)?;
+        let claims = token.claims()?;
         match claims["iss"].as_str()? {
             LEGACY => Claims::legacy(&claims, common(self.audiences(), audiences)?),
             issuer if self.settings.issuers.iter().any(|known| known == issuer) => {

@@ -2,20 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use jsonwebtoken::Algorithm;
 use kube_model::{
     object::{list, text},
     yaml,
 };
 use serde_json::{Value, json};
 
-use super::{Issuer, Issuers, keys::Keys, mapping::Mapping, signatures::ALGORITHMS};
+use super::{Issuer, Issuers, keys::Keys, mapping::Mapping};
 use crate::{
     files::{self, FileError, check_fields},
     outbound::Trust,
 };
 
 const KIND: &str = "AuthenticationConfiguration";
+/// No algorithm here uses a shared secret: a public key could be passed off as that secret.
+const ALGORITHMS: [&str; 8] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384"];
 
 /// The `--oidc-*` flags. Each field is named after its flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,14 +74,11 @@ impl AuthenticationConfig {
             },
         });
         let algorithm = |name: &String| {
-            name.parse()
-                .ok()
-                .filter(|own| ALGORITHMS.contains(own))
-                .ok_or_else(|| format!("the algorithm {name:?} is not one of {ALGORITHMS:?}"))
+            let known = ALGORITHMS.into_iter().find(|own| own == name);
+            known.ok_or_else(|| format!("the algorithm {name:?} is not one of [{}]", ALGORITHMS.join(", ")))
         };
-        let algorithms: Vec<Algorithm> =
-            flags.signing_algs.iter().map(algorithm).collect::<Result<_, _>>()?;
-        let algorithms = if algorithms.is_empty() { vec![Algorithm::RS256] } else { algorithms };
+        let algorithms: Vec<&str> = flags.signing_algs.iter().map(algorithm).collect::<Result<_, _>>()?;
+        let algorithms = if algorithms.is_empty() { vec!["RS256"] } else { algorithms };
         Ok(AuthenticationConfig { issuers: vec![Issuer { algorithms, ..issuer(&config)? }], anonymous: None })
     }
 

@@ -5,14 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use jsonwebtoken::{DecodingKey, Validation, jwk::Jwk};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kube_model::object::{list, text};
 use rustls::ClientConfig;
 use serde_json::Value;
+use signing::{KeyType, PublicKey};
 use telemetry::log;
 
-use super::signatures;
-use crate::outbound::Endpoint;
+use crate::{authentication::signed_token::SignedToken, outbound::Endpoint};
 
 /// Minimum time between two fetches, because any client can trigger one with a token that names an unknown key.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(super) struct Keys {
 #[derive(Clone, Default)]
 struct Known {
     /// The keys, each with its key ID.
-    keys: Arc<[(String, DecodingKey)]>,
+    keys: Arc<[(String, PublicKey)]>,
     /// When the last fetch began or ended.
     asked: Option<Instant>,
 }
@@ -41,17 +41,14 @@ impl Known {
         self.asked.is_none_or(|asked| asked.elapsed() >= age)
     }
 
-    fn with_id(&self, id: Option<&str>) -> impl Iterator<Item = &DecodingKey> {
-        self.keys
-            .iter()
-            .filter(move |(own, _)| id.is_none_or(|id| id.is_empty() || id == own))
-            .map(|(_, key)| key)
+    fn have_signed(&self, token: &SignedToken<'_>) -> bool {
+        let mut named = self.keys.iter().filter(|(id, _)| token.key_id().is_none_or(|wanted| wanted == id));
+        named.any(|(_, key)| token.is_signed_by(key))
     }
 }
 
 impl Keys {
     pub(super) fn new(issuer: &str, discovery: &str, tls: Arc<ClientConfig>) -> Result<Keys, String> {
-        signatures::install();
         let discovery = Endpoint::new(discovery, Arc::clone(&tls))?;
         Ok(Keys {
             issuer: issuer.to_owned(),
@@ -62,24 +59,13 @@ impl Keys {
         })
     }
 
-    /// The claims of a token that one of the keys has signed.
-    pub(super) async fn verify(
-        &self,
-        token: &str,
-        id: Option<&str>,
-        validation: &Validation,
-    ) -> Option<Value> {
-        let verify = |known: &Known| {
-            known
-                .with_id(id)
-                .find_map(|key| jsonwebtoken::decode(token, key, validation).ok())
-                .map(|data| data.claims)
-        };
+    /// Whether one of the keys has signed a token.
+    pub(super) async fn have_signed(&self, token: &SignedToken<'_>) -> bool {
         // Signatures are verified on a copy, outside the lock.
         let known = self.known().clone();
         // While one request refreshes stale keys, other requests keep using them.
-        if let Some(claims) = verify(&known).filter(|_| !known.is_older(AGE_MAX)) {
-            return Some(claims);
+        if !known.is_older(AGE_MAX) && known.have_signed(token) {
+            return true;
         }
         let _guard = self.fetching.lock().await;
         if self.known().is_older(PAUSE) {
@@ -91,14 +77,14 @@ impl Keys {
             self.known().asked = Some(Instant::now());
         }
         let known = self.known().clone();
-        verify(&known)
+        known.have_signed(token)
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn fetch(&self) -> Result<Arc<[(String, DecodingKey)]>, String> {
+    async fn fetch(&self) -> Result<Arc<[(String, PublicKey)]>, String> {
         let document = self.discovery.call(None).await?;
         let (named, url) = (text(&document, "issuer"), text(&document, "jwks_uri"));
         if named != self.issuer {
@@ -111,11 +97,38 @@ impl Keys {
         }
         let keys = Endpoint::new(url, Arc::clone(&self.tls))?.call(None).await?;
         // A key of an unknown type must not make the other keys unusable.
-        let read =
-            |own: &Value| DecodingKey::from_jwk(&serde_json::from_value::<Jwk>(own.clone()).ok()?).ok();
         Ok(list(&keys, "keys")
             .iter()
-            .filter_map(|own| Some((text(own, "kid").to_owned(), read(own)?)))
+            .filter_map(|own| Some((text(own, "kid").to_owned(), web_key(own)?)))
             .collect())
+    }
+}
+
+/// Reads a JSON Web Key (RFC 7518, 6).
+fn web_key(key: &Value) -> Option<PublicKey> {
+    const UNCOMPRESSED: u8 = 4;
+    let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?).ok();
+    let key_type = match (text(key, "kty"), text(key, "crv")) {
+        ("RSA", _) => return PublicKey::from_rsa_numbers(&bytes("n")?, &bytes("e")?),
+        ("EC", "P-256") => KeyType::P256,
+        ("EC", "P-384") => KeyType::P384,
+        _ => return None,
+    };
+    Some(PublicKey { key_type, bytes: [vec![UNCOMPRESSED], bytes("x")?, bytes("y")?].concat() })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_modulus_may_be_a_signed_number_and_a_secret_is_no_key() {
+        let rsa = |modulus: &[u8]| {
+            web_key(&json!({"kty": "RSA", "n": URL_SAFE_NO_PAD.encode(modulus), "e": "AQAB"}))
+        };
+        assert_eq!(rsa(&[0, 0x80, 1]).unwrap(), rsa(&[0x80, 1]).unwrap());
+        assert_eq!(web_key(&json!({"kty": "oct", "k": "AQAB"})), None);
     }
 }
