@@ -13,6 +13,8 @@ pub struct Entry {
     pub value: Value,
     /// Whether it was given.
     pub changed: bool,
+    /// Every value that was given, as it was written.
+    pub given: Vec<String>,
     /// Whether a parent command has declared it.
     pub inherited: bool,
 }
@@ -56,7 +58,13 @@ impl Flags {
     /// Adds a flag unless its name is already taken, because a command's flags shadow those of its parents.
     pub(crate) fn declare(&mut self, flag: &Flag, inherited: bool) {
         if self.find(flag.name).is_none() {
-            let entry = Entry { flag: *flag, value: flag.default_value(), changed: false, inherited };
+            let entry = Entry {
+                flag: *flag,
+                value: flag.default_value(),
+                changed: false,
+                given: Vec::new(),
+                inherited,
+            };
             let at = self.entries.partition_point(|other| other.flag.name < flag.name);
             self.entries.insert(at, entry);
         }
@@ -104,6 +112,7 @@ impl Flags {
             (old, new) => *old = new,
         }
         entry.changed = true;
+        entry.given.push(text.to_owned());
         Ok(())
     }
 

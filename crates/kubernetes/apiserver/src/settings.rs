@@ -6,6 +6,7 @@ mod given;
 mod network;
 mod overrides;
 mod serving;
+mod words;
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
 
@@ -24,14 +25,13 @@ use self::{
     network::{Handshakes, Kubelets},
     overrides::Override,
     serving::Serving,
+    words::FLAGS,
 };
 use crate::{
     ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
 };
 use kube_model::tables::rows;
-
-const FLAGS: &str = include_str!("../data/flags.tsv");
 
 /// The environment variable that turns the controllers on or off. It is not a flag, because envtest sets the
 /// command line itself.
@@ -173,41 +173,21 @@ impl Settings {
     /// # Errors
     /// Describes what is wrong with the arguments, and how to fix it.
     pub fn parse(program: Program, words: &[String]) -> Result<Command, String> {
-        let mut given: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let flags = words::parse(words)?;
+        if flags.get(words::HELP) {
+            return Ok(Command::Help(help(program)));
+        }
+        if flags.get(words::VERSION) {
+            return Ok(Command::Version);
+        }
+        let mut given = BTreeMap::new();
         let mut ignored = Vec::new();
-        let mut words = words.iter();
-        while let Some(word) = words.next() {
-            if matches!(word.as_str(), "-h" | "--help") {
-                return Ok(Command::Help(help(program)));
-            }
-            if word == "--version" {
-                return Ok(Command::Version);
-            }
-            // The log level of Kubernetes has no meaning here.
-            if word.starts_with("-v") {
-                if word == "-v" {
-                    words.next();
-                }
-                continue;
-            }
-            let Some(flag) = word.strip_prefix("--") else {
-                return Err(format!("unexpected argument {word:?}: all settings are flags, see --help"));
-            };
-            let (name, value) =
-                flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value.to_owned())));
-            let row = rows(FLAGS)
-                .find(|row| row.get(0) == name)
-                .ok_or_else(|| format!("unknown flag: --{name}"))?;
-            let value = match (value, row.get(1)) {
-                (Some(value), _) => value,
-                (None, "switch") => "true".to_owned(),
-                (None, _) => {
-                    words.next().cloned().ok_or_else(|| format!("flag needs an argument: --{name}"))?
-                }
-            };
+        for row in rows(FLAGS) {
+            let name = row.get(0);
+            let Some(entry) = flags.find(name).filter(|entry| entry.changed) else { continue };
             match row.get(2) {
-                "works" => given.entry(name.to_owned()).or_default().push(value),
-                "refused" if !value.is_empty() => {
+                "works" => given.extend([(name.to_owned(), entry.given.clone())]),
+                "refused" if entry.given.iter().any(|value| !value.is_empty()) => {
                     return Err(format!(
                         "--{name} is not supported yet, and ignoring it would be unsafe: remove it"
                     ));
@@ -462,6 +442,17 @@ mod tests {
     }
 
     #[test]
+    fn flags_are_spelled_as_for_kube_apiserver() {
+        let words = "--data_dir a_b --allow_privileged -v 2 -v=3 --etcd-prefix=/a --etcd_prefix=/b_c \
+                     --service-account-issuer=x --service-account-issuer y";
+        let settings = parse(Program::Kubernetes, words).unwrap();
+        assert_eq!(settings.data_dir, Some("a_b".into()));
+        assert_eq!(settings.etcd_prefix, "/b_c");
+        assert_eq!(settings.accounts.issuers, ["x", "y"]);
+        assert!(settings.allow_privileged);
+    }
+
+    #[test]
     fn unsupported_and_invalid_flags_are_refused() {
         for (words, part) in [
             ("--data-dir d --oidc-issuer-url https://x", "need --oidc-issuer-url and --oidc-client-id"),
@@ -496,6 +487,7 @@ mod tests {
             ("--data-dir d --cors-allowed-origins ^($", "--cors-allowed-origins: "),
             ("--data-dir d --strict-transport-security-directives max-age=long", "max-age=SECONDS"),
             ("--data-dir d --endpoint-reconciler-type other", "lease or none"),
+            ("--data-dir d --anonymous-auth=maybe", "--anonymous-auth"),
             ("word", "unexpected argument"),
         ] {
             let error = parse(Program::Mainstay, words).unwrap_err();
