@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, PoisonError, RwLock,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
 };
@@ -61,14 +61,14 @@ pub struct Histogram {
     /// The upper bounds, inclusive and ascending. There is another bucket without a bound.
     bounds: &'static [f64],
     counts: Box<[AtomicU64]>,
-    /// The sum of all observations in millionths, so that an atomic addition is sufficient.
-    sum_millionths: AtomicU64,
+    /// The sum of all observations, as the bits of an `f64`. A fixed-point sum of bytes would overflow within months.
+    sum: AtomicU64,
 }
 
 impl Histogram {
     pub(crate) fn new(bounds: &'static [f64]) -> Histogram {
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
-        Histogram { bounds, counts, sum_millionths: AtomicU64::new(0) }
+        Histogram { bounds, counts, sum: AtomicU64::new(0_f64.to_bits()) }
     }
 
     /// Counts an observation. A negative one counts as 0.
@@ -80,17 +80,19 @@ impl Histogram {
     pub fn observe_many(&self, value: f64, n: u64) {
         let bucket = self.bounds.partition_point(|bound| *bound < value);
         self.counts[bucket].fetch_add(n, Ordering::Relaxed);
-        let millionths = (value.max(0.0) * 1e6).round() as u64;
-        self.sum_millionths.fetch_add(millionths.saturating_mul(n), Ordering::Relaxed);
+        let amount = value.max(0.0) * n as f64;
+        let add = |sum| Some((f64::from_bits(sum) + amount).to_bits());
+        // `add` never declines.
+        let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Replaces the counts with externally collected values: one count per bucket (including the unbounded last
     /// bucket), and the sum of all observations.
     pub fn take_over(&self, counts: impl IntoIterator<Item = u64>, sum: f64) {
-        for (place, count) in self.counts.iter().zip(counts) {
-            place.store(count, Ordering::Relaxed);
+        for (bucket, count) in self.counts.iter().zip(counts) {
+            bucket.store(count, Ordering::Relaxed);
         }
-        self.sum_millionths.store((sum.max(0.0) * 1e6).round() as u64, Ordering::Relaxed);
+        self.sum.store(sum.max(0.0).to_bits(), Ordering::Relaxed);
     }
 
     /// The number of observations up to each bound, and the total number.
@@ -106,7 +108,7 @@ impl Histogram {
     }
 
     pub(crate) fn sum(&self) -> f64 {
-        self.sum_millionths.load(Ordering::Relaxed) as f64 / 1e6
+        f64::from_bits(self.sum.load(Ordering::Relaxed))
     }
 }
 
@@ -116,33 +118,70 @@ impl Histogram {
 pub struct Family<M> {
     make: fn(&'static [f64]) -> M,
     bounds: &'static [f64],
-    /// Limited to [`CHILDREN_MAX`], so that untrusted label values cannot exhaust the memory.
-    children: Mutex<BTreeMap<Vec<String>, Arc<M>>>,
+    /// Keyed by the label values, each followed by [`END`].
+    children: RwLock<BTreeMap<String, Arc<M>>>,
 }
 
-/// Maximum number of children of a family. All later label values are counted as `other`.
+/// Maximum number of children of a family, so that untrusted label values cannot exhaust the memory. All later label
+/// values are counted as [`OTHER`].
 const CHILDREN_MAX: usize = 10_000;
+/// Replaces a label value in a family that is full.
+pub const OTHER: &str = "other";
+/// Sorts before all other characters, so keys sort like their lists of values.
+const END: char = '\0';
+
+fn key_of<'a>(values: impl Iterator<Item = &'a str>) -> String {
+    let mut key = String::with_capacity(128);
+    for value in values {
+        key.extend(value.split(END));
+        key.push(END);
+    }
+    key
+}
+
+fn values_of(key: &str) -> Vec<&str> {
+    key.split_terminator(END).collect()
+}
 
 impl<M> Family<M> {
     pub(crate) fn new(make: fn(&'static [f64]) -> M, bounds: &'static [f64]) -> Family<M> {
-        Family { make, bounds, children: Mutex::default() }
+        Family { make, bounds, children: RwLock::default() }
     }
 
     /// The child with these label values, in the order of the family's labels. A missing child is created with the
     /// value 0.
     pub fn with(&self, values: &[&str]) -> Arc<M> {
-        let mut children = self.children.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut key: Vec<String> = values.iter().map(|v| (*v).to_string()).collect();
-        if !children.contains_key(&key) && children.len() >= CHILDREN_MAX {
-            key = vec!["other".into(); values.len()];
+        self.within(CHILDREN_MAX, values, |_| true)
+    }
+
+    /// Like [`Family::with`]. If there are `max` children, a new one gets [`OTHER`] for the labels whose index
+    /// `is_open` accepts.
+    pub(crate) fn within(&self, max: usize, values: &[&str], is_open: impl Fn(usize) -> bool) -> Arc<M> {
+        let mut key = key_of(values.iter().copied());
+        if let Some(child) = self.children.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+            return Arc::clone(child);
+        }
+        let mut children = self.children.write().unwrap_or_else(PoisonError::into_inner);
+        if children.len() >= max && !children.contains_key(&key) {
+            key = key_of(
+                values.iter().enumerate().map(|(index, value)| if is_open(index) { OTHER } else { *value }),
+            );
         }
         Arc::clone(children.entry(key).or_insert_with(|| Arc::new((self.make)(self.bounds))))
     }
 
+    /// Removes the children whose label values `keeps` refuses, unless a caller still holds them.
+    pub(crate) fn retain(&self, keeps: impl Fn(&[&str]) -> bool) {
+        let mut children = self.children.write().unwrap_or_else(PoisonError::into_inner);
+        children.retain(|key, child| Arc::strong_count(child) > 1 || keeps(&values_of(key)));
+    }
+
     /// Calls `visit` for each child, sorted by label values.
-    pub(crate) fn each(&self, mut visit: impl FnMut(&[String], &M)) {
-        for (values, metric) in self.children.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-            visit(values, metric);
+    pub(crate) fn each(&self, mut visit: impl FnMut(&[&str], &M)) {
+        // A copy, so that requests do not wait for the lock while a page is written.
+        let children = self.children.read().unwrap_or_else(PoisonError::into_inner).clone();
+        for (key, metric) in children {
+            visit(&values_of(&key), &metric);
         }
     }
 }
@@ -166,6 +205,14 @@ mod tests {
         }
         assert_eq!(histogram.cumulative(), (vec![(1.0, 2), (2.0, 4)], 5));
         assert!((histogram.sum() - 14.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_sum_of_petabytes_does_not_overflow() {
+        let histogram = Histogram::new(&[]);
+        histogram.observe_many(1e9, 1_000_000);
+        histogram.observe(1.0);
+        assert_eq!(histogram.sum(), 1e15 + 1.0);
     }
 
     #[test]

@@ -35,8 +35,8 @@ fn sample(name: &str, set: &str, value: f64, out: &mut String) {
 }
 
 /// Writes labels as `{a="x",b="y"}`, sorted by name as in Go's library, followed by `extra`; empty without labels.
-fn label_set(labels: &[&str], values: &[String], extra: Option<(&str, &str)>) -> String {
-    let mut pairs: Vec<_> = labels.iter().copied().zip(values.iter().map(String::as_str)).collect();
+fn label_set(labels: &[&str], values: &[&str], extra: Option<(&str, &str)>) -> String {
+    let mut pairs: Vec<_> = labels.iter().copied().zip(values.iter().copied()).collect();
     pairs.sort_unstable();
     let text: Vec<String> = pairs
         .into_iter()
@@ -50,7 +50,7 @@ fn escape(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn histogram_samples(h: &Histogram, name: &str, labels: &[&str], values: &[String], out: &mut String) {
+fn histogram_samples(h: &Histogram, name: &str, labels: &[&str], values: &[&str], out: &mut String) {
     let (rows, total) = h.cumulative();
     let bucket = format!("{name}_bucket");
     for (bound, count) in rows {
