@@ -80,6 +80,7 @@ impl FlowControl {
                 ],
             )
         }));
+        self.metrics.flows.set_schemas(config.schemas.iter().map(|own| [own.name.as_str(), &own.level]));
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
     }
 

@@ -3,7 +3,6 @@
 //! Label values come from served resources and fixed lists, never from the path of a request.
 
 mod admission;
-mod family;
 pub(crate) mod flows;
 
 use std::{
@@ -12,14 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kube_storage::{Observer, Statistics, Store};
-
-pub(crate) use self::family::Series;
-use self::family::{
-    Family,
-    Kind::{Counter, Gauge, Histogram},
-};
+use kube_access::Cluster;
 use kube_model::catalog::{Catalog, Encoding, Resource};
+use kube_storage::{Observer, Statistics, Store};
+use telemetry::{Counter, Declared, Gauge, Histogram, OTHER};
 
 /// Buckets, in seconds or bytes.
 const REQUEST_TIMES: &[f64] = &[
@@ -34,6 +29,8 @@ const OF_REQUEST: &[&str] = &["component", "group", "resource", "scope", "subres
 const OF_STORE: &[&str] = &["group", "operation", "resource"];
 const OF_RESOURCE: &[&str] = &["group", "resource"];
 const OF_VERSION: &[&str] = &["group", "resource", "version"];
+/// The labels whose values come from a CRD.
+const OF_DEFINITION: &[&str] = OF_VERSION;
 
 #[derive(Debug)]
 pub(crate) struct Metrics {
@@ -41,19 +38,19 @@ pub(crate) struct Metrics {
     paths: BTreeMap<String, (String, String)>,
     pub(crate) admission: admission::Admission,
     pub(crate) flows: flows::Flows,
-    requests: Family,
-    request_times: Family,
-    terminations: Family,
-    response_sizes: Family,
-    in_flight: Family,
-    long_running: Family,
-    watch_events: Family,
-    watch_event_sizes: Family,
-    store_requests: Family,
-    store_errors: Family,
-    store_times: Family,
-    consistent_reads: Family,
-    read_waits: Family,
+    requests: Declared<Counter>,
+    request_times: Declared<Histogram>,
+    terminations: Declared<Counter>,
+    response_sizes: Declared<Histogram>,
+    in_flight: Declared<Gauge>,
+    long_running: Declared<Gauge>,
+    watch_events: Declared<Counter>,
+    watch_event_sizes: Declared<Histogram>,
+    store_requests: Declared<Counter>,
+    store_errors: Declared<Counter>,
+    store_times: Declared<Histogram>,
+    consistent_reads: Declared<Counter>,
+    read_waits: Declared<Histogram>,
 }
 
 /// The labels of a request.
@@ -77,6 +74,11 @@ impl Labels {
             .map_or([""; 4], |own| ["apiserver", &own.group, &own.plural, &own.version]);
         [component, group, plural, self.scope, &self.subresource, self.verb, version]
     }
+
+    /// The labels whose values users choose. The series of built-in resources are never merged.
+    fn open(&self) -> &'static [&'static str] {
+        if self.resource.as_ref().is_some_and(|own| own.definition.is_some()) { OF_DEFINITION } else { &[] }
+    }
 }
 
 /// A request that is counted on drop, so it is counted even if its client disconnects.
@@ -95,10 +97,10 @@ pub(crate) struct Measured {
 
 /// Increments a gauge until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Counted(Arc<Series>);
+pub(crate) struct Counted(Arc<Gauge>);
 
 impl Counted {
-    fn new(gauge: Arc<Series>) -> Counted {
+    fn new(gauge: Arc<Gauge>) -> Counted {
         gauge.add(1);
         Counted(gauge)
     }
@@ -114,15 +116,15 @@ impl Drop for Counted {
 #[derive(Debug)]
 pub(crate) struct MeasuredWatch {
     request: Measured,
-    events: Arc<Series>,
-    sizes: Arc<Series>,
+    events: Arc<Counter>,
+    sizes: Arc<Histogram>,
     _open: Counted,
 }
 
 impl MeasuredWatch {
     pub(crate) fn event(&mut self, bytes: usize) {
         self.request.bytes += bytes;
-        self.events.add(1);
+        self.events.inc();
         self.sizes.observe(bytes as f64);
     }
 }
@@ -132,10 +134,11 @@ impl Measured {
         self.code = 200;
         let (metrics, values) = (&self.metrics, self.labels.values());
         let [_, group, resource, .., version] = values;
+        let open = self.labels.open();
         MeasuredWatch {
-            events: metrics.watch_events.with(&[group, resource, version]),
-            sizes: metrics.watch_event_sizes.with(&[group, resource, version]),
-            _open: Counted::new(metrics.long_running.with(&values)),
+            events: metrics.watch_events.with_open(&[group, resource, version], open),
+            sizes: metrics.watch_event_sizes.with_open(&[group, resource, version], open),
+            _open: Counted::new(metrics.long_running.with_open(&values, open)),
             request: self,
         }
     }
@@ -145,18 +148,19 @@ impl Drop for Measured {
     fn drop(&mut self) {
         let (metrics, values, code) = (&self.metrics, self.labels.values(), self.code.to_string());
         let [component, group, resource, scope, subresource, verb, version] = values;
+        let open = self.labels.open();
         let dry_run = if self.labels.is_dry_run { "All" } else { "" };
         let all = [&code, component, dry_run, group, resource, scope, subresource, verb, version];
-        metrics.requests.with(&all).add(1);
-        metrics.request_times.with(&all[1..]).observe(self.begun.elapsed().as_secs_f64());
+        metrics.requests.with_open(&all, open).inc();
+        metrics.request_times.with_open(&all[1..], open).observe(self.begun.elapsed().as_secs_f64());
         if matches!(verb, "GET" | "LIST" | "WATCH") {
-            metrics.response_sizes.with(&values).observe(self.bytes as f64);
+            metrics.response_sizes.with_open(&values, open).observe(self.bytes as f64);
         }
         if self.is_terminated {
             metrics
                 .terminations
-                .with(&[&code, component, group, resource, scope, subresource, verb, version])
-                .add(1);
+                .with_open(&[&code, component, group, resource, scope, subresource, verb, version], open)
+                .inc();
         }
     }
 }
@@ -172,66 +176,65 @@ impl Metrics {
         let terminated =
             &["code", "component", "group", "resource", "scope", "subresource", "verb", "version"];
         let consistent = &["fallback", "group", "resource", "success"];
-        let new = Family::new;
         let metrics = Metrics {
             paths,
             admission: admission::Admission::new(),
             flows: flows::Flows::new(),
-            requests: new("apiserver_request_total", Counter, by_code, "Finished requests."),
-            request_times: new(
+            requests: Declared::counter("apiserver_request_total", by_code, "Finished requests."),
+            request_times: Declared::histogram(
                 "apiserver_request_duration_seconds",
-                Histogram(REQUEST_TIMES),
+                REQUEST_TIMES,
                 &by_code[1..],
                 "Duration of requests.",
             ),
-            terminations: new(
+            terminations: Declared::counter(
                 "apiserver_request_terminations_total",
-                Counter,
                 terminated,
                 "Requests terminated by a limit.",
             ),
-            response_sizes: new(
+            response_sizes: Declared::histogram(
                 "apiserver_response_sizes",
-                Histogram(RESPONSE_SIZES),
+                RESPONSE_SIZES,
                 OF_REQUEST,
                 "Bytes in responses to reads.",
             ),
-            in_flight: new(
+            in_flight: Declared::gauge(
                 "apiserver_current_inflight_requests",
-                Gauge,
                 &["request_kind"],
                 "Requests that are being served.",
             ),
-            long_running: new("apiserver_longrunning_requests", Gauge, OF_REQUEST, "Open watches."),
-            watch_events: new("apiserver_watch_events_total", Counter, OF_VERSION, "Events sent to watches."),
-            watch_event_sizes: new(
+            long_running: Declared::gauge("apiserver_longrunning_requests", OF_REQUEST, "Open watches."),
+            watch_events: Declared::counter(
+                "apiserver_watch_events_total",
+                OF_VERSION,
+                "Events sent to watches.",
+            ),
+            watch_event_sizes: Declared::histogram(
                 "apiserver_watch_events_sizes",
-                Histogram(EVENT_SIZES),
+                EVENT_SIZES,
                 OF_VERSION,
                 "Sizes of the events sent to watches.",
             ),
-            store_requests: new("etcd_requests_total", Counter, OF_STORE, "Requests to the store."),
-            store_errors: new(
+            store_requests: Declared::counter("etcd_requests_total", OF_STORE, "Requests to the store."),
+            store_errors: Declared::counter(
                 "etcd_request_errors_total",
-                Counter,
                 OF_STORE,
                 "Failed requests to the store.",
             ),
-            store_times: new(
+            store_times: Declared::histogram(
                 "etcd_request_duration_seconds",
-                Histogram(REQUEST_TIMES),
+                REQUEST_TIMES,
                 OF_STORE,
                 "Duration of requests to the store.",
             ),
-            consistent_reads: new(
+            consistent_reads: Declared::counter(
                 "apiserver_watch_cache_consistent_read_total",
-                Counter,
                 consistent,
                 "Consistent lists from the cache.",
             ),
-            read_waits: new(
+            read_waits: Declared::histogram(
                 "apiserver_watch_cache_read_wait_seconds",
-                Histogram(WAIT_TIMES),
+                WAIT_TIMES,
                 OF_RESOURCE,
                 "Time that lists wait for the cache to catch up.",
             ),
@@ -257,26 +260,55 @@ impl Metrics {
         }
     }
 
-    /// The whole page.
-    pub(crate) fn page(&self, catalog: &Catalog, store: &Store) -> String {
-        let mut page = String::new();
-        for family in [
+    /// The labels whose values users choose, for the resource that is stored under `path`.
+    fn open(&self, path: &str) -> &'static [&'static str] {
+        if self.paths.contains_key(path) { &[] } else { OF_DEFINITION }
+    }
+
+    /// Removes the series of deleted CRDs, which would otherwise fill the page and the memory.
+    fn forget_deleted(&self, catalog: &Catalog) {
+        let served = catalog.preferred().map(|own| (own.group.as_str(), own.plural.as_str()));
+        let known: BTreeSet<(&str, &str)> = served.chain([(OTHER, OTHER)]).collect();
+        let labels = ["group", "resource"];
+        // The core group has no CRDs, and also names the server's own keys in the store.
+        let keeps = |[group, resource]: [&str; 2]| group.is_empty() || known.contains(&(group, resource));
+        self.counters().iter().for_each(|metric| metric.retain(labels, keeps));
+        self.histograms().iter().for_each(|metric| metric.retain(labels, keeps));
+        self.long_running.retain(labels, keeps);
+    }
+
+    fn counters(&self) -> [&Declared<Counter>; 6] {
+        [
             &self.requests,
-            &self.request_times,
             &self.terminations,
-            &self.response_sizes,
-            &self.in_flight,
-            &self.long_running,
             &self.watch_events,
-            &self.watch_event_sizes,
             &self.store_requests,
             &self.store_errors,
-            &self.store_times,
             &self.consistent_reads,
+        ]
+    }
+
+    fn histograms(&self) -> [&Declared<Histogram>; 5] {
+        [
+            &self.request_times,
+            &self.response_sizes,
+            &self.watch_event_sizes,
+            &self.store_times,
             &self.read_waits,
-        ] {
-            family.write(&mut page);
-        }
+        ]
+    }
+
+    /// The whole page, without the series of what has been deleted.
+    pub(crate) fn page(&self, cluster: &dyn Cluster, store: &Store) -> String {
+        let catalog = &cluster.catalog();
+        self.forget_deleted(catalog);
+        self.admission.forget_deleted(cluster);
+        self.flows.forget_deleted();
+        let mut page = String::new();
+        self.counters().iter().for_each(|metric| metric.write(&mut page));
+        self.histograms().iter().for_each(|metric| metric.write(&mut page));
+        self.in_flight.write(&mut page);
+        self.long_running.write(&mut page);
         self.admission.write(&mut page);
         self.flows.write(&mut page);
         self.write_caches(catalog, store, &mut page);
@@ -295,9 +327,8 @@ impl Metrics {
             "etcd_mvcc_db_total_size_in_use_in_bytes",
             "etcd_server_quota_backend_bytes",
         ];
-        let size = Family::new(
+        let size = Declared::gauge(
             "apiserver_storage_size_bytes",
-            Gauge,
             &["storage_cluster_id"],
             "Size of the database file.",
         );
@@ -319,43 +350,39 @@ impl Metrics {
                 (self.resource(&storage.path), store.of(&prefix).cache.statistics(&prefix))
             })
             .collect();
-        let mut write = |name, kind, help, value: &dyn Fn(&Statistics) -> u64| {
-            let family = Family::new(name, kind, OF_RESOURCE, help);
-            for ((group, resource), statistics) in &caches {
-                family.with(&[group, resource]).add(i64::try_from(value(statistics)).unwrap_or(i64::MAX));
-            }
-            family.write(page);
+        let gauge = |page: &mut String, name, help, value: fn(&Statistics) -> i64| {
+            let metric = Declared::gauge(name, OF_RESOURCE, help);
+            caches
+                .iter()
+                .for_each(|((group, resource), own)| metric.with(&[group, resource]).add(value(own)));
+            metric.write(page);
         };
-        write("apiserver_resource_objects", Gauge, "Stored objects.", &|own| own.objects as u64);
-        write("apiserver_storage_events_received_total", Counter, "Changes sent by the store.", &|own| {
-            own.events
+        let counter = |page: &mut String, name, help, value: fn(&Statistics) -> u64| {
+            let metric = Declared::counter(name, OF_RESOURCE, help);
+            caches
+                .iter()
+                .for_each(|((group, resource), own)| metric.with(&[group, resource]).add(value(own)));
+            metric.write(page);
+        };
+        gauge(page, "apiserver_resource_objects", "Stored objects.", |own| own.objects as i64);
+        gauge(page, "apiserver_watch_cache_resource_version", "The revision of the cache.", |own| {
+            own.revision.0
         });
-        write(
-            "apiserver_watch_cache_events_received_total",
-            Counter,
-            "Changes applied to the cache.",
-            &|own| own.events,
-        );
-        write(
-            "apiserver_watch_cache_events_dispatched_total",
-            Counter,
-            "Changes offered to watchers.",
-            &|own| own.events,
-        );
-        write(
-            "apiserver_watch_cache_initializations_total",
-            Counter,
-            "Lists that filled the cache.",
-            &|own| own.initializations,
-        );
-        write("apiserver_watch_cache_resource_version", Gauge, "The revision of the cache.", &|own| {
-            own.revision.0.unsigned_abs()
+        for (name, help) in [
+            ("apiserver_storage_events_received_total", "Changes sent by the store."),
+            ("apiserver_watch_cache_events_received_total", "Changes applied to the cache."),
+            ("apiserver_watch_cache_events_dispatched_total", "Changes offered to watchers."),
+        ] {
+            counter(page, name, help, |own| own.events);
+        }
+        counter(page, "apiserver_watch_cache_initializations_total", "Lists that filled the cache.", |own| {
+            own.initializations
         });
-        write(
+        counter(
+            page,
             "apiserver_terminated_watchers_total",
-            Counter,
             "Watches ended for reading too slowly.",
-            &|own| own.terminated,
+            |own| own.terminated,
         );
     }
 }
@@ -364,20 +391,23 @@ impl Observer for Metrics {
     fn request(&self, operation: &'static str, path: &str, time: Duration, has_failed: bool) {
         let (group, resource) = self.resource(path);
         let labels = [group, operation, resource];
-        self.store_requests.with(&labels).add(1);
-        self.store_times.with(&labels).observe(time.as_secs_f64());
+        self.store_requests.with_open(&labels, self.open(path)).inc();
+        self.store_times.with_open(&labels, self.open(path)).observe(time.as_secs_f64());
         if has_failed {
-            self.store_errors.with(&labels).add(1);
+            self.store_errors.with_open(&labels, self.open(path)).inc();
         }
     }
 
     fn waited(&self, path: &str, time: Duration, consistent: Option<bool>) {
         let (group, resource) = self.resource(path);
-        self.read_waits.with(&[group, resource]).observe(time.as_secs_f64());
+        self.read_waits.with_open(&[group, resource], self.open(path)).observe(time.as_secs_f64());
         if let Some(success) = consistent {
             self.consistent_reads
-                .with(&["false", group, resource, if success { "true" } else { "false" }])
-                .add(1);
+                .with_open(
+                    &["false", group, resource, if success { "true" } else { "false" }],
+                    self.open(path),
+                )
+                .inc();
         }
     }
 }

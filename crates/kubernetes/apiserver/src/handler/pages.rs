@@ -68,7 +68,7 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     }
     let offer = match words[..] {
         ["metrics"] => {
-            let mut page = engine.cluster.metrics.page(&catalog, &engine.store);
+            let mut page = engine.cluster.metrics.page(&engine.cluster, &engine.store);
             if engine.settings.data_dir.is_some() {
                 crate::metrics::Metrics::write_own_store(&mut page);
             }

@@ -1,15 +1,12 @@
 //! The metrics of API Priority and Fairness.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex, PoisonError},
     time::Instant,
 };
 
-use super::family::{
-    Family,
-    Kind::{Counter, Gauge, Histogram},
-    Series,
-};
+use telemetry::{Counter, Declared, Gauge, Histogram};
 
 const TIMES: &[f64] = &[0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0];
 const OF_FLOW: &[&str] = &["flow_schema", "priority_level"];
@@ -21,27 +18,29 @@ const LIMITS: [(&str, &str); 3] = [
 
 #[derive(Debug)]
 pub(crate) struct Flows {
-    dispatched: Family,
-    rejected: Family,
+    dispatched: Declared<Counter>,
+    rejected: Declared<Counter>,
     /// Requests, and their seats.
-    waiting: [Family; 2],
-    executing: [Family; 2],
-    wait_times: Family,
-    execution_times: Family,
+    waiting: [Declared<Gauge>; 2],
+    executing: [Declared<Gauge>; 2],
+    wait_times: Declared<Histogram>,
+    execution_times: Declared<Histogram>,
     /// The values of [`LIMITS`] for each level.
     limits: Mutex<Vec<(String, [u32; 3])>>,
+    /// The schemas that are in effect, each with its level.
+    schemas: Mutex<BTreeSet<[String; 2]>>,
 }
 
 /// The series that every request of a schema needs.
 #[derive(Debug)]
 pub(crate) struct FlowSeries {
     labels: [String; 2],
-    dispatched: Arc<Series>,
-    waiting: [Arc<Series>; 2],
-    executing: [Arc<Series>; 2],
-    wait_times: Arc<Series>,
+    dispatched: Arc<Counter>,
+    waiting: [Arc<Gauge>; 2],
+    executing: [Arc<Gauge>; 2],
+    wait_times: Arc<Histogram>,
     /// For non-watch requests, and for watches.
-    execution_times: [Arc<Series>; 2],
+    execution_times: [Arc<Histogram>; 2],
 }
 
 /// A request that is waiting in a queue. If this is dropped before the request is dispatched, it counts as rejected.
@@ -64,17 +63,15 @@ pub(crate) struct Executing<'a> {
 
 impl Flows {
     pub(super) fn new() -> Flows {
-        let gauge = |name, help| Family::new(name, Gauge, OF_FLOW, help);
+        let gauge = |name, help| Declared::gauge(name, OF_FLOW, help);
         Flows {
-            dispatched: Family::new(
+            dispatched: Declared::counter(
                 "apiserver_flowcontrol_dispatched_requests_total",
-                Counter,
                 OF_FLOW,
                 "Requests that got their seats.",
             ),
-            rejected: Family::new(
+            rejected: Declared::counter(
                 "apiserver_flowcontrol_rejected_requests_total",
-                Counter,
                 &["flow_schema", "priority_level", "reason"],
                 "Requests that got no seat.",
             ),
@@ -86,32 +83,33 @@ impl Flows {
                 gauge("apiserver_flowcontrol_current_executing_requests", "Requests that hold seats."),
                 gauge("apiserver_flowcontrol_current_executing_seats", "Seats that requests hold."),
             ],
-            wait_times: Family::new(
+            wait_times: Declared::histogram(
                 "apiserver_flowcontrol_request_wait_duration_seconds",
-                Histogram(TIMES),
+                TIMES,
                 &["execute", "flow_schema", "priority_level"],
                 "Time spent waiting for seats.",
             ),
-            execution_times: Family::new(
+            execution_times: Declared::histogram(
                 "apiserver_flowcontrol_request_execution_seconds",
-                Histogram(TIMES),
+                TIMES,
                 &["flow_schema", "priority_level", "type"],
                 "How long seats were held.",
             ),
             limits: Mutex::default(),
+            schemas: Mutex::default(),
         }
     }
 
     pub(crate) fn of(&self, schema: &str, level: &str) -> FlowSeries {
-        let own = |family: &Family| family.with(&[schema, level]);
+        let own = |metric: &Declared<Gauge>| metric.with_open(&[schema, level], OF_FLOW);
         FlowSeries {
             labels: [schema, level].map(str::to_owned),
-            dispatched: own(&self.dispatched),
+            dispatched: self.dispatched.with_open(&[schema, level], OF_FLOW),
             waiting: self.waiting.each_ref().map(own),
             executing: self.executing.each_ref().map(own),
-            wait_times: self.wait_times.with(&["true", schema, level]),
+            wait_times: self.wait_times.with_open(&["true", schema, level], OF_FLOW),
             execution_times: ["regular", "watch"]
-                .map(|kind| self.execution_times.with(&[schema, level, kind])),
+                .map(|kind| self.execution_times.with_open(&[schema, level, kind], OF_FLOW)),
         }
     }
 
@@ -121,19 +119,37 @@ impl Flows {
             levels.map(|(name, limits)| (name.to_owned(), limits)).collect();
     }
 
+    /// The name of each schema that is in effect, and that of its level.
+    pub(crate) fn set_schemas<'a>(&self, schemas: impl Iterator<Item = [&'a str; 2]>) {
+        *self.schemas.lock().unwrap_or_else(PoisonError::into_inner) =
+            schemas.map(|names| names.map(str::to_owned)).collect();
+    }
+
+    /// Removes the series of schemas that are no longer in effect.
+    pub(super) fn forget_deleted(&self) {
+        let schemas = self.schemas.lock().unwrap_or_else(PoisonError::into_inner);
+        let labels = ["flow_schema", "priority_level"];
+        let keeps =
+            |names: [&str; 2]| names == [telemetry::OTHER; 2] || schemas.contains(&names.map(str::to_owned));
+        [&self.dispatched, &self.rejected].iter().for_each(|metric| metric.retain(labels, keeps));
+        [&self.wait_times, &self.execution_times].iter().for_each(|metric| metric.retain(labels, keeps));
+        self.waiting.iter().chain(&self.executing).for_each(|metric| metric.retain(labels, keeps));
+    }
+
     pub(super) fn write(&self, page: &mut String) {
-        let others = [&self.dispatched, &self.rejected, &self.wait_times, &self.execution_times];
-        others.into_iter().chain(&self.waiting).chain(&self.executing).for_each(|family| family.write(page));
+        [&self.dispatched, &self.rejected].iter().for_each(|metric| metric.write(page));
+        [&self.wait_times, &self.execution_times].iter().for_each(|metric| metric.write(page));
+        self.waiting.iter().chain(&self.executing).for_each(|metric| metric.write(page));
         let levels = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         for (index, (name, help)) in LIMITS.into_iter().enumerate() {
-            let family = Family::new(name, Gauge, &OF_FLOW[1..], help);
+            let family = Declared::gauge(name, &OF_FLOW[1..], help);
             levels.iter().for_each(|(level, limits)| family.with(&[level]).add(limits[index].into()));
             family.write(page);
         }
     }
 }
 
-fn add([requests, seats]: &[Arc<Series>; 2], amount: i64) {
+fn add([requests, seats]: &[Arc<Gauge>; 2], amount: i64) {
     requests.add(amount.signum());
     seats.add(amount);
 }
@@ -150,7 +166,7 @@ impl<'a> Waiting<'a> {
         let (series, now) = (self.series, Instant::now());
         self.reason = "";
         series.wait_times.observe((now - self.begun).as_secs_f64());
-        series.dispatched.add(1);
+        series.dispatched.inc();
         add(&series.executing, self.seats);
         Executing { series, seats: self.seats, begun: now, is_watch }
     }
@@ -161,8 +177,11 @@ impl Drop for Waiting<'_> {
         add(&self.series.waiting, -self.seats);
         if !self.reason.is_empty() {
             let [schema, level] = &self.series.labels;
-            self.flows.rejected.with(&[schema, level, self.reason]).add(1);
-            self.flows.wait_times.with(&["false", schema, level]).observe(self.begun.elapsed().as_secs_f64());
+            self.flows.rejected.with_open(&[schema, level, self.reason], OF_FLOW).inc();
+            self.flows
+                .wait_times
+                .with_open(&["false", schema, level], OF_FLOW)
+                .observe(self.begun.elapsed().as_secs_f64());
         }
     }
 }
