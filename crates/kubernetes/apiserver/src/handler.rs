@@ -1,12 +1,11 @@
 //! Handles HTTP requests: authenticates, authorizes, and calls the engine.
 
 mod access;
+mod app;
 mod browsers;
 mod charges;
-mod pacing;
 mod pages;
 mod passed_on;
-mod relay;
 mod reply;
 mod resources;
 mod route;
@@ -24,9 +23,10 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
 use kube_access::audit::{AUDIT_ID, Record, given_id};
-use serve::{Answer, Peer, RequestBody};
+use serve::{Answer, Peer, RequestBody, Thread};
 use tokio::time::timeout;
 
+pub(crate) use self::app::ApiApp;
 use self::{
     access::decided_user,
     browsers::Browsers,
@@ -109,8 +109,16 @@ struct Notes {
     open: Option<OpenRequest>,
 }
 
+/// A request whose URL has been parsed.
+struct Received {
+    parts: Parts,
+    query: Query,
+    target: Target,
+    body: RequestBody,
+}
+
 /// Answers any request.
-pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
+async fn answer(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<RequestBody>) -> Answer {
     let goaway_chance = api.engine.settings.serving.goaway_chance;
     if goaway_chance > 0 && random::jitter() < goaway_chance {
         peer.ask_to_reconnect();
@@ -119,14 +127,14 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
     // A browser sends its preflight request without credentials.
     let mut answer = match origin.is_some() && request.method() == Method::OPTIONS {
         true => Reply::new(204, "text/plain", "").into(),
-        false => relay::run(pin!(recorded(&api, &peer, request))).await,
+        false => thread.relayed(pin!(recorded(api, thread, peer, request))).await,
     };
     api.browsers.add_to(answer.response.headers_mut(), origin);
     answer
 }
 
 /// Serves a request, and records it in the metrics and the audit log.
-async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answer {
+async fn recorded(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<RequestBody>) -> Answer {
     let (mut parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
@@ -141,7 +149,8 @@ async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answ
     parts.headers.extend(id.clone().map(|id| (AUDIT_ID, id)));
     let mut notes = Notes::default();
     let may_have_effect = target.is_resource && !matches!(target.verb, Verb::Get | Verb::List);
-    let served = serve(api, peer, (parts, query, target), body, record.as_ref(), &mut notes).await;
+    let served =
+        serve(api, thread, peer, Received { parts, query, target, body }, record.as_ref(), &mut notes).await;
     let size = served.as_ref().ok().map(|answer| answer.response.size_hint().lower());
     let served = match notes.open.take() {
         Some(open) => served.and_then(|answer| open.keep_for(answer, may_have_effect)),
@@ -172,12 +181,13 @@ async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answ
 
 async fn serve(
     api: &Api,
+    thread: &Rc<Thread>,
     peer: &Peer,
-    (mut parts, query, target): (Parts, Query, Target),
-    body: RequestBody,
+    received: Received,
     record: Option<&Record>,
     Notes { class, measured, open }: &mut Notes,
 ) -> Result<Answer> {
+    let Received { mut parts, query, target, body } = received;
     let (engine, begun, narrowed) = (&api.engine, Instant::now(), target.narrowed(&query));
     // Authentication can wait for a webhook. Until it ends, all long heads share the account without a name.
     let head_bytes = charges::head_bytes(&parts);
@@ -259,7 +269,7 @@ async fn serve(
         // No seat is held during either wait, because nodes' watches share a priority level with their lease
         // renewals and would delay them.
         await_history(engine, &request.resource, &request.query).await;
-        pacing::turn().await;
+        thread.stream_permit().await;
     }
     let objects = weigh(&request, &engine.registry.catalog()).objects(&narrowed);
     let seat = api.seat(class, Some(measure), &request.query, (objects, is_watch)).await?;
@@ -272,7 +282,10 @@ async fn serve(
         false => engine.workers.run_in(lanes, 0, async move || request.watch().await).await?,
     };
     let measured = measured.take().expect("it was set above");
-    Ok(websocket::carry(socket, head.stream(watching, measured.into_watch(), record.cloned())))
+    Ok(websocket::carry(
+        socket,
+        head.stream(Rc::clone(thread), watching, measured.into_watch(), record.cloned()),
+    ))
 }
 
 fn lanes(seat: Option<&Seat<'_>>) -> Vec<Lane> {

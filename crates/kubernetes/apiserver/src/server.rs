@@ -6,6 +6,7 @@ use std::{
     io,
     net::IpAddr,
     path::{Path, PathBuf},
+    rc::Rc,
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
@@ -21,7 +22,7 @@ use kube_access::{
     files,
 };
 use kube_storage::Options;
-use serve::{Address, Listen, Listener, Routes, Traffic};
+use serve::{Address, Listen, Listener, Traffic};
 use telemetry::log;
 use tokio::{sync::oneshot, task::spawn_blocking};
 
@@ -200,10 +201,12 @@ pub fn start(
     let config =
         serve::Config { limits, threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
     let api = Arc::new(handler::Api::new(engine));
-    let routes = Routes::default()
-        .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&api), peer, request));
+    let make_app = move |thread: &Rc<serve::Thread>| handler::ApiApp {
+        api: Arc::clone(&api),
+        thread: Rc::clone(thread),
+    };
     let sockets = sockets.open().map_err(|error| StartError::Listen(error.to_string()))?;
-    server.network = Some(routes.serve(config, sockets)?);
+    server.network = Some(serve::start(config, sockets, make_app)?);
     if let (Some(path), Some(authority)) = (kubeconfig, authority) {
         let admin = authority.for_user("admin", "system:masters")?;
         let text = certificates::kubeconfig(&server.url(), &authority.certificate, &admin);

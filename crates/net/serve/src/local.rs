@@ -14,7 +14,7 @@ use crate::{
     config::{Config, Traffic},
     connection::{self, Incoming},
     offenders::Offenders,
-    thread::{Clock, Common, Phase, TURN_HANDSHAKES, Thread, read_buffer},
+    thread::{Clock, Common, Phase, Scheduler, Thread, read_buffer},
     wire::Socket,
 };
 
@@ -45,7 +45,7 @@ impl<A: App> Local<A> {
             buffers: Rc::default(),
             detached,
             clock: Clock::default(),
-            handshakes: tokio::sync::Semaphore::new(TURN_HANDSHAKES),
+            scheduler: Scheduler::default(),
         });
         let app = Rc::new(make_app(&thread));
         let mut tasks = JoinSet::new();

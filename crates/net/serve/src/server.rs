@@ -27,7 +27,7 @@ use crate::{
     listen::{Accepted, Bound, Dispatcher, Listening, Purpose, RawStream, ThreadQueue},
     offenders::Offenders,
     sockets::Sockets,
-    thread::{Clock, Common, Phase, TURN_HANDSHAKES, Thread, read_buffer},
+    thread::{Clock, Common, Phase, Scheduler, Thread, read_buffer},
     wire::Socket,
 };
 
@@ -230,7 +230,7 @@ impl NetworkThread {
             buffer: read_buffer(),
             buffers: Rc::default(),
             clock: Clock::default(),
-            handshakes: Semaphore::new(TURN_HANDSHAKES),
+            scheduler: Scheduler::default(),
             detached: detached_sender,
         });
         let app = Rc::new(make_app(&thread));

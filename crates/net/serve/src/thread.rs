@@ -1,7 +1,7 @@
 //! State shared by the connections of one network thread.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     future::Future,
     pin::Pin,
     rc::Rc,
@@ -10,7 +10,7 @@ use std::{
 };
 
 use tokio::{
-    sync::{Semaphore, mpsc, watch},
+    sync::{mpsc, watch},
     time::Instant,
 };
 
@@ -19,8 +19,9 @@ use crate::{
     buffers::{Buffered, Buffers},
     config::{Keepalive, Limits, Notice},
     offenders::Offenders,
-    pause::Pause,
+    pacing::Pacer,
     rare::Rare,
+    relay::Relay,
 };
 
 /// The phases of a shutdown.
@@ -44,8 +45,9 @@ const TASK_BYTES: usize = 2 << 10;
 /// Maximum number of bytes in one read from a connection.
 const READ_MAX: usize = 64 << 10;
 
-/// Number of TLS handshakes that begin before the other connections get their turn.
-pub(crate) const TURN_HANDSHAKES: usize = 8;
+/// Number of TLS handshakes, and of streams, that begin between two polls of the sockets.
+const HANDSHAKES_PER_POLL: usize = 8;
+const STREAMS_PER_POLL: usize = 4;
 
 /// State shared by all threads of a server.
 pub(crate) struct Common {
@@ -70,8 +72,25 @@ pub struct Thread {
     /// Sends detached tasks to the thread's main loop.
     pub(crate) detached: mpsc::UnboundedSender<DetachedTask>,
     pub(crate) clock: Clock,
-    /// Has [`TURN_HANDSHAKES`] permits.
-    pub(crate) handshakes: Semaphore,
+    pub(crate) scheduler: Scheduler,
+}
+
+/// Keeps bursts of new work from delaying the requests that have begun.
+pub(crate) struct Scheduler {
+    handshakes: Pacer,
+    streams: Pacer,
+    /// Started by the first request that needs it.
+    relay: OnceCell<Relay>,
+}
+
+impl Default for Scheduler {
+    fn default() -> Scheduler {
+        Scheduler {
+            handshakes: Pacer::new(HANDSHAKES_PER_POLL),
+            streams: Pacer::new(STREAMS_PER_POLL),
+            relay: OnceCell::new(),
+        }
+    }
 }
 
 /// The clock of a thread. The time is read only once while a connection runs its calls, since each call takes
@@ -157,8 +176,18 @@ impl Thread {
     /// Waits until a handshake may begin. Thousands of clients can send their first message in the same
     /// moment. This never waits for a client, so a slow client cannot hold up others.
     pub(crate) async fn handshake_permit(&self) {
-        let _permit = self.handshakes.acquire().await;
-        Pause::take().await;
+        self.scheduler.handshakes.wait().await;
+    }
+
+    /// Waits until a stream that is costly to open, such as a watch, may begin.
+    pub async fn stream_permit(&self) {
+        self.scheduler.streams.wait_apart().await;
+    }
+
+    /// Runs a request that other threads wake, so that it does not starve while this thread is busy with its sockets.
+    /// This costs an allocation.
+    pub async fn relayed<T>(&self, request: Pin<&mut impl Future<Output = T>>) -> T {
+        self.scheduler.relay.get_or_init(Relay::start).run(request).await
     }
 
     /// The account for the buffers of a new connection. `None` if they are not limited.

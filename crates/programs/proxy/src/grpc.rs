@@ -274,7 +274,8 @@ impl App for ProxyApp {
     type Note = ();
 
     async fn call(self: Rc<Self>, thread: Rc<Thread>, peer: Rc<Peer>, request: http2::Request<()>) {
-        self.routes.call(thread, peer, request).await;
+        // Watch events and keepalives come from the thread of the background tasks.
+        thread.relayed(std::pin::pin!(self.routes.call(Rc::clone(&thread), peer, request))).await;
     }
 
     async fn answer(self: Rc<Self>, peer: Rc<Peer>, request: http::Request<RequestBody>) -> Answer {

@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeSet, VecDeque},
     io,
     pin::{Pin, pin},
+    rc::Rc,
     task::{Context, Poll, ready},
 };
 
@@ -11,9 +12,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::{Body, Frame, SizeHint};
 use kube_access::audit::Record;
-use serve::{Answer, Streamed};
+use serve::{Answer, Streamed, Thread};
 
-use super::relay;
 use crate::{
     engine::Watching,
     media::{self, Media},
@@ -85,11 +85,13 @@ impl Reply {
     /// Sends the events of a watch as the body.
     pub(super) fn stream(
         self,
+        thread: Rc<Thread>,
         watching: Watching,
         measured: MeasuredWatch,
         record: Option<Record>,
     ) -> Answer {
-        let events = Events(Some(Box::pin(step(Box::new((watching, measured, record))))));
+        let events =
+            Events(Some(Box::pin(step(Box::new(Watch { watching, measured, _record: record, thread })))));
         // A client that does not read must not keep its events in memory.
         Answer { in_time: true, ..self.0.map(|_| Box::pin(events) as Streamed).into() }
     }
@@ -160,13 +162,19 @@ impl Body for Pieces {
 }
 
 /// Dropping this reports the end of the watch to the metrics and the audit log.
-type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
-type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
+struct Watch {
+    watching: Watching,
+    measured: MeasuredWatch,
+    _record: Option<Record>,
+    thread: Rc<Thread>,
+}
 
-async fn step(mut watch: Watch) -> Option<(Watch, Bytes)> {
-    let events = relay::run(pin!(watch.0.next())).await?;
-    events.iter().for_each(|event| watch.1.event(event.len()));
-    let piece = watch.0.join(events);
+type Step = Pin<Box<dyn Future<Output = Option<(Box<Watch>, Bytes)>>>>;
+
+async fn step(mut watch: Box<Watch>) -> Option<(Box<Watch>, Bytes)> {
+    let events = watch.thread.relayed(pin!(watch.watching.next())).await?;
+    events.iter().for_each(|event| watch.measured.event(event.len()));
+    let piece = watch.watching.join(events);
     Some((watch, piece))
 }
 

@@ -46,6 +46,7 @@ fn count(hub: &super::watch::Hub) {
 /// Serves the watch stream of a client.
 pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Result<(), End> {
     let Call { mut requests, mut replies, thread, .. } = call;
+    thread.stream_permit().await;
     let (id, wake, begun) = proxy.hub().open(caller.identity());
     let open = Open { proxy: Arc::clone(proxy), id };
     if let Some(session) = begun {
