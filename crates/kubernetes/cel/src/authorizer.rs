@@ -2,10 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{
-    meter::Outcome,
-    value::{Val, Verdict},
-};
+use super::value::{Outcome, Val, Verdict};
 use kube_model::{names::Format, request::Target};
 
 /// Cost of `check`, in the unit of `looks`. The budget of an expression is enough for two checks.

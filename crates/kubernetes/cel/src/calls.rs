@@ -4,11 +4,11 @@ use std::rc::Rc;
 
 use super::{
     authorizer, formats, lists,
-    meter::{ELEMENT_LOOKS, Meter, Outcome, Trouble, entries},
+    meter::{ELEMENT_LOOKS, Effort, Meter, Trouble},
     network, operators, quantities,
     shown::shown,
     strings, times, urls,
-    value::Val,
+    value::{Outcome, Val},
     versions,
 };
 use golang::quote;
@@ -20,12 +20,12 @@ pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args:
     if let Some(of_format) = space.filter(|space| *space == "format").and_then(|_| formats::named(name)) {
         return Ok(Val::Format(of_format));
     }
-    let made = basic(&full, args)
+    let made = basic(&meter.effort, &full, args)
         .or_else(|| strings::call(meter, &full, args))
-        .or_else(|| lists::call(&full, args))
+        .or_else(|| lists::call(&meter.effort, &full, args))
         .or_else(|| times::call(&full, args))
         .or_else(|| network::call(&full, args))
-        .or_else(|| urls::call(&full, args))
+        .or_else(|| urls::call(&meter.effort, &full, args))
         .or_else(|| formats::call(&full, args))
         .or_else(|| quantities::call(&full, args))
         .or_else(|| versions::call(&full, args))
@@ -57,7 +57,7 @@ fn passes_value(name: &str) -> bool {
 }
 
 /// Conversions, sizes and optional values.
-fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+fn basic<'v>(effort: &Effort, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     Some(match (name, args) {
         ("size", [Val::Text(text)]) => Ok(Val::Int(text.chars().count() as i64)),
         ("size", [value @ (Val::Bytes(_) | Val::List(_) | Val::Map(_))]) => Ok(Val::Int(value.size() as i64)),
@@ -71,7 +71,7 @@ fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("string", [Val::Double(number)]) => Ok(Val::text(strings::general(*number))),
         ("string", [value @ (Val::Text(_) | Val::Bool(_) | Val::Int(_) | Val::Uint(_))])
         | ("string", [value @ (Val::Time(_) | Val::Duration(_) | Val::Address(_) | Val::Network(..))]) => {
-            Ok(Val::text(shown(value)))
+            shown(value, effort).map(Val::text)
         }
         ("bool", [Val::Bool(flag)]) => Ok(Val::Bool(*flag)),
         ("bool", [Val::Text(text)]) => match text.as_ref() {
@@ -86,8 +86,8 @@ fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("optional.ofNonZeroValue", [value]) => Ok(Val::some(value.clone())),
         ("optional.none", []) => Ok(Val::Optional(None)),
         ("jsonpatch.escapeKey", [Val::Text(key)]) => Ok(Val::text(key.replace('~', "~0").replace('/', "~1"))),
-        ("optional.unwrap" | "unwrapOpt", [list @ Val::List(_)]) => {
-            let present = entries(list).ok()?.filter_map(|(_, item)| match item {
+        ("optional.unwrap" | "unwrapOpt", [Val::List(list)]) => {
+            let present = list.iter(effort).filter_map(|item| match item {
                 Val::Optional(value) => value.map(|value| Ok((*value).clone())),
                 _ => Some(Err(operators::no_overload(name))),
             });

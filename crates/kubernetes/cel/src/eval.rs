@@ -8,11 +8,11 @@ use std::rc::Rc;
 pub use self::variables::Variables;
 use super::{
     calls,
-    meter::{Meter, Outcome, Trouble},
+    meter::{Effort, Meter, Trouble, any},
     operators::{self, binary},
     syntax::{Access, Expr, Literal, Node},
     types::{space_of, type_named},
-    value::{Map, Val},
+    value::{Map, Outcome, Val},
 };
 
 /// Maximum nesting depth of the result of an expression. Other expressions can use the result.
@@ -34,7 +34,7 @@ impl<'v> Run<'v> {
 
     /// Evaluates a whole expression.
     pub(super) fn result_of(&mut self, root: &'v Node) -> Outcome<'v> {
-        let value = self.eval(root).and_then(|value| match value.fits(LEVELS_MAX) {
+        let value = self.eval(root).and_then(|value| match value.fits(LEVELS_MAX, &self.meter.effort)? {
             true => Ok(value),
             false => Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into()),
         });
@@ -75,12 +75,12 @@ impl<'v> Run<'v> {
                 }
                 let of = self.eval(of)?;
                 self.pay(0)?;
-                select(&of, &Val::text(field.as_str()), *way)
+                select(&self.meter.effort, &of, &Val::text(field.as_str()), *way)
             }
             Expr::Index { of, at, optional } => {
                 let (of, at) = (self.eval(of)?, self.eval(at)?);
                 self.pay(at.size())?;
-                select(&of, &at, if *optional { Access::May } else { Access::Must })
+                select(&self.meter.effort, &of, &at, if *optional { Access::May } else { Access::Must })
             }
             Expr::Call { name, target, args } => self.call(name, target.as_deref(), args),
             Expr::List(items) => {
@@ -99,7 +99,7 @@ impl<'v> Run<'v> {
                     if !matches!(key, Val::Bool(_) | Val::Int(_) | Val::Uint(_) | Val::Text(_)) {
                         return Err(format!("unsupported key type: {}", key.kind()).into());
                     }
-                    if map.iter().any(|(known, _)| known.same(&key)) {
+                    if any(&map, |(known, _)| known.same(&key, &self.meter.effort))? {
                         return Err("Failed with repeated key".into());
                     }
                     if let Some(value) = self.element(*optional, value)? {
@@ -130,7 +130,7 @@ impl<'v> Run<'v> {
             Expr::Binary(operator, left, right) => {
                 let (left, right) = (self.eval(left)?, self.eval(right)?);
                 self.pay(operators::looks(*operator, &left, &right))?;
-                binary(*operator, &left, &right)
+                binary(&self.meter.effort, *operator, &left, &right)
             }
             Expr::And(nodes) => self.chain(nodes, false),
             Expr::Or(nodes) => self.chain(nodes, true),
@@ -201,10 +201,10 @@ fn constant(literal: &Literal) -> Val<'_> {
 }
 
 /// Returns a field or an element.
-pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v> {
+pub(super) fn select<'v>(effort: &Effort, of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v> {
     let shown = || match key {
-        Val::List(_) | Val::Map(_) | Val::Optional(_) => key.kind().to_owned(),
-        other => super::shown::shown(other),
+        Val::List(_) | Val::Map(_) | Val::Optional(_) => Ok(key.kind().to_owned()),
+        other => super::shown::shown(other, effort),
     };
     let found = match of {
         Val::Optional(None) if way == Access::Test => return Ok(Val::Bool(false)),
@@ -212,10 +212,12 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
         Val::Optional(Some(inner)) => {
             // A field of an optional value is also optional.
             let way = if way == Access::Must { Access::May } else { way };
-            return select(inner, key, way);
+            return select(effort, inner, key, way);
         }
         // A null field of an object counts as absent.
-        Val::Map(map) => map.get(key).filter(|value| !matches!(value, Val::Null) || !map.has_fields()),
+        Val::Map(map) => {
+            map.get(key, effort)?.filter(|value| !matches!(value, Val::Null) || !map.has_fields())
+        }
         Val::List(list) => {
             let at = match key {
                 Val::Int(at) => usize::try_from(*at).ok(),
@@ -223,9 +225,9 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
                 Val::Double(at) if at.fract() == 0.0 && *at >= 0.0 => Some(*at as usize),
                 _ => return Err(operators::no_overload("_[_]")),
             };
-            let item = at.and_then(|at| list.get(at));
+            let item = at.and_then(|at| list.get(at, effort));
             if item.is_none() && way == Access::Must {
-                return Err(format!("index out of bounds: {}", shown()).into());
+                return Err(format!("index out of bounds: {}", shown()?).into());
             }
             item
         }
@@ -233,12 +235,12 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
         Val::Null => None,
         Val::Authorizer(authorizer) => (key.as_text() == Some("requestResource"))
             .then(|| Val::Authorizer(Rc::new(authorizer.of_request()))),
-        other => return Err(Trouble::NoOverload(format!("{} has no field {}", other.kind(), shown()))),
+        other => return Err(Trouble::NoOverload(format!("{} has no field {}", other.kind(), shown()?))),
     };
     match (way, found) {
         (Access::Test, found) => Ok(Val::Bool(found.is_some())),
         (Access::Must, Some(value)) => Ok(value),
-        (Access::Must, None) => Err(format!("no such key: {}", shown()).into()),
+        (Access::Must, None) => Err(format!("no such key: {}", shown()?).into()),
         (Access::May, Some(value)) => Ok(Val::some(value)),
         (Access::May, None) => Ok(Val::Optional(None)),
     }

@@ -2,10 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use super::{
-    meter::Outcome,
-    value::{Format, Val},
-};
+use super::value::{Format, Outcome, Val};
 use kube_model::{clock::Moment, names};
 
 static FORMATS: [Format; 13] = [

@@ -4,6 +4,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map as JsonMap, Number, Value};
 
 use super::{
+    meter::Effort,
     shown::shown,
     types::{OBJECT, PATCH},
     value::{Map, Val},
@@ -30,7 +31,7 @@ pub fn config(value: &Val<'_>) -> Result<Value, String> {
 pub fn operations(value: &Val<'_>) -> Result<Value, String> {
     let is_patch = |item: &Val<'_>| matches!(item, Val::Map(map) if map.name() == PATCH);
     match value {
-        Val::List(list) if list.iter().all(|item| is_patch(&item)) => {
+        Val::List(list) if list.to_vec().iter().all(is_patch) => {
             Writer { left: BYTES_MAX }.write(value, None)
         }
         _ => Err("type mismatch: JSONPatchType.expression should evaluate to array of JSONPatch".to_owned()),
@@ -43,8 +44,8 @@ struct Writer {
 }
 
 impl Writer {
-    /// `place` is the type that a message must have here. It follows from the path of the field.
-    fn write(&mut self, value: &Val<'_>, place: Option<&str>) -> Result<Value, String> {
+    /// `expected` is the type that a message must have here. It follows from the path of the field.
+    fn write(&mut self, value: &Val<'_>, expected: Option<&str>) -> Result<Value, String> {
         let bytes = if matches!(value, Val::Text(_) | Val::Bytes(_)) { value.size() } else { 0 };
         self.left = self
             .left
@@ -58,32 +59,32 @@ impl Writer {
             Val::Double(number) => double(*number)?,
             Val::Text(text) => text.as_ref().into(),
             Val::Bytes(bytes) => STANDARD.encode(&**bytes).into(),
-            Val::Time(_) | Val::Duration(_) => shown(value).into(),
+            Val::Time(_) | Val::Duration(_) => text_of(value).into(),
             Val::List(list) => {
-                let items = list.iter().map(|item| self.write(&item, place));
+                let items = list.to_vec().into_iter().map(|item| self.write(&item, expected));
                 Value::Array(items.collect::<Result<_, _>>()?)
             }
-            Val::Map(map) => self.map(map, place)?,
+            Val::Map(map) => self.map(map, expected)?,
             other => return Err(format!("a value of type {} cannot be converted to JSON", other.kind())),
         })
     }
 
-    fn map(&mut self, map: &Map<'_>, place: Option<&str>) -> Result<Value, String> {
+    fn map(&mut self, map: &Map<'_>, expected: Option<&str>) -> Result<Value, String> {
         let name = map.name();
-        if let Some(place) = place.filter(|place| !name.is_empty() && name != *place) {
+        if let Some(expected) = expected.filter(|expected| !name.is_empty() && name != *expected) {
             return Err(format!(
-                "type mismatch: unexpected type name {name:?}, expected {place:?}, which matches field name path from root Object type"
+                "type mismatch: unexpected type name {name:?}, expected {expected:?}, which matches field name path from root Object type"
             ));
         }
         let mut fields = JsonMap::new();
-        for (key, value) in map.entries() {
+        for (key, value) in map.entries(&Effort::default()) {
             let Some(key) = key.as_text() else {
-                return Err(format!("map key {} is of type {}, not string", shown(&key), key.kind()));
+                return Err(format!("map key {} is of type {}, not string", text_of(&key), key.kind()));
             };
             self.left = self.left.saturating_sub(key.len());
             // Maps have no type of their own, and JSON patch operations accept values of any type.
             let below = match name {
-                "" => place.map(str::to_owned),
+                "" => expected.map(str::to_owned),
                 PATCH => None,
                 name => Some(format!("{name}.{key}")),
             };
@@ -91,6 +92,11 @@ impl Writer {
         }
         Ok(Value::Object(fields))
     }
+}
+
+/// The text of a value that has no parts.
+fn text_of(value: &Val<'_>) -> String {
+    shown(value, &Effort::default()).unwrap_or_default()
 }
 
 /// Whole numbers are written as integers, as Go does.

@@ -155,7 +155,7 @@ impl Program {
         let meter = meter::Meter::new(limit, std::mem::take(patterns));
         let mut run = eval::Run::new(names, meter, std::mem::take(variables));
         let value = run.result_of(&self.root);
-        let left = run.variables.budget.checked_sub(limit - run.meter.left);
+        let left = run.variables.budget.checked_sub(limit - run.meter.left());
         *budget = left.unwrap_or_default();
         *patterns = run.meter.patterns;
         *variables = run.variables;

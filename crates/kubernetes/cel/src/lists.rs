@@ -3,28 +3,23 @@
 use std::cmp::Ordering;
 
 use super::{
-    meter::{Outcome, Trouble},
+    meter::{Effort, Trouble, all, any, position},
     operators::binary,
     syntax::Operator,
-    value::{Val, count, is_spent},
+    value::{List, Outcome, Val},
 };
 
 /// Maximum length of `lists.range`, and maximum depth of `flatten`.
 pub(super) const RANGE_MAX: usize = 1_000_000;
 const DEPTH_MAX: i64 = 100;
 
-pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
-    if let (Some(kind), [Val::List(a), Val::List(b)]) = (name.strip_prefix("sets."), args) {
-        let has = |list: &super::value::List<'v>, item: &Val<'v>| list.iter().any(|own| own.same(item));
-        return Some(Ok(Val::Bool(match kind {
-            "contains" => b.iter().all(|item| has(a, &item)),
-            "equivalent" => b.iter().all(|item| has(a, &item)) && a.iter().all(|item| has(b, &item)),
-            _ => b.iter().any(|item| is_spent() || has(a, &item)),
-        })));
+pub(super) fn call<'v>(effort: &Effort, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    if let (Some(relation), [Val::List(a), Val::List(b)]) = (name.strip_prefix("sets."), args) {
+        return Some(relate(effort, relation, a, b).map(Val::Bool));
     }
     if let ("includes", [own, wanted]) = (name, args) {
-        let is_in = matches!(own, Val::List(list) if list.iter().any(|item| item.same(wanted)));
-        return Some(Ok(Val::Bool(is_in || own.same(wanted))));
+        let is_in = if let Val::List(list) = own { list.contains(wanted, effort) } else { Ok(false) };
+        return Some(is_in.and_then(|is_in| Ok(Val::Bool(is_in || own.same(wanted, effort)?))));
     }
     if let ("lists.range", [Val::Int(number)]) = (name, args) {
         let number = usize::try_from(*number).ok().filter(|number| *number <= RANGE_MAX);
@@ -32,13 +27,17 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         return Some(list.ok_or_else(|| format!("a range may have at most {RANGE_MAX} numbers").into()));
     }
     let [Val::List(list), rest @ ..] = args else { return None };
-    let items = || list.iter().collect::<Vec<_>>();
+    let items = || list.iter(effort).collect::<Vec<_>>();
     Some(match (name, rest) {
         ("isSorted", []) => {
             let items = items();
-            let sorted = items.windows(2).map(|pair| pair[0].order(&pair[1]).map(Ordering::is_le));
-            let sorted: Option<Vec<bool>> = sorted.collect();
-            sorted.map(|all| Val::Bool(all.into_iter().all(|sorted| sorted))).ok_or_else(no_order)
+            items
+                .windows(2)
+                .try_fold(true, |is_sorted, pair| {
+                    let order = pair[0].order(&pair[1], effort)?.ok_or_else(no_order)?;
+                    Ok::<_, Trouble>(is_sorted && order.is_le())
+                })
+                .map(Val::Bool)
         }
         ("sum", []) => {
             let mut items = items().into_iter();
@@ -47,7 +46,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             if !matches!(first, Val::Int(_) | Val::Uint(_) | Val::Double(_) | Val::Duration(_)) {
                 return None;
             }
-            items.try_fold(first, |sum, item| binary(Operator::Add, &sum, &item))
+            items.try_fold(first, |sum, item| binary(effort, Operator::Add, &sum, &item))
         }
         ("min" | "max", []) => {
             let wanted = if name == "min" { Ordering::Less } else { Ordering::Greater };
@@ -55,30 +54,19 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             let Some(first) = items.next() else {
                 return Some(Err(format!("{name} called on empty list").into()));
             };
-            items.try_fold(first, |best, item| match item.order(&best) {
+            items.try_fold(first, |best, item| match item.order(&best, effort)? {
                 Some(order) if order == wanted => Ok(item),
                 Some(_) => Ok(best),
                 None => Err(no_order()),
             })
         }
-        ("indexOf" | "lastIndexOf", [wanted]) => {
-            let items = items();
-            let is_it = |item: &Val<'v>| item.same(wanted);
-            let at =
-                if name == "indexOf" { items.iter().position(is_it) } else { items.iter().rposition(is_it) };
-            Ok(Val::Int(at.map_or(-1, |at| at as i64)))
-        }
+        ("indexOf", [wanted]) => position(items(), |item| item.same(wanted, effort))
+            .map(|found| Val::Int(found.map_or(-1, |index| index as i64))),
+        ("lastIndexOf", [wanted]) => position(items().into_iter().rev(), |item| item.same(wanted, effort))
+            .map(|found| Val::Int(found.map_or(-1, |from_end| (list.len() - 1 - from_end) as i64))),
         ("reverse", []) => Ok(Val::list(items().into_iter().rev().collect())),
-        ("distinct", []) => {
-            let mut kept: Vec<Val<'v>> = Vec::new();
-            for item in items().into_iter().take_while(|_| !is_spent()) {
-                if !kept.iter().any(|known| known.same(&item)) {
-                    kept.push(item);
-                }
-            }
-            Ok(Val::list(kept))
-        }
-        ("sort", []) => sorted(items().into_iter().map(|item| (item.clone(), item)).collect()),
+        ("distinct", []) => distinct(effort, items()),
+        ("sort", []) => sorted(effort, items().into_iter().map(|item| (item.clone(), item)).collect()),
         ("first", []) => Ok(items().into_iter().next().map_or(Val::Optional(None), Val::some)),
         ("last", []) => Ok(items().into_iter().next_back().map_or(Val::Optional(None), Val::some)),
         ("slice", [Val::Int(from), Val::Int(to)]) => {
@@ -94,30 +82,56 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
                 _ => return None,
             };
             let mut flat = Vec::new();
-            flatten(items(), depth, &mut flat);
-            Ok(Val::list(flat))
+            flatten(effort, items(), depth, &mut flat).map(|()| Val::list(flat))
         }
         _ => return None,
     })
 }
 
-fn flatten<'v>(items: Vec<Val<'v>>, depth: i64, flat: &mut Vec<Val<'v>>) {
-    for item in items.into_iter().take_while(|_| count(size_of::<Val<'v>>())) {
-        match item {
-            Val::List(inner) if depth > 0 => flatten(inner.iter().collect(), depth - 1, flat),
-            item => flat.push(item),
-        }
+/// Implements `sets.contains`, `sets.equivalent` and `sets.intersects`.
+fn relate<'v>(effort: &Effort, relation: &str, a: &List<'v>, b: &List<'v>) -> Result<bool, Trouble> {
+    let includes =
+        |whole: &List<'v>, part: &List<'v>| all(part.iter(effort), |item| whole.contains(&item, effort));
+    match relation {
+        "contains" => includes(a, b),
+        "equivalent" => Ok(includes(a, b)? && includes(b, a)?),
+        _ => any(b.iter(effort), |item| effort.check().and_then(|()| a.contains(&item, effort))),
     }
 }
 
+fn distinct<'v>(effort: &Effort, items: Vec<Val<'v>>) -> Outcome<'v> {
+    let mut kept: Vec<Val<'v>> = Vec::new();
+    for item in items {
+        if !any(&kept, |known| known.same(&item, effort))? {
+            kept.push(item);
+        }
+    }
+    Ok(Val::list(kept))
+}
+
+fn flatten<'v>(
+    effort: &Effort,
+    items: Vec<Val<'v>>,
+    depth: i64,
+    flat: &mut Vec<Val<'v>>,
+) -> Result<(), Trouble> {
+    for item in items {
+        effort.charge(size_of::<Val<'v>>())?;
+        match item {
+            Val::List(inner) if depth > 0 => flatten(effort, inner.iter(effort).collect(), depth - 1, flat)?,
+            item => flat.push(item),
+        }
+    }
+    Ok(())
+}
+
 /// Returns the values, sorted by their keys.
-pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
+pub(super) fn sorted<'v>(effort: &Effort, mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
     // Numbers of different types cannot be sorted reliably, since large values are rounded.
-    let has_order = |a: &Val<'v>, b: &Val<'v>| a.kind() == b.kind() && a.order(b).is_some();
-    if !pairs.windows(2).all(|pair| has_order(&pair[0].0, &pair[1].0)) {
+    let has_order = |a: &Val<'v>, b: &Val<'v>| Ok(a.kind() == b.kind() && a.order(b, effort)?.is_some());
+    if !all(pairs.windows(2), |pair| has_order(&pair[0].0, &pair[1].0))? {
         return Err(no_order());
     }
-    // `rank` does not depend on the budget. If the ordering changed when the budget ran out, `sort_by` could panic.
     pairs.sort_by(|a, b| a.0.rank(&b.0).unwrap_or(Ordering::Equal));
     Ok(Val::list(pairs.into_iter().map(|(_, value)| value).collect()))
 }

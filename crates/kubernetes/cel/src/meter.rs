@@ -1,11 +1,8 @@
 //! The budget of an evaluation, and the ways in which it can fail.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{cell::Cell, collections::BTreeMap, rc::Rc};
 
-use super::{
-    patterns::{Pattern, compiled},
-    value::{Entries, Val, compared},
-};
+use super::patterns::{Pattern, compiled};
 
 /// Maximum total size of the compiled regular expressions that are kept, in bytes.
 const PATTERN_BYTES_MAX: usize = 16 << 20;
@@ -50,26 +47,68 @@ impl From<&str> for Trouble {
 /// Compiled regular expressions by pattern.
 pub type Patterns = BTreeMap<String, Rc<Pattern>>;
 
-pub(super) type Outcome<'v> = Result<Val<'v>, Trouble>;
+/// The cost of the comparisons and conversions within one step. They recurse into lists and maps, which can contain the
+/// same values many times, so they must be able to stop before the step ends.
+#[derive(Debug, Default)]
+pub(super) struct Effort {
+    /// In the unit of [`LOOKS`].
+    spent: Cell<u64>,
+    /// The default has no limit. It is for work that is bounded in another way.
+    limit: Cell<Option<u64>>,
+}
+
+impl Effort {
+    /// Adds the cost of reading this many bytes, which have been read already.
+    pub(super) fn record(&self, bytes: usize) {
+        self.spent.set(self.spent.get().saturating_add(1 + (bytes / 8) as u64));
+    }
+
+    /// Adds the cost of reading this many bytes, and fails if the budget does not allow it.
+    pub(super) fn charge(&self, bytes: usize) -> Result<(), Trouble> {
+        self.record(bytes);
+        self.check()
+    }
+
+    pub(super) fn check(&self) -> Result<(), Trouble> {
+        if self.limit.get().is_some_and(|limit| self.spent.get() > limit) {
+            Err(Trouble::Cost)
+        } else {
+            Ok(())
+        }
+    }
+}
 
 pub(super) struct Meter {
-    pub(super) left: u64,
+    left: u64,
+    /// Shared with the iterators of running macros.
+    pub(super) effort: Rc<Effort>,
     pub(super) patterns: Patterns,
 }
 
 impl Meter {
-    pub(super) fn new(left: u64, patterns: Patterns) -> Meter {
-        compared(left.saturating_mul(LOOKS as u64));
-        Meter { left, patterns }
+    pub(super) fn new(budget: u64, patterns: Patterns) -> Meter {
+        let mut meter = Meter { left: 0, effort: Rc::default(), patterns };
+        meter.replace_budget(budget);
+        meter
     }
 
-    /// Subtracts the cost of one step from the budget. `looks` is the number of bytes or elements that the
-    /// step reads.
+    /// Sets the budget, and returns what was left of the old one.
+    pub(super) fn replace_budget(&mut self, budget: u64) -> u64 {
+        self.effort.spent.set(0);
+        self.effort.limit.set(Some(budget.saturating_mul(LOOKS as u64)));
+        std::mem::replace(&mut self.left, budget)
+    }
+
+    pub(super) fn left(&self) -> u64 {
+        self.left
+    }
+
+    /// Subtracts the cost of one step from the budget, and the effort since the last one. `looks` is the number of bytes
+    /// or elements that the step reads.
     pub(super) fn pay(&mut self, looks: usize) -> Result<(), Trouble> {
-        let cost = 1 + (looks / LOOKS) as u64 + compared(u64::MAX) / LOOKS as u64;
+        let cost = 1 + (looks / LOOKS) as u64 + self.effort.spent.get() / LOOKS as u64;
         let left = self.left.checked_sub(cost);
-        self.left = left.unwrap_or_default();
-        compared(self.left.saturating_mul(LOOKS as u64));
+        self.replace_budget(left.unwrap_or_default());
         left.map(drop).ok_or(Trouble::Cost)
     }
 
@@ -87,13 +126,31 @@ impl Meter {
     }
 }
 
-/// The elements of a list with their indexes, or the entries of a map with their keys.
-pub(super) fn entries<'a, 'v>(of: &'a Val<'v>) -> Result<Entries<'a, 'v>, Trouble> {
-    match of {
-        Val::List(list) => {
-            Ok(Box::new(list.iter().enumerate().map(|(at, item)| (Val::Int(at as i64), item))))
+/// Like [`Iterator::position`], for a test that can run out of budget.
+pub(super) fn position<T>(
+    items: impl IntoIterator<Item = T>,
+    mut test: impl FnMut(T) -> Result<bool, Trouble>,
+) -> Result<Option<usize>, Trouble> {
+    for (index, item) in items.into_iter().enumerate() {
+        if test(item)? {
+            return Ok(Some(index));
         }
-        Val::Map(map) => Ok(map.entries()),
-        other => Err(format!("got '{}', expected iterable type", other.kind()).into()),
     }
+    Ok(None)
+}
+
+/// Like [`Iterator::any`], for a test that can run out of budget.
+pub(super) fn any<T>(
+    items: impl IntoIterator<Item = T>,
+    test: impl FnMut(T) -> Result<bool, Trouble>,
+) -> Result<bool, Trouble> {
+    Ok(position(items, test)?.is_some())
+}
+
+/// Like [`Iterator::all`], for a test that can run out of budget.
+pub(super) fn all<T>(
+    items: impl IntoIterator<Item = T>,
+    mut test: impl FnMut(T) -> Result<bool, Trouble>,
+) -> Result<bool, Trouble> {
+    Ok(!any(items, |item| Ok(!test(item)?))?)
 }

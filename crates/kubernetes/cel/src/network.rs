@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use golang::quote;
 
-use super::{meter::Outcome, value::Val};
+use super::value::{Outcome, Val};
 
 fn address(text: &str) -> Option<IpAddr> {
     let address: IpAddr = text.parse().ok()?;

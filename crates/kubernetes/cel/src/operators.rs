@@ -3,9 +3,9 @@
 use std::{cmp::Ordering, rc::Rc};
 
 use super::{
-    meter::{ELEMENT_LOOKS, Outcome, Trouble},
+    meter::{ELEMENT_LOOKS, Effort, Trouble},
     syntax::Operator,
-    value::Val,
+    value::{Outcome, Val},
 };
 use kube_model::clock::Moment;
 
@@ -33,8 +33,13 @@ pub(super) fn negative<'v>(value: &Val<'v>) -> Outcome<'v> {
     }
 }
 
-pub(super) fn binary<'v>(operator: Operator, left: &Val<'v>, right: &Val<'v>) -> Outcome<'v> {
-    let compared = |fits: fn(Ordering) -> bool| match left.order(right) {
+pub(super) fn binary<'v>(
+    effort: &Effort,
+    operator: Operator,
+    left: &Val<'v>,
+    right: &Val<'v>,
+) -> Outcome<'v> {
+    let compared = |fits: fn(Ordering) -> bool| match left.order(right, effort)? {
         Some(order) => Ok(Val::Bool(fits(order))),
         None if matches!((left, right), (Val::Double(a), _) | (_, Val::Double(a)) if a.is_nan()) => {
             Err("NaN values cannot be ordered".into())
@@ -42,22 +47,22 @@ pub(super) fn binary<'v>(operator: Operator, left: &Val<'v>, right: &Val<'v>) ->
         None => Err(no_overload(operator.name())),
     };
     match operator {
-        Operator::Equal => Ok(Val::Bool(left.same(right))),
-        Operator::Unequal => Ok(Val::Bool(!left.same(right))),
+        Operator::Equal => Ok(Val::Bool(left.same(right, effort)?)),
+        Operator::Unequal => Ok(Val::Bool(!left.same(right, effort)?)),
         Operator::Less => compared(Ordering::is_lt),
         Operator::LessOrEqual => compared(Ordering::is_le),
         Operator::Greater => compared(Ordering::is_gt),
         Operator::GreaterOrEqual => compared(Ordering::is_ge),
         Operator::In => match right {
-            Val::List(list) => Ok(Val::Bool(list.iter().any(|item| item.same(left)))),
-            Val::Map(map) => Ok(Val::Bool(map.get(left).is_some())),
+            Val::List(list) => Ok(Val::Bool(list.contains(left, effort)?)),
+            Val::Map(map) => Ok(Val::Bool(map.get(left, effort)?.is_some())),
             _ => Err(no_overload(operator.name())),
         },
-        _ => arithmetic(operator, left, right),
+        _ => arithmetic(effort, operator, left, right),
     }
 }
 
-fn arithmetic<'v>(operator: Operator, left: &Val<'v>, right: &Val<'v>) -> Outcome<'v> {
+fn arithmetic<'v>(effort: &Effort, operator: Operator, left: &Val<'v>, right: &Val<'v>) -> Outcome<'v> {
     use Operator::{Add, Divide, Multiply, Remainder, Subtract};
     let int = |result: Option<i64>| result.map(Val::Int).ok_or_else(|| Trouble::from("integer overflow"));
     let uint =
@@ -94,7 +99,7 @@ fn arithmetic<'v>(operator: Operator, left: &Val<'v>, right: &Val<'v>) -> Outcom
         (Divide, Val::Double(a), Val::Double(b)) => Ok(Val::Double(a / b)),
         (Add, Val::Text(a), Val::Text(b)) => Ok(Val::text(format!("{a}{b}"))),
         (Add, Val::Bytes(a), Val::Bytes(b)) => Ok(Val::Bytes(Rc::new([&a[..], &b[..]].concat()))),
-        (Add, Val::List(a), Val::List(b)) => Ok(Val::list(a.join(b))),
+        (Add, Val::List(a), Val::List(b)) => a.join(b, effort).map(Val::list),
         (Add, Val::Time(time), Val::Duration(span)) | (Add, Val::Duration(span), Val::Time(time)) => {
             moved(*time, i128::from(*span))
         }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use kube_model::quantity::Exact;
 
-use super::{meter::Outcome, value::Val};
+use super::value::{Outcome, Val};
 
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     Some(match (name, args) {

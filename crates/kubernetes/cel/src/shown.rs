@@ -4,23 +4,26 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use golang::quote;
 use kube_model::clock::Moment;
 
-use super::value::{Val, count, span_text};
+use super::{
+    meter::{Effort, Trouble},
+    value::{Val, span_text},
+};
 
 /// Maximum length of a string that an expression can create, in bytes.
 pub(super) const LENGTH_MAX: usize = 10 << 20;
 
 /// Converts a value to text. Stops at the maximum string length, since a value can contain the same part many
 /// times.
-pub(super) fn shown(value: &Val<'_>) -> String {
+pub(super) fn shown(value: &Val<'_>, effort: &Effort) -> Result<String, Trouble> {
     let mut out = String::new();
-    show(value, false, &mut out);
-    out
+    show(value, false, effort, &mut out).map(|()| out)
 }
 
-fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
-    if out.len() > LENGTH_MAX || !count(value.size()) {
-        return;
+fn show(value: &Val<'_>, quoted: bool, effort: &Effort, out: &mut String) -> Result<(), Trouble> {
+    if out.len() > LENGTH_MAX {
+        return Ok(());
     }
+    effort.charge(value.size())?;
     let text = match value {
         Val::Null => "null".to_owned(),
         Val::Bool(flag) => flag.to_string(),
@@ -35,21 +38,21 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
         Val::Bytes(bytes) => STANDARD.encode(&**bytes),
         Val::List(list) => {
             out.push('[');
-            for (at, item) in list.iter().enumerate() {
+            for (at, item) in list.iter(effort).enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
-                show(&item, true, out);
+                show(&item, true, effort, out)?;
             }
             "]".to_owned()
         }
         Val::Map(map) => {
             out.push('{');
-            let mut entries: Vec<_> = map.entries().collect();
+            let mut entries: Vec<_> = map.entries(effort).collect();
             entries.sort_by(|(a, _), (b, _)| a.as_text().cmp(&b.as_text()));
             for (at, (key, value)) in entries.into_iter().enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
-                show(&key, true, out);
+                show(&key, true, effort, out)?;
                 out.push(':');
-                show(&value, true, out);
+                show(&value, true, effort, out)?;
             }
             "}".to_owned()
         }
@@ -58,7 +61,7 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
         Val::Type(name) => (*name).to_owned(),
         Val::Optional(Some(value)) => {
             out.push_str("optional(");
-            show(value, false, out);
+            show(value, false, effort, out)?;
             ")".to_owned()
         }
         Val::Optional(None) => "optional.none()".to_owned(),
@@ -71,6 +74,7 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
         Val::Authorizer(_) | Val::Decision(_) => value.kind().to_owned(),
     };
     out.push_str(&text);
+    Ok(())
 }
 
 /// Formats a time, with fractions of a second if there are any.

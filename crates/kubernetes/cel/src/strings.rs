@@ -1,9 +1,9 @@
 //! Functions on strings. Positions are counted in characters, not bytes.
 
 use super::{
-    meter::{ELEMENT_LOOKS, Meter, Outcome, Trouble},
+    meter::{ELEMENT_LOOKS, Effort, Meter, Trouble},
     shown::{LENGTH_MAX, shown},
-    value::{Val, count},
+    value::{Outcome, Val},
 };
 
 /// Maximum number of decimal places in `format`.
@@ -23,12 +23,12 @@ pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Optio
                 [Val::Text(between)] => between.as_ref(),
                 _ => return None,
             };
-            let size: usize = list.iter().map(|item| item.size() + between.len()).sum();
+            let size: usize = list.iter(&meter.effort).map(|item| item.size() + between.len()).sum();
             if size > LENGTH_MAX + between.len() {
                 return Some(Err(too_long()));
             }
             let parts: Option<Vec<String>> =
-                list.iter().map(|item| item.as_text().map(str::to_owned)).collect();
+                list.iter(&meter.effort).map(|item| item.as_text().map(str::to_owned)).collect();
             return Some(bounded(parts?.join(between)));
         }
         _ => return None,
@@ -68,7 +68,9 @@ pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Optio
             let parts = text.matches(by.as_ref()).take(max).count();
             Some(meter.pay(parts * ELEMENT_LOOKS).map(|()| Val::list(split(text, by, max))))
         }
-        ("format", [Val::List(list)]) => Some(format(text, &list.iter().collect::<Vec<_>>())),
+        ("format", [Val::List(list)]) => {
+            Some(format(&meter.effort, text, &list.iter(&meter.effort).collect::<Vec<_>>()))
+        }
         _ => None,
     }
 }
@@ -182,7 +184,7 @@ fn index<'v>(name: &str, text: &str, part: &str, rest: &[Val<'v>]) -> Outcome<'v
 }
 
 /// Implements `format`, with placeholders such as `%s`, `%d` and `%.2f`.
-fn format<'v>(template: &str, values: &[Val<'v>]) -> Outcome<'v> {
+fn format<'v>(effort: &Effort, template: &str, values: &[Val<'v>]) -> Outcome<'v> {
     let mut out = String::new();
     let mut values = values.iter();
     let mut rest = template;
@@ -204,12 +206,10 @@ fn format<'v>(template: &str, values: &[Val<'v>]) -> Outcome<'v> {
             return Err(format!("a number can have up to {DIGITS_MAX} decimal places").into());
         }
         let value = values.next().ok_or("index out of range: there are fewer values than clauses")?;
-        if !count(value.size()) {
-            return Err(Trouble::Cost);
-        }
+        effort.charge(value.size())?;
         let verb = rest.chars().next().ok_or("unexpected end of string")?;
         rest = &rest[verb.len_utf8()..];
-        out.push_str(&one(verb, value, digits)?);
+        out.push_str(&one(effort, verb, value, digits)?);
         if out.len() > LENGTH_MAX {
             return Err(too_long());
         }
@@ -217,7 +217,7 @@ fn format<'v>(template: &str, values: &[Val<'v>]) -> Outcome<'v> {
     bounded(out + rest)
 }
 
-fn one(verb: char, value: &Val<'_>, digits: usize) -> Result<String, Trouble> {
+fn one(effort: &Effort, verb: char, value: &Val<'_>, digits: usize) -> Result<String, Trouble> {
     let number = match value {
         Val::Int(number) => Some(i128::from(*number)),
         Val::Uint(number) => Some(i128::from(*number)),
@@ -227,8 +227,8 @@ fn one(verb: char, value: &Val<'_>, digits: usize) -> Result<String, Trouble> {
         |text: String| if number.is_some_and(|number| number < 0) { format!("-{text}") } else { text };
     let size = number.map(i128::unsigned_abs);
     Ok(match (verb, value, size) {
-        ('s', value, _) => shown(value),
-        ('d', _, Some(_)) => shown(value),
+        ('s', value, _) => shown(value, effort)?,
+        ('d', _, Some(_)) => shown(value, effort)?,
         ('x', _, Some(size)) => signed(format!("{size:x}")),
         ('X', _, Some(size)) => signed(format!("{size:X}")),
         ('o', _, Some(size)) => signed(format!("{size:o}")),
@@ -236,7 +236,7 @@ fn one(verb: char, value: &Val<'_>, digits: usize) -> Result<String, Trouble> {
         ('b', Val::Bool(flag), _) => u8::from(*flag).to_string(),
         ('x', Val::Text(text), _) => text.bytes().map(|byte| format!("{byte:02x}")).collect(),
         ('X', Val::Text(text), _) => text.bytes().map(|byte| format!("{byte:02X}")).collect(),
-        ('f' | 'e', Val::Double(number), _) if !number.is_finite() => shown(value),
+        ('f' | 'e', Val::Double(number), _) if !number.is_finite() => shown(value, effort)?,
         ('f', Val::Double(number), _) => format!("{number:.digits$}"),
         ('f', _, Some(_)) => format!("{:.digits$}", number.unwrap_or_default() as f64),
         ('e', Val::Double(number), _) => scientific(&format!("{number:.digits$e}")),

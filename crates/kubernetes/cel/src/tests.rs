@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{ANY, Form, Program, Trouble, Val, shown::shown};
+use super::{ANY, Form, Program, Trouble, Val, meter::Effort, shown::shown};
 
 /// Evaluates an expression with the variable `self`. Returns the result as text.
 fn run_with(text: &str, object: &Value) -> Result<String, String> {
@@ -8,7 +8,7 @@ fn run_with(text: &str, object: &Value) -> Result<String, String> {
     let mut budget = 10_000_000;
     let value = program.run(&[("self", Val::of(object, &ANY))], &mut budget);
     assert!(budget < 10_000_000, "{text} was free");
-    value.map(|value| shown(&value)).map_err(|trouble| trouble.to_string())
+    value.and_then(|value| shown(&value, &Effort::default())).map_err(|trouble| trouble.to_string())
 }
 
 fn run(text: &str) -> Result<String, String> {

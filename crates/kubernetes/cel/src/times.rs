@@ -1,9 +1,9 @@
 //! Functions on times and durations.
 
 use super::{
-    meter::{Outcome, Trouble},
+    meter::Trouble,
     operators::moved,
-    value::{Val, span},
+    value::{Outcome, Val, span},
 };
 use golang::quote;
 use kube_model::{clock::Moment, zones};

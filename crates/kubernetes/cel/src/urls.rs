@@ -4,8 +4,8 @@ use golang::quote;
 use kube_model::query::{Query, decode};
 
 use super::{
-    meter::{Outcome, Trouble},
-    value::{Url, Val, count},
+    meter::Effort,
+    value::{Outcome, Url, Val},
 };
 
 /// Parses an absolute URL or an absolute path.
@@ -30,7 +30,7 @@ fn escaped(path: &str) -> String {
     decode(path, false).bytes().map(written).collect()
 }
 
-pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+pub(super) fn call<'v>(effort: &Effort, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     let link = match (name, args) {
         ("isURL", [Val::Text(text)]) => return Some(Ok(Val::Bool(link(text).is_some()))),
         ("url", [Val::Text(text)]) => {
@@ -62,8 +62,8 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
             let query = Query::parse(&link.query);
             let mut names: Vec<&str> = query.names().collect();
             // The whole query is searched for each name, so the cost is quadratic.
-            if !count(names.len() * names.len()) {
-                return Some(Err(Trouble::Cost));
+            if let Err(trouble) = effort.charge(names.len() * names.len()) {
+                return Some(Err(trouble));
             }
             names.sort_unstable();
             names.dedup();

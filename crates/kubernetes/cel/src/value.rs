@@ -16,39 +16,19 @@ pub(crate) use self::{
     url::Url,
     version::Version,
 };
-use std::{cell::Cell, cmp::Ordering, net::IpAddr, rc::Rc};
+use std::{cmp::Ordering, net::IpAddr, rc::Rc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map as JsonMap, Value};
 
-use super::{names::unescaped, text::Text};
+use super::{
+    meter::{Effort, Trouble, all, any, position},
+    names::unescaped,
+    text::Text,
+};
 use kube_model::{clock::Moment, quantity::Exact};
 
-thread_local! {
-    /// The cost of comparisons since the budget was last charged, and its limit. Comparisons have their own counter
-    /// because they recurse into lists and maps, which can contain the same values many times.
-    static COMPARED: Cell<(u64, u64)> = const { Cell::new((0, u64::MAX)) };
-}
-
-/// Adds the cost of comparing this many bytes. Returns whether the limit still allows it.
-pub(super) fn count(bytes: usize) -> bool {
-    let (done, max) = COMPARED.get();
-    let done = done.saturating_add(1 + (bytes / 8) as u64);
-    COMPARED.set((done, max));
-    done <= max
-}
-
-/// Whether the limit for comparisons is exceeded. Comparisons then return wrong results, but the evaluation fails when
-/// the budget is next charged.
-pub(super) fn is_spent() -> bool {
-    let (done, max) = COMPARED.get();
-    done > max
-}
-
-/// Returns the cost of comparisons since the last call, and sets the limit for later comparisons.
-pub(super) fn compared(max: u64) -> u64 {
-    COMPARED.replace((0, max)).0
-}
+pub(super) type Outcome<'v> = Result<Val<'v>, Trouble>;
 
 /// A schema without any information.
 pub static ANY: Value = Value::Null;
@@ -105,6 +85,10 @@ fn word<'v>(schema: &'v Value, name: &str) -> &'v str {
 impl<'v> Val<'v> {
     /// Converts a part of an object. The schema distinguishes strings from times.
     pub fn of(value: &'v Value, schema: &'v Value) -> Val<'v> {
+        Val::read(value, schema, &Effort::default())
+    }
+
+    fn read(value: &'v Value, schema: &'v Value, effort: &Effort) -> Val<'v> {
         match value {
             Value::Null => Val::Null,
             Value::Bool(flag) => Val::Bool(*flag),
@@ -116,17 +100,17 @@ impl<'v> Val<'v> {
                 (None, Some(number)) if word(schema, "type") == "integer" => Val::Int(number as i64),
                 (None, number) => Val::Double(number.unwrap_or_default()),
             },
-            Value::String(text) => Val::formatted(text, word(schema, "format")),
+            Value::String(text) => Val::formatted(text, word(schema, "format"), effort),
             Value::Array(list) => Val::List(List::Given(list, schema)),
             Value::Object(map) => Val::Map(Map::Given(map, schema)),
         }
     }
 
-    fn formatted(text: &'v str, format: &str) -> Val<'v> {
+    fn formatted(text: &'v str, format: &str, effort: &Effort) -> Val<'v> {
         let plain = || Val::Text(Text::Given(text));
         if !format.is_empty() {
             // A field is parsed again on every access, so parsing is charged to the budget.
-            count(text.len());
+            effort.record(text.len());
         }
         match format {
             "byte" => STANDARD.decode(text).map_or_else(|_| plain(), |bytes| Val::Bytes(Rc::new(bytes))),
@@ -210,21 +194,25 @@ impl<'v> Val<'v> {
 
     /// Whether the lists, maps and optional values that the expression has created are nested at most this
     /// deeply.
-    pub(super) fn fits(&self, levels: usize) -> bool {
-        let inner = |value: &Val<'_>| levels > 0 && value.fits(levels - 1);
-        count(0)
-            && match self {
+    pub(super) fn fits(&self, levels: usize, effort: &Effort) -> Result<bool, Trouble> {
+        let inner = |value: &Val<'_>| Ok(levels > 0 && value.fits(levels - 1, effort)?);
+        effort.charge(0)?;
+        match self {
+            Val::List(List::Made(items)) => {
                 // A policy keeps the results of its variables, so their memory is charged to the budget.
-                Val::List(List::Made(items)) => count(2 * size_of_val(&items[..])) && items.iter().all(inner),
-                Val::Map(Map::Made(_, entries)) => entries.iter().all(|(_, value)| inner(value)),
-                Val::Optional(Some(value)) => inner(value),
-                _ => true,
+                effort.charge(2 * size_of_val(&items[..]))?;
+                all(items.iter(), inner)
             }
+            Val::Map(Map::Made(_, entries)) => all(entries.iter().map(|(_, value)| value), inner),
+            Val::Optional(Some(value)) => inner(value),
+            _ => Ok(true),
+        }
     }
 
     /// The order of two values. `None` if they cannot be compared.
-    pub fn order(&self, other: &Val<'_>) -> Option<Ordering> {
-        if count(self.size().min(other.size())) { self.rank(other) } else { None }
+    pub(super) fn order(&self, other: &Val<'_>, effort: &Effort) -> Result<Option<Ordering>, Trouble> {
+        effort.charge(self.size().min(other.size()))?;
+        Ok(self.rank(other))
     }
 
     /// Like [`Val::order`], without counting the cost.
@@ -241,20 +229,20 @@ impl<'v> Val<'v> {
     }
 
     /// Whether two values are equal. Values of different types are never equal, except for numbers.
-    pub fn same(&self, other: &Val<'_>) -> bool {
-        if !count(0) {
-            return false;
-        }
-        match (self, other) {
+    pub(super) fn same(&self, other: &Val<'_>, effort: &Effort) -> Result<bool, Trouble> {
+        effort.charge(0)?;
+        Ok(match (self, other) {
             (Val::Null, Val::Null) => true,
             (Val::Type(a), Val::Type(b)) => a == b,
-            (Val::List(a), Val::List(b)) => a.same(b),
+            (Val::List(a), Val::List(b)) => a.same(b, effort)?,
             (Val::Map(a), Val::Map(b)) => {
                 a.len() == b.len()
-                    && a.entries().all(|(key, value)| b.get(&key).is_some_and(|other| value.same(&other)))
+                    && all(a.entries(effort), |(key, value)| {
+                        any(b.get(&key, effort)?, |other| value.same(&other, effort))
+                    })?
             }
             (Val::Optional(a), Val::Optional(b)) => match (a, b) {
-                (Some(a), Some(b)) => a.same(b),
+                (Some(a), Some(b)) => a.same(b, effort)?,
                 (None, None) => true,
                 _ => false,
             },
@@ -263,7 +251,18 @@ impl<'v> Val<'v> {
             (Val::Url(a), Val::Url(b)) => a == b,
             (Val::Format(a), Val::Format(b)) => a.name == b.name,
             (Val::Version(a), Val::Version(b)) => a.order(b) == Ordering::Equal,
-            _ => self.order(other) == Some(Ordering::Equal),
+            _ => self.order(other, effort)? == Some(Ordering::Equal),
+        })
+    }
+
+    /// The elements of a list with their indexes, or the entries of a map with their keys.
+    pub(super) fn entries<'a>(&'a self, effort: &'a Effort) -> Result<Entries<'a, 'v>, Trouble> {
+        match self {
+            Val::List(list) => Ok(Box::new(
+                list.iter(effort).enumerate().map(|(index, item)| (Val::Int(index as i64), item)),
+            )),
+            Val::Map(map) => Ok(map.entries(effort)),
+            other => Err(format!("got '{}', expected iterable type", other.kind()).into()),
         }
     }
 
@@ -301,15 +300,26 @@ impl<'v> List<'v> {
         }
     }
 
-    pub fn get(&self, at: usize) -> Option<Val<'v>> {
+    pub(super) fn get(&self, at: usize, effort: &Effort) -> Option<Val<'v>> {
         match self {
             List::Made(items) => items.get(at).cloned(),
-            List::Given(items, schema) => Some(Val::of(items.get(at)?, schema.get("items").unwrap_or(&ANY))),
+            List::Given(items, schema) => {
+                Some(Val::read(items.get(at)?, schema.get("items").unwrap_or(&ANY), effort))
+            }
         }
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = Val<'v>> + '_ {
-        (0..self.len()).filter_map(|at| self.get(at))
+    pub(super) fn iter<'a>(&'a self, effort: &'a Effort) -> impl Iterator<Item = Val<'v>> + 'a {
+        (0..self.len()).filter_map(move |at| self.get(at, effort))
+    }
+
+    /// The elements, for a caller that has the result of an expression.
+    pub fn to_vec(&self) -> Vec<Val<'v>> {
+        self.iter(&Effort::default()).collect()
+    }
+
+    pub(super) fn contains(&self, wanted: &Val<'_>, effort: &Effort) -> Result<bool, Trouble> {
+        any(self.iter(effort), |item| item.same(wanted, effort))
     }
 
     /// The list type of the schema. In a `set` or `map`, the order of the elements does not matter.
@@ -321,41 +331,41 @@ impl<'v> List<'v> {
     }
 
     /// The values of the keys that identify an element of a `map` list.
-    fn key(&self, item: &Val<'v>) -> Vec<Option<Val<'v>>> {
-        let List::Given(_, schema) = self else { return Vec::new() };
+    fn key(&self, item: &Val<'v>, effort: &Effort) -> Result<Vec<Option<Val<'v>>>, Trouble> {
+        let (List::Given(_, schema), Val::Map(map)) = (self, item) else { return Ok(Vec::new()) };
         let keys = schema.get("x-kubernetes-list-map-keys").and_then(Value::as_array).into_iter().flatten();
-        let Val::Map(map) = item else { return Vec::new() };
-        keys.map(|key| map.get(&Val::text(key.as_str().unwrap_or_default()))).collect()
+        keys.map(|key| map.get(&Val::text(key.as_str().unwrap_or_default()), effort)).collect()
     }
 
-    fn same(&self, other: &List<'_>) -> bool {
+    fn same(&self, other: &List<'_>, effort: &Effort) -> Result<bool, Trouble> {
         if self.len() != other.len() {
-            return false;
+            return Ok(false);
         }
         if matches!(self.kind(), "set" | "map") {
             // The elements are usually in the same order, so the same position is compared first.
-            return self.iter().enumerate().all(|(at, item)| {
-                other.get(at).is_some_and(|other| item.same(&other))
-                    || other.iter().any(|other| item.same(&other))
+            return all(self.iter(effort).enumerate(), |(at, item)| {
+                any(other.get(at, effort).into_iter().chain(other.iter(effort)), |other| {
+                    item.same(&other, effort)
+                })
             });
         }
-        self.iter().zip(other.iter()).all(|(a, b)| a.same(&b))
+        all(self.iter(effort).zip(other.iter(effort)), |(a, b)| a.same(&b, effort))
     }
 
     /// Concatenates two lists. A `set` has no duplicates, and a `map` list has one element for each key.
-    pub fn join(&self, other: &List<'v>) -> Vec<Val<'v>> {
-        let mut items: Vec<Val<'v>> = self.iter().collect();
+    pub(super) fn join(&self, other: &List<'v>, effort: &Effort) -> Result<Vec<Val<'v>>, Trouble> {
+        let mut items: Vec<Val<'v>> = self.iter(effort).collect();
         let same_key = |a: &Val<'v>, b: &Val<'v>| {
-            let pairs = self.key(a).into_iter().zip(self.key(b));
-            pairs.into_iter().all(|pair| match pair {
-                (Some(a), Some(b)) => a.same(&b),
-                (a, b) => a.is_none() && b.is_none(),
+            all(self.key(a, effort)?.into_iter().zip(self.key(b, effort)?), |pair| match pair {
+                (Some(a), Some(b)) => a.same(&b, effort),
+                (a, b) => Ok(a.is_none() && b.is_none()),
             })
         };
-        for item in other.iter().take_while(|_| !is_spent()) {
+        for item in other.iter(effort) {
+            effort.check()?;
             let known = match self.kind() {
-                "set" => items.iter().position(|known| known.same(&item)),
-                "map" => items.iter().position(|known| same_key(known, &item)),
+                "set" => position(&items, |known| known.same(&item, effort))?,
+                "map" => position(&items, |known| same_key(known, &item))?,
                 _ => None,
             };
             match known {
@@ -363,7 +373,7 @@ impl<'v> List<'v> {
                 None => items.push(item),
             }
         }
-        items
+        Ok(items)
     }
 }
 
@@ -375,28 +385,12 @@ impl<'v> Map<'v> {
         }
     }
 
-    pub fn get(&self, key: &Val<'_>) -> Option<Val<'v>> {
-        match self {
-            Map::Made(_, entries) => {
-                entries.iter().find(|(known, _)| known.same(key)).map(|(_, value)| value.clone())
-            }
-            Map::Given(map, schema) => {
-                let name = key.as_text()?;
-                let properties = schema.get("properties").and_then(Value::as_object);
-                let named = |name: &str| {
-                    let value = map.get(name)?;
-                    let known = properties.and_then(|properties| properties.get(name));
-                    let others = schema.get("additionalProperties").filter(|others| others.is_object());
-                    Some(Val::of(value, known.or(others).unwrap_or(&ANY)))
-                };
-                named(name).or_else(|| {
-                    // Property names can be escaped, but ordinary map keys cannot.
-                    let name = unescaped(name)?;
-                    properties?.get(&name)?;
-                    named(&name)
-                })
-            }
-        }
+    pub(super) fn get(&self, key: &Val<'_>, effort: &Effort) -> Result<Option<Val<'v>>, Trouble> {
+        Ok(match self {
+            Map::Made(_, entries) => position(entries.iter(), |(known, _)| known.same(key, effort))?
+                .map(|index| entries[index].1.clone()),
+            Map::Given(map, schema) => key.as_text().and_then(|name| field(map, schema, name, effort)),
+        })
     }
 
     /// The type of a message; empty for maps.
@@ -412,16 +406,38 @@ impl<'v> Map<'v> {
         matches!(self, Map::Given(_, schema) if schema.get("properties").is_some())
     }
 
-    pub(super) fn entries(&self) -> Entries<'_, 'v> {
+    pub(super) fn entries<'a>(&'a self, effort: &'a Effort) -> Entries<'a, 'v> {
         match self {
             Map::Made(_, entries) => Box::new(entries.iter().cloned()),
-            Map::Given(map, _) => Box::new(map.keys().filter_map(|name| {
-                let key = Val::text(name.as_str());
-                let value = self.get(&key)?;
-                Some((key, value))
-            })),
+            Map::Given(map, schema) => {
+                Box::new(map.keys().filter_map(move |name| {
+                    Some((Val::text(name.as_str()), field(map, schema, name, effort)?))
+                }))
+            }
         }
     }
+}
+
+/// A field of a part of an object.
+fn field<'v>(
+    map: &'v JsonMap<String, Value>,
+    schema: &'v Value,
+    name: &str,
+    effort: &Effort,
+) -> Option<Val<'v>> {
+    let properties = schema.get("properties").and_then(Value::as_object);
+    let named = |name: &str| {
+        let value = map.get(name)?;
+        let known = properties.and_then(|properties| properties.get(name));
+        let others = schema.get("additionalProperties").filter(|others| others.is_object());
+        Some(Val::read(value, known.or(others).unwrap_or(&ANY), effort))
+    };
+    named(name).or_else(|| {
+        // Property names can be escaped, but ordinary map keys cannot.
+        let name = unescaped(name)?;
+        properties?.get(&name)?;
+        named(&name)
+    })
 }
 
 #[cfg(test)]
@@ -436,19 +452,29 @@ mod tests {
             "a-b": {"type": "integer"}, "s": {"x-kubernetes-list-type": "set"}}});
         let object = json!({"n": 1, "t": "2026-12-21T00:00:00Z", "a-b": 2, "s": [1, 2]});
         let Val::Map(map) = Val::of(&object, &schema) else { panic!() };
-        let get = |name: &str| map.get(&Val::text(name.to_owned())).unwrap();
+        let effort = &Effort::default();
+        let get = |name: &str| map.get(&Val::text(name.to_owned()), effort).unwrap().unwrap();
         assert!(matches!(get("n"), Val::Double(_)) && matches!(get("t"), Val::Time(_)));
         assert!(matches!(get("a__dash__b"), Val::Int(2)) && matches!(get("a-b"), Val::Int(2)));
         let (Val::List(set), two) = (get("s"), json!([2, 1])) else { panic!() };
-        assert!(Val::List(set.clone()).same(&Val::of(&two, &ANY)));
-        assert_eq!(set.join(&List::Given(two.as_array().unwrap(), &ANY)).len(), 2);
+        assert!(Val::List(set.clone()).same(&Val::of(&two, &ANY), effort).unwrap());
+        assert_eq!(set.join(&List::Given(two.as_array().unwrap(), &ANY), effort).unwrap().len(), 2);
     }
 
     #[test]
     fn numbers_of_different_types_can_be_equal() {
-        assert!(Val::Int(1).same(&Val::Double(1.0)) && Val::Uint(1).same(&Val::Int(1)));
-        assert!(!Val::Int(1).same(&Val::text("1")) && !Val::Double(f64::NAN).same(&Val::Double(f64::NAN)));
-        assert_eq!(Val::Int(-1).order(&Val::Uint(u64::MAX)), Some(Ordering::Less));
-        assert_eq!(Val::Int(1).order(&Val::Bool(true)), None);
+        let effort = &Effort::default();
+        let same = |a: Val<'_>, b: Val<'_>| a.same(&b, effort).unwrap();
+        assert!(same(Val::Int(1), Val::Double(1.0)) && same(Val::Uint(1), Val::Int(1)));
+        assert!(!same(Val::Int(1), Val::text("1")) && !same(Val::Double(f64::NAN), Val::Double(f64::NAN)));
+        assert_eq!(Val::Int(-1).order(&Val::Uint(u64::MAX), effort), Ok(Some(Ordering::Less)));
+        assert_eq!(Val::Int(1).order(&Val::Bool(true), effort), Ok(None));
+    }
+
+    #[test]
+    fn a_comparison_beyond_the_budget_fails_instead_of_answering() {
+        let meter = crate::meter::Meter::new(1, crate::Patterns::new());
+        let list = Val::list(vec![Val::Null; 100]);
+        assert_eq!(list.same(&list, &meter.effort), Err(Trouble::Cost));
     }
 }

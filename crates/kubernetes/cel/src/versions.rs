@@ -2,10 +2,7 @@
 
 use golang::quote;
 
-use super::{
-    meter::Outcome,
-    value::{Val, Version},
-};
+use super::value::{Outcome, Val, Version};
 
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     let read = |text: &str, rest: &[Val<'v>]| Version::read(text, matches!(rest, [Val::Bool(true)]));

@@ -1,12 +1,14 @@
 //! Macros that evaluate an expression for each element, such as `all`, `exists` and `map`.
 
+use std::{collections::BTreeSet, rc::Rc};
+
 use super::Run;
 use crate::{
     lists,
-    meter::{Outcome, Trouble, entries},
+    meter::Trouble,
     operators,
     syntax::{Each, Node},
-    value::Val,
+    value::{Outcome, Val},
 };
 
 pub(super) fn each<'v>(
@@ -28,7 +30,8 @@ pub(super) fn each<'v>(
     }
     let is_map = matches!(of, Val::Map(_));
     let (mut list, mut map, mut count, mut failed) = (Vec::new(), Vec::new(), 0, None);
-    for (key, value) in entries(&of)? {
+    let effort = Rc::clone(&run.meter.effort);
+    for (key, value) in of.entries(&effort)? {
         run.pay(0)?;
         let depth = run.names.len();
         match names {
@@ -67,7 +70,7 @@ pub(super) fn each<'v>(
             (Each::TransformMap, Some(made)) => map.push((key, made)),
             (Each::TransformEntry, Some(made @ Val::Map(_))) => {
                 run.pay(made.size())?;
-                map.extend(entries(&made)?);
+                map.extend(made.entries(&effort)?);
             }
             (Each::SortBy, Some(made)) => map.push((made, value)),
             _ => return Err(operators::no_overload("a condition is not a bool")),
@@ -80,13 +83,15 @@ pub(super) fn each<'v>(
         (Each::ExistsOne, _) => Ok(Val::Bool(count == 1)),
         (Each::TransformMap, _) => Ok(Val::map(map)),
         (Each::TransformEntry, _) => {
-            let mut keys = std::collections::BTreeSet::new();
-            match map.iter().map(|(key, _)| crate::shown::shown(key)).find(|key| !keys.insert(key.clone())) {
-                Some(key) => Err(format!("insert failed: key {key} already exists").into()),
-                None => Ok(Val::map(map)),
+            let mut keys = BTreeSet::new();
+            for (key, _) in &map {
+                if let Some(key) = keys.replace(crate::shown::shown(key, &effort)?) {
+                    return Err(format!("insert failed: key {key} already exists").into());
+                }
             }
+            Ok(Val::map(map))
         }
-        (Each::SortBy, _) => lists::sorted(map),
+        (Each::SortBy, _) => lists::sorted(&effort, map),
         _ => Ok(Val::list(list)),
     }
 }

@@ -4,9 +4,9 @@ use golang::quote;
 
 use super::{Run, select};
 use crate::{
-    meter::{Meter, Outcome, Trouble},
+    meter::Trouble,
     syntax::{Access, Expr, Node},
-    value::Val,
+    value::{Outcome, Val},
 };
 
 pub(super) const NAME: &str = "variables";
@@ -71,7 +71,7 @@ impl<'v> Run<'v> {
         let index = visible.iter().position(|variable| key.as_text() == Some(variable.name));
         self.pay(0)?;
         let entry = index.map(|index| self.variable(index)).transpose()?.map(|value| (key.clone(), value));
-        select(&Val::map(Vec::from_iter(entry)), key, way)
+        select(&self.meter.effort, &Val::map(Vec::from_iter(entry)), key, way)
     }
 
     /// All variables as a map, for an expression that does not select one right away.
@@ -101,8 +101,7 @@ impl<'v> Run<'v> {
             State::Evaluated(outcome) => return outcome.clone(),
         };
         let limit = self.variables.cost_max.min(self.variables.budget);
-        let meter = Meter::new(limit, std::mem::take(&mut self.meter.patterns));
-        let outer_left = std::mem::replace(&mut self.meter, meter).left;
+        let outer_left = self.meter.replace_budget(limit);
         let outer_names = self.names.split_off(self.globals);
         let outer_visible = std::mem::replace(&mut self.variables.visible, index);
         self.variables.depth += 1 + root.depth;
@@ -113,8 +112,8 @@ impl<'v> Run<'v> {
         self.variables.visible = outer_visible;
         self.names.truncate(self.globals);
         self.names.extend(outer_names);
-        self.variables.budget = self.variables.budget.saturating_sub(limit - self.meter.left);
-        self.meter = Meter::new(outer_left, std::mem::take(&mut self.meter.patterns));
+        let left = self.meter.replace_budget(outer_left);
+        self.variables.budget = self.variables.budget.saturating_sub(limit - left);
 
         let variable = &mut self.variables.all[index];
         let outcome = outcome.map_err(|why| {
@@ -142,7 +141,12 @@ mod tests {
         definitions.iter().for_each(|(name, program)| variables.add(name, Ok(program)));
         let mut budget = COST_MAX;
         let value = program.run_in_policy(&[("x", Val::Int(1))], &mut variables, &mut budget);
-        (value.map(|value| crate::shown::shown(&value)).map_err(|why| why.to_string()), COST_MAX - budget)
+        (
+            value
+                .and_then(|value| crate::shown::shown(&value, &crate::meter::Effort::default()))
+                .map_err(|why| why.to_string()),
+            COST_MAX - budget,
+        )
     }
 
     #[test]

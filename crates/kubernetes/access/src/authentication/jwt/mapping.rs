@@ -192,7 +192,7 @@ impl Source {
         };
         let items = match &value {
             Val::Null => Vec::new(),
-            Val::List(items) => items.iter().collect(),
+            Val::List(items) => items.to_vec(),
             _ => vec![value.clone()],
         };
         let mut texts: Vec<String> =
