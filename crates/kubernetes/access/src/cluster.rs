@@ -78,6 +78,9 @@ pub trait Cluster: Sync {
     /// Converts an object to the version of `resource`.
     fn convert<'a>(&'a self, resource: &'a Resource, object: &'a mut Value) -> Pending<'a, ()>;
 
+    /// Sets the defaults of an object that is written to a resource or its subresource.
+    fn set_defaults(&self, resource: &Resource, subresource: &str, object: &mut Value);
+
     /// Reports a finished step of admission.
     fn observe(&self, step: Step<'_>, time: Duration);
 }

@@ -109,6 +109,9 @@ impl Cluster for Objects {
         unreachable!("these tests use one version")
     }
 
+    /// The objects of these tests need none.
+    fn set_defaults(&self, _: &Resource, _: &str, _: &mut Value) {}
+
     fn observe(&self, step: Step<'_>, _: Duration) {
         self.steps.lock().unwrap().push(format!(
             "{:?} {}",

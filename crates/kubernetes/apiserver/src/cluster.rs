@@ -117,6 +117,12 @@ impl Cluster for ClusterView {
         Box::pin(converters::convert_all(self, resource, std::slice::from_mut(object)))
     }
 
+    fn set_defaults(&self, resource: &Resource, subresource: &str, object: &mut Value) {
+        if let Some(write) = kube_validation::Write::of(resource, subresource) {
+            write.default(object);
+        }
+    }
+
     fn observe(&self, step: Step<'_>, time: Duration) {
         self.metrics.admission.observe(step, time);
     }

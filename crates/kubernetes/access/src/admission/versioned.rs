@@ -10,7 +10,6 @@ use kube_model::{
     types::{TYPES, TypeId},
     view::View,
 };
-use kube_validation::Write;
 use serde_json::Value;
 
 use super::{attributes::Attributes, matching::Version};
@@ -108,9 +107,7 @@ impl<'a> Versioned<'a> {
         unknown: &mut Vec<String>,
     ) -> std::result::Result<Value, String> {
         let mut copy = self.shaped(copy, unknown)?;
-        if let Some(write) = Write::of(self.resource(), self.attributes.subresource()) {
-            write.default(&mut copy);
-        }
+        self.attributes.cluster.set_defaults(self.resource(), self.attributes.subresource(), &mut copy);
         Ok(copy)
     }
 
