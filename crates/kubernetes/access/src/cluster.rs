@@ -164,7 +164,8 @@ impl BuiltIn {
     pub(crate) async fn find(
         self,
         cluster: &dyn Cluster,
-        (namespace, name): (&str, &str),
+        namespace: &str,
+        name: &str,
         parts: &[&str],
         fits: &dyn Fn(&Value) -> bool,
     ) -> Result<Option<Value>> {

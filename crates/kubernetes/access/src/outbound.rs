@@ -57,8 +57,7 @@ impl Outbound {
                 }
                 Address::Url(..) => (url.host.clone(), url.port),
             };
-            let stream =
-                connect((&host, port), Some((self.config(address.authorities())?, &url.host))).await?;
+            let stream = connect(&host, port, Some((self.config(address.authorities())?, &url.host))).await?;
             let request =
                 Request::post(&path).header(header::HOST, url.authority()).header(header::USER_AGENT, AGENT);
             exchange(stream, request, Some(question)).await

@@ -21,7 +21,10 @@ use self::{
     seats::{Refusal, Seats, Ticket},
 };
 use crate::{
-    metrics::{Metrics, flows::Executing},
+    metrics::{
+        Metrics,
+        flows::{Executing, Rejection, RequestKind},
+    },
     settings::Settings,
     workers::Lane,
 };
@@ -103,11 +106,12 @@ impl FlowControl {
     /// Waits for the seats of a request that reads the given number of objects.
     ///
     /// # Errors
-    /// `TooManyRequests` if the request cannot be queued, or has waited for longer than `timeout`.
+    /// `TooManyRequests` if the request cannot be queued, or has waited for longer than `time_limit`.
     pub(crate) async fn enter<'a>(
         &'a self,
         class: &'a Class,
-        (objects, is_watch): (usize, bool),
+        objects: usize,
+        kind: RequestKind,
         time_limit: Duration,
     ) -> Result<Seat<'a>> {
         let (Class { schema, flow }, begun) = (class, Instant::now());
@@ -115,19 +119,19 @@ impl FlowControl {
             u32::try_from(objects.div_ceil(OBJECTS_PER_SEAT)).unwrap_or(u32::MAX).clamp(1, schema.width_max);
         let (granted, receiver) = oneshot::channel();
         let mut waiting = schema.series.wait(&self.metrics.flows, seats, begun);
-        let asked = self.seats().ask((&schema.level, Arc::clone(flow)), seats, granted);
-        waiting.reason = match asked {
+        let asked = self.seats().ask(&schema.level, Arc::clone(flow), seats, granted);
+        waiting.rejection = Some(match asked {
             Ok(ticket) => {
                 let mut seat = Seat { control: self, ticket, executing: None };
                 if let Ok(Ok(())) = timeout(time_limit, receiver).await {
-                    seat.executing = Some(waiting.execute(is_watch));
+                    seat.executing = Some(waiting.execute(kind));
                     return Ok(seat);
                 }
-                "time-out"
+                Rejection::Timeout
             }
-            Err(Refusal::ConcurrencyLimit) => "concurrency-limit",
-            Err(Refusal::QueueFull) => "queue-full",
-        };
+            Err(Refusal::ConcurrencyLimit) => Rejection::ConcurrencyLimit,
+            Err(Refusal::QueueFull) => Rejection::QueueFull,
+        });
         let retry_after = self.seats().retry_after(&schema.level, Instant::now()).into();
         Err(Status {
             details: Some(Box::new(Details { retry_after, ..Details::default() })),

@@ -45,7 +45,7 @@ use crate::{
     in_flight::InFlight,
     media::{self, Offer, View},
     memory::{RequestMemory, Stage},
-    metrics::{Labels, Measured, Metrics},
+    metrics::{Labels, Measured, Metrics, flows::RequestKind},
     workers::Lane,
 };
 use kube_model::{
@@ -85,12 +85,13 @@ impl Api {
         class: Option<&'a Class>,
         measured: Option<&mut Measured>,
         query: &Query,
-        work: (usize, bool),
+        objects: usize,
+        kind: RequestKind,
     ) -> Result<Option<Seat<'a>>> {
         let (Some(control), Some(class)) = (&self.engine.flow_control, class) else { return Ok(None) };
         let max = self.engine.settings.request_timeout;
         let timeout = time_of(query, max).unwrap_or(max) / 4;
-        let seat = control.enter(class, work, timeout).await;
+        let seat = control.enter(class, objects, kind, timeout).await;
         if let Some(measured) = measured {
             measured.is_terminated = seat.is_err();
         }
@@ -206,10 +207,11 @@ async fn serve(
         *open = Some(OpenRequest::new(&account, &parts)?);
     }
     let (class, is_watch) = (class.as_ref(), target.verb == Verb::Watch);
+    let kind = if is_watch { RequestKind::Watch } else { RequestKind::Regular };
     engine.registry.check_known(&target)?;
     if let Some(remote) = engine.aggregated.serving(&target.path) {
         check_for_remote(&target, &parts.method)?;
-        let _seat = api.seat(class, None, &query, (0, is_watch)).await?;
+        let _seat = api.seat(class, None, &query, 0, kind).await?;
         open.iter_mut().try_for_each(OpenRequest::relay)?;
         let original = Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) };
         let passed = passed_on::to_remote(engine, &remote, &user, &query, original);
@@ -229,7 +231,7 @@ async fn serve(
             is_dry_run: false,
         };
         *measured = pages::label(&target.path).map(|name| api.metrics.begin(labels(name), begun));
-        let seat = api.seat(class, measured.as_mut(), &query, (0, false)).await?;
+        let seat = api.seat(class, measured.as_mut(), &query, 0, RequestKind::Regular).await?;
         return page(engine, lanes(seat.as_ref()), parts, query, target.path).await;
     }
     let resource = route(&engine.registry.served(), &target)?;
@@ -272,7 +274,7 @@ async fn serve(
         thread.stream_permit().await;
     }
     let objects = weigh(&request, &engine.registry.catalog()).objects(&narrowed);
-    let seat = api.seat(class, Some(measure), &request.query, (objects, is_watch)).await?;
+    let seat = api.seat(class, Some(measure), &request.query, objects, kind).await?;
     let lanes = lanes(seat.as_ref());
     if !is_watch {
         return limited(api, lanes, request, body, measure).await.map(Answer::from);

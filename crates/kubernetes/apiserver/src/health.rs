@@ -73,9 +73,27 @@ enum Where {
     WithPlugins,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Page {
+    Health,
+    Live,
+    Ready,
+}
+
+impl Page {
+    fn named(name: &str) -> Option<Page> {
+        match name {
+            "healthz" => Some(Page::Health),
+            "livez" => Some(Page::Live),
+            "readyz" => Some(Page::Ready),
+            _ => None,
+        }
+    }
+}
+
 /// All checks, including the checks of the stores in `--etcd-servers-overrides`.
 fn checks(engine: &Engine) -> Vec<(String, Check, Where)> {
-    let mut checks = Vec::from(CHECKS.map(|(name, check, place)| (name.to_owned(), check, place)));
+    let mut checks = Vec::from(CHECKS.map(|(name, check, pages)| (name.to_owned(), check, pages)));
     checks
         .extend(START_HOOKS.map(|hook| (format!("poststarthook/{hook}"), Check::Started, Where::Everywhere)));
     for other in 0..engine.store.all().count() - 1 {
@@ -88,20 +106,23 @@ fn checks(engine: &Engine) -> Vec<(String, Check, Where)> {
 /// Whether the path is a health endpoint.
 pub(crate) fn is_about(path: &str) -> bool {
     let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    matches!(first, "healthz" | "livez" | "readyz")
+    Page::named(first).is_some()
 }
 
 /// Handles a health endpoint.
 pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer {
     let (path, checks) = (path.trim_start_matches('/'), checks(engine));
-    let (page, one) = path.split_once('/').map_or((path, None), |(page, one)| (page, Some(one)));
-    let here = |place: Where| match place {
+    let (title, one) = path.split_once('/').map_or((path, None), |(title, one)| (title, Some(one)));
+    let Some(page) = Page::named(title) else {
+        return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
+    };
+    let here = |pages: Where| match pages {
         Where::Everywhere => true,
-        Where::Ready => page == "readyz",
-        Where::WithPlugins => page != "livez" && !engine.registry.plugins.is_empty(),
+        Where::Ready => page == Page::Ready,
+        Where::WithPlugins => page != Page::Live && !engine.registry.plugins.is_empty(),
     };
     if let Some(one) = one.filter(|one| !one.is_empty()) {
-        let Some((_, check, _)) = checks.iter().find(|(name, _, place)| *name == one && here(*place)) else {
+        let Some((_, check, _)) = checks.iter().find(|(name, _, pages)| *name == one && here(*pages)) else {
             return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
         };
         return match run(engine, page, *check).await {
@@ -113,7 +134,7 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     }
     let excluded: Vec<&str> = query.all("exclude").collect();
     let (mut lines, mut failed) = (String::new(), false);
-    for (name, check, _) in checks.iter().filter(|(_, _, place)| here(*place)) {
+    for (name, check, _) in checks.iter().filter(|(_, _, pages)| here(*pages)) {
         // This page is public. The reason for a failure is only shown when a single check is requested.
         let is_excluded = |name| excluded.contains(&name);
         let line = match is_excluded(name.as_str()) || (*check == Check::Started && is_excluded(START)) {
@@ -135,13 +156,15 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
         ));
     }
     match (failed, query.has("verbose")) {
-        (true, _) => Answer::error(StatusCode::INTERNAL_SERVER_ERROR, &format!("{lines}{page} check failed")),
-        (false, true) => Answer::text(format!("{lines}{page} check passed\n")),
+        (true, _) => {
+            Answer::error(StatusCode::INTERNAL_SERVER_ERROR, &format!("{lines}{title} check failed"))
+        }
+        (false, true) => Answer::text(format!("{lines}{title} check passed\n")),
         (false, false) => Answer::text("ok"),
     }
 }
 
-async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
+async fn run(engine: &Engine, page: Page, check: Check) -> Result<(), String> {
     let (readiness, settings) = (&engine.readiness, &engine.settings.serving);
     let unless = |has_failed: bool, why: &str| if has_failed { Err(why.to_owned()) } else { Ok(()) };
     match check {
@@ -156,7 +179,7 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
             readiness.rules().and_then(|()| apis.check()).map_err(|unreadable| unreadable.to_string())
         }
         Check::Started if readiness.has_begun() => Ok(()),
-        Check::Started if page == "livez" && engine.started.elapsed() < settings.livez_grace => Ok(()),
+        Check::Started if page == Page::Live && engine.started.elapsed() < settings.livez_grace => Ok(()),
         Check::Started => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),
         Check::Shutdown => unless(*readiness.stopping.borrow(), "process is shutting down"),
     }

@@ -37,7 +37,7 @@ impl NodeIndex {
                 // The old object has been read before, and keys are never forgotten.
                 let old = old.and_then(|old| read_parts(&parts, old).ok());
                 let new = new.map(|new| read_parts(&parts, new)).transpose();
-                nodes.update((group, plural), old.as_ref(), new.as_ref().ok().and_then(Option::as_ref));
+                nodes.update(group, plural, old.as_ref(), new.as_ref().ok().and_then(Option::as_ref));
                 new.map(drop)
             });
         }

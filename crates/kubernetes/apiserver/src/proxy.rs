@@ -96,7 +96,7 @@ impl Backend {
 
     async fn open(&self) -> Result<TokioIo<Box<dyn Stream>>, String> {
         let tls = self.tls.as_ref().map(|(config, name)| (Arc::clone(config), name.as_str()));
-        let stream = timeout(CONNECT_TIME, connect((&self.host, self.port), tls)).await;
+        let stream = timeout(CONNECT_TIME, connect(&self.host, self.port, tls)).await;
         Ok(TokioIo::new(stream.map_err(|_| format!("dial tcp {}: i/o timeout", self.authority()))??))
     }
 

@@ -89,7 +89,7 @@ impl Quotas {
             // The quota may have been deleted.
             let Some(entry) = state.get(&key) else { continue };
             let mut current = codec::load(quotas, raw(entry))?;
-            let mut used = self.total(&state, (resource, objects.clone()), namespace, (&key, &current))?;
+            let mut used = self.total(&state, resource, objects.clone(), namespace, &key, &current)?;
             for (name, charged) in ResourceQuota::of(&current).status().used().iter().filter(|_| is_elsewhere)
             {
                 let amount = used.entry(name.to_owned()).or_default();
@@ -121,7 +121,7 @@ impl Quotas {
         for resource in catalog.preferred().filter(|resource| resource.namespaced) {
             if hard(quota).any(|(name, _)| quota::counts(name, resource)) {
                 let usage =
-                    self.total(&state, (resource, self.cluster.objects(resource)), namespace, (&key, quota))?;
+                    self.total(&state, resource, self.cluster.objects(resource), namespace, &key, quota)?;
                 usage.into_iter().for_each(|(name, amount)| *all.entry(name).or_default() += amount);
             }
         }
@@ -132,9 +132,11 @@ impl Quotas {
     fn total(
         &self,
         state: &Snapshot,
-        (resource, objects): (&Resource, Objects),
+        resource: &Resource,
+        objects: Objects,
         namespace: &str,
-        (key, quota): (&str, &Value),
+        key: &str,
+        quota: &Value,
     ) -> Result<Usage> {
         let prefix = &self.cluster.store.prefix_of(&resource.storage, "");
         let quotas = state.objects(key);

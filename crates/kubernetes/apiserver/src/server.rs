@@ -385,7 +385,8 @@ fn begin(
             settings,
             store,
             registry,
-            (secrets.access, secrets.backends),
+            secrets.access,
+            secrets.backends,
             metrics,
             address,
         ));

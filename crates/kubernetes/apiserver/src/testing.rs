@@ -44,12 +44,19 @@ fn settings(flags: &[&str]) -> Settings {
 
 async fn start(settings: Settings, options: Options, encryption: Encryption) -> Arc<Engine> {
     let access = crate::server::access(&settings, tempfile::tempdir().unwrap().path()).unwrap();
-    let access = (access, crate::backend_tls::BackendTls::read(&settings).unwrap());
+    let backends = crate::backend_tls::BackendTls::read(&settings).unwrap();
     let (store, built_in) = (Store::in_memory(options).await, Catalog::built_in());
     let metrics = Arc::new(Metrics::new(&built_in));
     let registry = Registry::new(built_in, encryption, settings.runtime_config.clone());
-    let engine =
-        Arc::new(Engine::new(settings, store, registry, access, metrics, "127.0.0.1:6443".to_owned()));
+    let engine = Arc::new(Engine::new(
+        settings,
+        store,
+        registry,
+        access,
+        backends,
+        metrics,
+        "127.0.0.1:6443".to_owned(),
+    ));
     let own = Arc::clone(&engine);
     tokio::spawn(async move { background::run(&own).await });
     while !engine.readiness.has_begun() {

@@ -43,7 +43,7 @@ fn masked(address: IpAddr, length: u8) -> IpAddr {
     }
 }
 
-fn contains((network, length): (IpAddr, u8), address: IpAddr) -> bool {
+fn contains(network: IpAddr, length: u8, address: IpAddr) -> bool {
     network.is_ipv4() == address.is_ipv4() && masked(network, length) == masked(address, length)
 }
 
@@ -78,13 +78,13 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("containsIP", [Val::Network(own, length), other]) => {
             let other = as_address(other);
             other
-                .map(|other| Val::Bool(contains((*own, *length), other)))
+                .map(|other| Val::Bool(contains(*own, *length, other)))
                 .ok_or_else(|| "IP Address parse error during conversion from string".into())
         }
         ("containsCIDR", [Val::Network(own, length), other]) => {
             let other = as_network(other);
             other
-                .map(|(inner, longer)| Val::Bool(longer >= *length && contains((*own, *length), inner)))
+                .map(|(inner, longer)| Val::Bool(longer >= *length && contains(*own, *length, inner)))
                 .ok_or_else(|| "network address parse error during conversion from string".into())
         }
         ("ip", [Val::Network(address, _)]) => Ok(Val::Address(*address)),

@@ -109,6 +109,8 @@ pub struct Details {
     pub retry_after: u32,
 }
 
+const ALREADY_EXISTS: &str = "AlreadyExists";
+
 pub type Result<T> = std::result::Result<T, Status>;
 
 /// A resource or a kind with its group. Errors show it as `deployments.apps`.
@@ -160,11 +162,16 @@ impl Status {
         Status { details, ..Status::new(404, "NotFound", format!("{what} {} not found", quote(name))) }
     }
 
+    /// Whether this is the error of [`Status::already_exists`].
+    pub fn is_already_exists(&self) -> bool {
+        self.reason == ALREADY_EXISTS
+    }
+
     pub fn already_exists(what: Named<'_>, name: &str) -> Status {
         let details = what.details(name);
         Status {
             details,
-            ..Status::new(409, "AlreadyExists", format!("{what} {} already exists", quote(name)))
+            ..Status::new(409, ALREADY_EXISTS, format!("{what} {} already exists", quote(name)))
         }
     }
 

@@ -142,8 +142,7 @@ impl<'a> Attributes<'a> {
     /// Reads the namespace, once for each phase.
     pub(super) async fn load_namespace(&self) -> &Attributes<'a> {
         let read = || async {
-            let found =
-                BuiltIn::NAMESPACES.find(self.cluster, ("", self.namespace), WHOLE, &|_| true).await?;
+            let found = BuiltIn::NAMESPACES.find(self.cluster, "", self.namespace, WHOLE, &|_| true).await?;
             let mut found = found
                 .ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, self.namespace))?;
             // An earlier release could store a wrong value in the namespace's name label.

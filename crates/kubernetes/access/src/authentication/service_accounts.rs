@@ -203,7 +203,7 @@ impl ServiceAccounts {
             }
             has_token && labels.get(INVALID_SINCE).is_empty()
         };
-        Ok(BuiltIn::SECRETS.find(cluster, (&claims.namespace, name), WHOLE, &is_valid).await?.is_some())
+        Ok(BuiltIn::SECRETS.find(cluster, &claims.namespace, name, WHOLE, &is_valid).await?.is_some())
     }
 
     /// Waits until a request uses a token whose secret does not have today's date in [`LAST_USED`]. Returns the
@@ -263,7 +263,7 @@ async fn is_backed(cluster: &dyn Cluster, claims: &Claims) -> Result<bool> {
         .chain([(BuiltIn::SERVICE_ACCOUNTS, &claims.account)])
     {
         let is_it = |object: &Value| Reference::of(object) == *wanted && !is_over(object, now);
-        if resource.find(cluster, (namespace, &wanted.name), METADATA, &is_it).await?.is_none() {
+        if resource.find(cluster, namespace, &wanted.name, METADATA, &is_it).await?.is_none() {
             return Ok(false);
         }
     }
@@ -319,7 +319,7 @@ async fn bind(
         return Err(Status::bad_request("Name parameter required."));
     }
     let found =
-        kind.resource().find(cluster, (account.metadata().namespace().get(), name), WHOLE, &|_| true).await?;
+        kind.resource().find(cluster, account.metadata().namespace().get(), name, WHOLE, &|_| true).await?;
     let found = found.ok_or_else(|| Status::not_found(Named { group: "", kind: kind.resource().1 }, name))?;
     let reference = Reference::of(&found);
     if let Some(uid) = wanted.uid().opt().filter(|uid| *uid != reference.uid) {
@@ -337,7 +337,7 @@ async fn bind(
             )));
         }
         if let Some(node) = spec.node_name().opt() {
-            let node = BuiltIn::NODES.find(cluster, ("", node), METADATA, &|_| true).await?;
+            let node = BuiltIn::NODES.find(cluster, "", node, METADATA, &|_| true).await?;
             bound.extend(node.map(|node| (Bound::Node, Reference::of(&node))));
         }
     }

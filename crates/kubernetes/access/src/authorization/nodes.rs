@@ -53,7 +53,8 @@ impl Nodes {
     /// Records the change of an object of one of the [`Nodes::sources`]. `old` must be the previously reported state.
     pub fn update(
         &self,
-        (group, plural): (&'static str, &'static str),
+        group: &'static str,
+        plural: &'static str,
         old: Option<&Value>,
         new: Option<&Value>,
     ) {
@@ -217,9 +218,6 @@ mod tests {
 
     use super::*;
 
-    const PODS: (&str, &str) = ("", "pods");
-    const VOLUMES: (&str, &str) = ("", "persistentvolumes");
-
     fn may_get(nodes: &Nodes, node: &str, path: &str) -> bool {
         let user = User {
             name: format!("system:node:{node}"),
@@ -239,11 +237,11 @@ mod tests {
         let (nodes, path) = (Nodes::default(), "/api/v1/namespaces/n/secrets/s");
         let pods = ["p", "q"].map(|name| pod(name, &json!({"secret": {"secretName": "s"}})));
         assert!(!may_get(&nodes, "a", path));
-        pods.iter().for_each(|pod| nodes.update(PODS, None, Some(pod)));
+        pods.iter().for_each(|pod| nodes.update("", "pods", None, Some(pod)));
         assert!(!may_get(&nodes, "b", path) && !may_get(&nodes, "a", "/api/v1/namespaces/m/secrets/s"));
         for pod in &pods {
             assert!(may_get(&nodes, "a", path));
-            nodes.update(PODS, Some(pod), None);
+            nodes.update("", "pods", Some(pod), None);
         }
         assert!(!may_get(&nodes, "a", path) && nodes.0.read().unwrap().is_empty());
     }
@@ -252,7 +250,7 @@ mod tests {
     fn a_mirror_pod_gives_no_rights() {
         let (nodes, mut mirror) = (Nodes::default(), pod("p", &json!({"secret": {"secretName": "s"}})));
         mirror["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": ""});
-        nodes.update(PODS, None, Some(&mirror));
+        nodes.update("", "pods", None, Some(&mirror));
         assert!(may_get(&nodes, "a", "/api/v1/namespaces/n/pods/p"));
         assert!(!may_get(&nodes, "a", "/api/v1/namespaces/n/secrets/s"));
     }
@@ -262,11 +260,16 @@ mod tests {
         let (nodes, secret) = (Nodes::default(), |name: &str| json!({"namespace": "m", "name": name}));
         let volume = json!({"metadata": {"name": "v"}, "spec": {"claimRef": {"namespace": "n", "name": "c"},
             "csi": {"nodeStageSecretRef": secret("stage"), "controllerPublishSecretRef": secret("publish")}}});
-        nodes.update(VOLUMES, None, Some(&volume));
+        nodes.update("", "persistentvolumes", None, Some(&volume));
         let paths = ["persistentvolumes/v", "namespaces/m/secrets/stage", "namespaces/m/secrets/publish"];
         let allowed = || paths.map(|path| may_get(&nodes, "a", &format!("/api/v1/{path}")));
         assert_eq!(allowed(), [false; 3]);
-        nodes.update(PODS, None, Some(&pod("p", &json!({"persistentVolumeClaim": {"claimName": "c"}}))));
+        nodes.update(
+            "",
+            "pods",
+            None,
+            Some(&pod("p", &json!({"persistentVolumeClaim": {"claimName": "c"}}))),
+        );
         assert_eq!(allowed(), [true, true, false]);
     }
 }

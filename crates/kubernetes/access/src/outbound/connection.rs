@@ -88,7 +88,8 @@ impl Trust<'_> {
 /// # Errors
 /// Says why the connection failed. Errors that clients recognize use the same text as Kubernetes.
 pub async fn connect(
-    (host, port): (&str, u16),
+    host: &str,
+    port: u16,
     tls: Option<(Arc<ClientConfig>, &str)>,
 ) -> Result<Box<dyn Stream>, String> {
     let stream =

@@ -91,7 +91,7 @@ impl Endpoint {
         let (host, port) =
             (host.trim_matches(['[', ']']), self.url.port_u16().unwrap_or(if is_secure { 443 } else { 80 }));
         let tls = is_secure.then(|| (Arc::clone(&self.tls), self.name.as_deref().unwrap_or(host)));
-        exchange(connect((host, port), tls).await?, request, question).await
+        exchange(connect(host, port, tls).await?, request, question).await
     }
 }
 

@@ -49,7 +49,8 @@ fn refresh(engine: &Engine) {
     let before = engine.registry.unreadable().unwrap_or_default();
     let mut known = by_definition(&catalog);
     let mut custom = Vec::new();
-    let definitions = each(engine, DEFINITIONS, &before.definitions, |resource, name, entry| {
+    let (group, plural) = DEFINITIONS;
+    let definitions = each(engine, group, plural, &before.definitions, |resource, name, entry| {
         if let Some(same) = known.remove(&(name.to_owned(), entry.mod_revision.0)) {
             custom.extend(same);
             return Ok(());
@@ -62,7 +63,8 @@ fn refresh(engine: &Engine) {
         Ok(())
     });
     let mut remote = Vec::new();
-    let services = each(engine, SERVICES, &before.services, |resource, _, entry| {
+    let (group, plural) = SERVICES;
+    let services = each(engine, group, plural, &before.services, |resource, _, entry| {
         let service = read(resource, entry)?;
         // No other server can take over a built-in API.
         if !engine.registry.is_built_in(text(&service, "spec.group"), text(&service, "spec.version")) {
@@ -80,7 +82,8 @@ fn refresh(engine: &Engine) {
 /// read, and logs those that are not in `reported`.
 fn each(
     engine: &Engine,
-    (group, plural): (&str, &str),
+    group: &str,
+    plural: &str,
     reported: &BTreeMap<String, Unreadable>,
     mut visit: impl FnMut(&Resource, &str, &Entry) -> Lookup<()>,
 ) -> BTreeMap<String, Unreadable> {

@@ -75,7 +75,7 @@ async fn restore_defaults(engine: &Engine) -> Result<()> {
                     if own["metadata"]["annotations"][AUTO_UPDATE] == "true"
                         && own["spec"] != wanted["spec"] =>
                 {
-                    replace(engine, (plural, ""), own, "/spec", &wanted["spec"]).await?;
+                    replace(engine, plural, "", own, "/spec", &wanted["spec"]).await?;
                 }
                 Some(_) => {}
             }
@@ -109,8 +109,7 @@ async fn report_levels(engine: &Engine) -> Result<()> {
         }));
         // A webhook that rejects one schema must not block the conditions of the other schemas.
         let written =
-            replace(engine, (SCHEMAS, "status"), &schema, "/status", &json!({"conditions": conditions}))
-                .await;
+            replace(engine, SCHEMAS, "status", &schema, "/status", &json!({"conditions": conditions})).await;
         result = result.and(written);
     }
     result
@@ -119,7 +118,8 @@ async fn report_levels(engine: &Engine) -> Result<()> {
 /// Replaces a part of an object, unless the object has changed or is gone.
 async fn replace(
     engine: &Engine,
-    (plural, subresource): (&str, &str),
+    plural: &str,
+    subresource: &str,
     old: &Value,
     path: &str,
     value: &Value,
@@ -153,7 +153,7 @@ mod tests {
             stored(&engine, SCHEMAS).unwrap().into_iter().find(|own| meta(own).name() == name)
         };
         let set = async |name: &str, path: &str, value: Value| {
-            replace(&engine, (SCHEMAS, ""), &find(name).await.unwrap(), path, &value).await.unwrap();
+            replace(&engine, SCHEMAS, "", &find(name).await.unwrap(), path, &value).await.unwrap();
         };
         set("probes", "/spec/matchingPrecedence", 7.into()).await;
         set("system-nodes", "/spec/matchingPrecedence", 7.into()).await;

@@ -237,7 +237,7 @@ pub(super) async fn create(engine: &Engine, group: &str, plural: &str, object: V
     let (user, query) = (itself(), Query::default());
     let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
     match engine::create(&call, body).await {
-        Err(status) if status.reason != "AlreadyExists" => Err(status),
+        Err(status) if !status.is_already_exists() => Err(status),
         _ => Ok(()),
     }
 }

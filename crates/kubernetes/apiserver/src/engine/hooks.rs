@@ -19,13 +19,14 @@ use crate::aggregated;
 
 /// Namespaces that cannot be deleted.
 const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
-const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
-const API_SERVICES: (&str, &str) = ("apiregistration.k8s.io", "apiservices");
-const PRIORITY_CLASSES: (&str, &str) = ("scheduling.k8s.io", "priorityclasses");
+const DEFINITIONS: Named<'static> =
+    Named { group: "apiextensions.k8s.io", kind: "customresourcedefinitions" };
+const API_SERVICES: Named<'static> = Named { group: "apiregistration.k8s.io", kind: "apiservices" };
+const PRIORITY_CLASSES: Named<'static> = Named { group: "scheduling.k8s.io", kind: "priorityclasses" };
 const SYSTEM_CLASSES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
 
-fn is(resource: &Resource, group_and_plural: (&str, &str)) -> bool {
-    (resource.group.as_str(), resource.plural.as_str()) == group_and_plural
+fn is(resource: &Resource, named: Named<'_>) -> bool {
+    resource.group == named.group && resource.plural == named.kind
 }
 
 fn is_definitions(resource: &Resource) -> bool {
@@ -86,7 +87,7 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
     }
     let catalog = call.engine.registry.catalog();
     let definitions =
-        catalog.resource(DEFINITIONS.0, "v1", DEFINITIONS.1).ok_or_else(Status::unknown_path)?;
+        catalog.resource(DEFINITIONS.group, "v1", DEFINITIONS.kind).ok_or_else(Status::unknown_path)?;
     let key = call.engine.store.key(&definitions.storage, "", name);
     if reads == Reads::Cache {
         return Ok(Some((key, Revision(*revision))));

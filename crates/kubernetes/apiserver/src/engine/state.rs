@@ -54,7 +54,8 @@ impl Engine {
         settings: Settings,
         store: Store,
         registry: Registry,
-        (access, backends): (Access, BackendTls),
+        access: Access,
+        backends: BackendTls,
         metrics: Arc<Metrics>,
         address: String,
     ) -> Engine {

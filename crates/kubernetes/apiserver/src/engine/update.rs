@@ -214,7 +214,7 @@ impl Change {
         let inserted = insert(&creation, object).await;
         creation.take_warnings().iter().for_each(|warning| call.warn(warning));
         match inserted {
-            Err(status) if status.reason == "AlreadyExists" => Ok(None),
+            Err(status) if status.is_already_exists() => Ok(None),
             created => created.map(Some),
         }
     }

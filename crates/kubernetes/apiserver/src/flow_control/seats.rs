@@ -140,7 +140,8 @@ impl Seats {
     /// Requests seats. `granted` is signalled when the request has them, possibly immediately.
     pub(super) fn ask(
         &mut self,
-        (level_name, flow): (&Arc<str>, Arc<str>),
+        level_name: &Arc<str>,
+        flow: Arc<str>,
         seats: u32,
         granted: oneshot::Sender<()>,
     ) -> Result<Ticket, Refusal> {

@@ -71,7 +71,7 @@ pub(super) async fn to_node(request: Incoming, original: Original<'_>) -> Result
     };
     let (backend, warnings) = engine.workers.run(0, find).await?;
     let answer = match backend {
-        Ok(Some(backend)) => exchange(&engine, &target, &backend, (own_path, rest, &query), original).await,
+        Ok(Some(backend)) => exchange(&engine, &target, &backend, own_path, rest, &query, original).await,
         Ok(None) => Ok(Reply::new(204, "text/plain", "").into()),
         Err(status) => Err(status),
     };
@@ -85,7 +85,9 @@ async fn exchange(
     engine: &Engine,
     target: &Target,
     backend: &Backend,
-    (own_path, rest, query): (&str, &str, &str),
+    own_path: &str,
+    rest: &str,
+    query: &str,
     original: Original<'_>,
 ) -> Result<Answer> {
     let headers = original.headers(engine);

@@ -39,8 +39,35 @@ pub(crate) struct FlowSeries {
     waiting: [Arc<Gauge>; 2],
     executing: [Arc<Gauge>; 2],
     wait_times: Arc<Histogram>,
-    /// For non-watch requests, and for watches.
+    /// One for each [`RequestKind`].
     execution_times: [Arc<Histogram>; 2],
+}
+
+/// A watch holds its seats only while it begins.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RequestKind {
+    Regular,
+    Watch,
+}
+
+/// Why a request gets no seats.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Rejection {
+    Cancelled,
+    Timeout,
+    ConcurrencyLimit,
+    QueueFull,
+}
+
+impl Rejection {
+    fn label(self) -> &'static str {
+        match self {
+            Rejection::Cancelled => "cancelled",
+            Rejection::Timeout => "time-out",
+            Rejection::ConcurrencyLimit => "concurrency-limit",
+            Rejection::QueueFull => "queue-full",
+        }
+    }
 }
 
 /// A request that is waiting in a queue. If this is dropped before the request is dispatched, it counts as rejected.
@@ -49,8 +76,8 @@ pub(crate) struct Waiting<'a> {
     series: &'a FlowSeries,
     seats: i64,
     begun: Instant,
-    /// Why it is rejected. Empty once it is dispatched.
-    pub(crate) reason: &'static str,
+    /// `None` once it is dispatched.
+    pub(crate) rejection: Option<Rejection>,
 }
 
 /// A request that holds seats, until this is dropped.
@@ -58,7 +85,7 @@ pub(crate) struct Executing<'a> {
     series: &'a FlowSeries,
     seats: i64,
     begun: Instant,
-    is_watch: bool,
+    kind: RequestKind,
 }
 
 impl Flows {
@@ -157,27 +184,27 @@ fn add([requests, seats]: &[Arc<Gauge>; 2], amount: i64) {
 impl FlowSeries {
     pub(crate) fn wait<'a>(&'a self, flows: &'a Flows, seats: u32, begun: Instant) -> Waiting<'a> {
         add(&self.waiting, seats.into());
-        Waiting { flows, series: self, seats: seats.into(), begun, reason: "cancelled" }
+        Waiting { flows, series: self, seats: seats.into(), begun, rejection: Some(Rejection::Cancelled) }
     }
 }
 
 impl<'a> Waiting<'a> {
-    pub(crate) fn execute(mut self, is_watch: bool) -> Executing<'a> {
+    pub(crate) fn execute(mut self, kind: RequestKind) -> Executing<'a> {
         let (series, now) = (self.series, Instant::now());
-        self.reason = "";
+        self.rejection = None;
         series.wait_times.observe((now - self.begun).as_secs_f64());
         series.dispatched.inc();
         add(&series.executing, self.seats);
-        Executing { series, seats: self.seats, begun: now, is_watch }
+        Executing { series, seats: self.seats, begun: now, kind }
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         add(&self.series.waiting, -self.seats);
-        if !self.reason.is_empty() {
+        if let Some(rejection) = self.rejection {
             let [schema, level] = &self.series.labels;
-            self.flows.rejected.with_open(&[schema, level, self.reason], OF_FLOW).inc();
+            self.flows.rejected.with_open(&[schema, level, rejection.label()], OF_FLOW).inc();
             self.flows
                 .wait_times
                 .with_open(&["false", schema, level], OF_FLOW)
@@ -189,6 +216,6 @@ impl Drop for Waiting<'_> {
 impl Drop for Executing<'_> {
     fn drop(&mut self) {
         add(&self.series.executing, -self.seats);
-        self.series.execution_times[usize::from(self.is_watch)].observe(self.begun.elapsed().as_secs_f64());
+        self.series.execution_times[self.kind as usize].observe(self.begun.elapsed().as_secs_f64());
     }
 }

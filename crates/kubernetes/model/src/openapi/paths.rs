@@ -52,8 +52,8 @@ fn item(dialect: Dialect, path: &str, tag: &str, operations: Vec<Operation>) -> 
     common.retain(|parameter| operations.iter().all(|operation| operation.parameters.contains(parameter)));
     let variables = path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
     let mut parameters: Vec<Value> =
-        variables.map(|name| parameter(dialect, "path", name, "string")).collect();
-    parameters.extend(common.iter().map(|(name, of)| parameter(dialect, "query", name, of)));
+        variables.map(|name| parameter(dialect, Location::Path, name, "string")).collect();
+    parameters.extend(common.iter().map(|(name, of)| parameter(dialect, Location::Query, name, of)));
     let mut item = json!({});
     set_parameters(&mut item, parameters);
     for mut operation in operations {
@@ -67,7 +67,7 @@ fn item(dialect: Dialect, path: &str, tag: &str, operations: Vec<Operation>) -> 
 fn written(dialect: Dialect, tag: &str, operation: Operation) -> Value {
     let mut written = json!({"tags": [tag], "operationId": operation.id});
     let mut parameters: Vec<Value> =
-        operation.parameters.iter().map(|(name, of)| parameter(dialect, "query", name, of)).collect();
+        operation.parameters.iter().map(|(name, of)| parameter(dialect, Location::Query, name, of)).collect();
     if let Some((schema, required)) = operation.body {
         let mut body = match dialect {
             Dialect::V2 => json!({"name": "body", "in": "body", "schema": schema}),
@@ -104,15 +104,25 @@ fn written(dialect: Dialect, tag: &str, operation: Operation) -> Value {
     written
 }
 
-fn parameter(dialect: Dialect, place: &str, name: &str, of: &str) -> Value {
+/// The part of a URL that has a parameter.
+#[derive(Clone, Copy)]
+enum Location {
+    Path,
+    Query,
+}
+
+fn parameter(dialect: Dialect, location: Location, name: &str, of: &str) -> Value {
     let mut parameter = json!({"type": of, "uniqueItems": true});
     if dialect == Dialect::V3 {
         parameter = json!({"schema": parameter});
     }
     parameter["name"] = name.into();
-    parameter["in"] = place.into();
-    if place == "path" {
-        parameter["required"] = true.into();
+    match location {
+        Location::Path => {
+            parameter["in"] = "path".into();
+            parameter["required"] = true.into();
+        }
+        Location::Query => parameter["in"] = "query".into(),
     }
     parameter
 }

@@ -15,8 +15,8 @@ fn role(resource: &str) -> Value {
     json!({"rules": [{"apiGroups": [""], "resources": [resource], "verbs": ["get"]}]})
 }
 
-fn binding(kind: &str, role: &str, subject: (&str, &str)) -> Value {
-    json!({"roleRef": {"kind": kind, "name": role}, "subjects": [{"kind": subject.0, "name": subject.1}]})
+fn binding(kind: &str, role: &str, subject_kind: &str, subject: &str) -> Value {
+    json!({"roleRef": {"kind": kind, "name": role}, "subjects": [{"kind": subject_kind, "name": subject}]})
 }
 
 fn gets(rbac: &Rbac, user: &User, namespace: &str, resource: &str) -> bool {
@@ -33,7 +33,7 @@ fn gets(rbac: &Rbac, user: &User, namespace: &str, resource: &str) -> bool {
 #[test]
 fn each_change_takes_effect_and_leaves_nothing_behind() {
     let (rbac, jane, joe) = (Rbac::default(), user("jane", &[]), user("joe", &["devs"]));
-    rbac.update(RbacKind::RoleBinding, "n", "b", Some(&binding("Role", "r", ("User", "jane"))));
+    rbac.update(RbacKind::RoleBinding, "n", "b", Some(&binding("Role", "r", "User", "jane")));
     assert!(!gets(&rbac, &jane, "n", "pods"));
     rbac.update(RbacKind::Role, "n", "r", Some(&role("pods")));
     assert!(
@@ -41,7 +41,7 @@ fn each_change_takes_effect_and_leaves_nothing_behind() {
             && !gets(&rbac, &jane, "m", "pods")
             && !gets(&rbac, &joe, "n", "pods")
     );
-    rbac.update(RbacKind::RoleBinding, "n", "b", Some(&binding("Role", "r", ("Group", "devs"))));
+    rbac.update(RbacKind::RoleBinding, "n", "b", Some(&binding("Role", "r", "Group", "devs")));
     assert!(!gets(&rbac, &jane, "n", "pods") && gets(&rbac, &joe, "n", "pods"));
     rbac.update(RbacKind::Role, "n", "r", Some(&role("secrets")));
     assert!(!gets(&rbac, &joe, "n", "pods") && gets(&rbac, &joe, "n", "secrets"));
@@ -62,7 +62,7 @@ fn a_decision_ends_when_its_effort_is_spent() {
             RbacKind::ClusterRoleBinding,
             "",
             name,
-            Some(&binding("ClusterRole", role, ("User", "jane"))),
+            Some(&binding("ClusterRole", role, "User", "jane")),
         );
     };
     let quickly = || {
@@ -84,9 +84,9 @@ fn invalid_bindings_grant_nothing() {
     let rbac = Rbac::default();
     rbac.update(RbacKind::ClusterRole, "", "r", Some(&role("pods")));
     for (name, object) in [
-        ("role", binding("Role", "r", ("User", "jane"))),
-        ("subject", binding("ClusterRole", "r", ("Robot", "jane"))),
-        ("account", binding("ClusterRole", "r", ("ServiceAccount", "a"))),
+        ("role", binding("Role", "r", "User", "jane")),
+        ("subject", binding("ClusterRole", "r", "Robot", "jane")),
+        ("account", binding("ClusterRole", "r", "ServiceAccount", "a")),
     ] {
         rbac.update(RbacKind::ClusterRoleBinding, "", name, Some(&object));
     }
@@ -105,7 +105,7 @@ fn a_decision_looks_only_at_the_bindings_of_its_user() {
             RbacKind::ClusterRoleBinding,
             "",
             &name,
-            Some(&binding("ClusterRole", "r", ("User", &name))),
+            Some(&binding("ClusterRole", "r", "User", &name)),
         );
     }
     assert_eq!(bindings_of(&rbac.read(), &user("7", &["7"]), "n", &Effort::unlimited()).count(), 1);

@@ -25,7 +25,7 @@ impl Hall {
 
     fn ask(&mut self, level: &str, flow: &str, seats: u32) -> Result<(), Refusal> {
         let (granted, told) = oneshot::channel();
-        self.waiting.push((self.seats.ask((&level.into(), flow.into()), seats, granted)?, told));
+        self.waiting.push((self.seats.ask(&level.into(), flow.into(), seats, granted)?, told));
         self.collect();
         Ok(())
     }

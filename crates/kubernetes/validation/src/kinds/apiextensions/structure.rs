@@ -29,7 +29,7 @@ pub(super) fn validate(root: Schema<'_>, has_status: bool, e: &mut Errors) {
     let is_supported = keywords::are_supported(root);
     if is_supported {
         let mut walk = Walk { found: Errors::default(), patterns: HashMap::new(), pattern_bytes: 0 };
-        walk.schema(root, "at the root");
+        walk.schema(root, Subject::Root);
         combined(root).for_each(|part| is_covered(part, root, &mut walk.found));
         let mut found = walk.found.into_causes();
         found.sort_by_cached_key(|cause| format!("{}: {}", cause.field, cause.message));
@@ -72,12 +72,29 @@ struct Walk {
     pattern_bytes: usize,
 }
 
+/// What a schema describes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Root,
+    Items,
+    Fields,
+}
+
+impl Subject {
+    fn missing_type(self) -> &'static str {
+        match self {
+            Subject::Root => "must not be empty at the root",
+            Subject::Items => "must not be empty for specified array items",
+            Subject::Fields => "must not be empty for specified object fields",
+        }
+    }
+}
+
 impl Walk {
-    /// `place` completes the error for a missing type.
-    fn schema(&mut self, schema: Schema<'_>, place: &str) {
+    fn schema(&mut self, schema: Schema<'_>, subject: Subject) {
         let path = schema.field_path();
         let (schema, e) = (schema.at(&path), &mut self.found);
-        let (kind, is_root) = (schema.r#type(), place == "at the root");
+        let (kind, is_root) = (schema.r#type(), subject == Subject::Root);
         let (embedded, preserves) =
             (schema.x_kubernetes_embedded_resource(), schema.x_kubernetes_preserve_unknown_fields());
         if kind == "array" && schema.item_schema().is_none() {
@@ -98,7 +115,7 @@ impl Walk {
                 e.check(schema.properties()).required_because(why);
             }
         } else if !preserves.get() && !schema.x_kubernetes_int_or_string().get() {
-            e.check(kind).required_because(format!("must not be empty {place}"));
+            e.check(kind).required_because(subject.missing_type());
         }
         if is_root {
             e.check(kind).optional().that(kind == "object", "must be object at the root");
@@ -118,9 +135,9 @@ impl Walk {
             .filter(|union| *union.json() == either);
         let exempt: Vec<_> = unions.flatten().collect();
         combined(schema).for_each(|part| self.restriction(part, &exempt));
-        schema.item_schema().into_iter().for_each(|items| self.schema(items, "for specified array items"));
+        schema.item_schema().into_iter().for_each(|items| self.schema(items, Subject::Items));
         for field in schema.properties().iter().map(|(_, field)| field).chain(schema.value_schema()) {
-            self.schema(field, "for specified object fields");
+            self.schema(field, Subject::Fields);
         }
     }
 

@@ -52,8 +52,13 @@ fn first_source(metric: MetricSpec<'_>, e: &mut Errors) {
         }
     } else if let Some(source) = metric.external().given() {
         let target = named_target(source.metric(), source.target(), e);
-        let what = ("a target value for metric", "a per-pod target");
-        either(target.average_value().node(), target.value().node(), what, e);
+        either(
+            target.average_value().node(),
+            target.value().node(),
+            "a target value for metric",
+            "a per-pod target",
+            e,
+        );
     } else if let Some(source) = metric.pods().given() {
         let target = named_target(source.metric(), source.target(), e);
         e.check(target.average_value()).required_because("must specify a positive target averageValue");
@@ -84,13 +89,14 @@ fn target_of_resource(given: MetricTarget<'_>, e: &mut Errors) {
     either(
         given.average_utilization().node(),
         given.average_value().node(),
-        ("a target raw value", "a target utilization"),
+        "a target raw value",
+        "a target utilization",
         e,
     );
 }
 
 /// Exactly one of two targets must be set. With neither, the error names the first; with both, the second.
-fn either(first: Node<'_>, second: Node<'_>, (one, other): (&str, &str), e: &mut Errors) {
+fn either(first: Node<'_>, second: Node<'_>, one: &str, other: &str, e: &mut Errors) {
     match (first.is_set(), second.is_set()) {
         (false, false) => e.required(first, format!("must set either {one} or {other}")),
         (true, true) => e.forbidden(second, format!("may not set both {one} and {other}")),

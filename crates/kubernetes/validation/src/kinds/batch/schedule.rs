@@ -33,14 +33,14 @@ pub(super) fn problem(schedule: &str) -> Option<String> {
     if given.len() != FIELDS.len() {
         return Some(format!("expected exactly 5 fields, found {}: [{}]", given.len(), given.join(" ")));
     }
-    let parts = given.iter().zip(FIELDS).flat_map(|(text, field)| {
-        text.split(',').filter(|part| !part.is_empty()).map(move |part| check(part, field))
+    let parts = given.iter().zip(FIELDS).flat_map(|(text, (min, max, names))| {
+        text.split(',').filter(|part| !part.is_empty()).map(move |part| check(part, min, max, names))
     });
     parts.filter_map(Result::err).next()
 }
 
 /// Checks a part of a field, such as `5`, `1-5` or `*/2`.
-fn check(part: &str, (min, max, names): (u64, u64, &[&str])) -> Result<(), String> {
+fn check(part: &str, min: u64, max: u64, names: &[&str]) -> Result<(), String> {
     let value = |text: &str| {
         names
             .iter()
