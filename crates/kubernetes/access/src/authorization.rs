@@ -264,13 +264,13 @@ impl Decision {
             Decision::Aborted(why) | Decision::Failed(why) => return Err(Status::internal(why)),
             Decision::Deny(reason) | Decision::NoOpinion(reason) => reason,
         };
-        let place = match target.namespace.as_str() {
+        let scope = match target.namespace.as_str() {
             "" => "at the cluster scope".to_owned(),
             namespace => format!("in the namespace {}", quote(namespace)),
         };
         let what = match target.is_resource {
             true => format!(
-                "resource {} in API group {} {place}",
+                "resource {} in API group {} {scope}",
                 quote(&target.full_resource()),
                 quote(&target.group)
             ),

@@ -1,7 +1,7 @@
 //! Threads for work that grows with the request, so that the network threads never compute for long.
 //!
-//! Each job has a dedicated thread, but computes only while it holds one of a few permits, called turns. It releases
-//! its turn whenever it waits, so a slow webhook does not block other jobs.
+//! Each job has a dedicated thread, but computes only while it holds one of a few permits. It releases
+//! its permit whenever it waits, so a slow webhook does not block other jobs.
 
 use std::{
     future::poll_fn,
@@ -25,7 +25,7 @@ const PERMITS_PER_PROCESSOR: usize = 2;
 static PERMITS: LazyLock<usize> =
     LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) * PERMITS_PER_PROCESSOR);
 
-/// Limits how many of the jobs in a lane compete for a turn: at most as many as there are turns. However many jobs the
+/// Limits how many of the jobs in a lane compete for a permit: at most as many as there are permits. However many jobs the
 /// lane holds, other jobs wait behind only a few.
 #[derive(Clone, Debug)]
 pub(crate) struct Lane(Arc<Semaphore>);
@@ -69,7 +69,7 @@ impl Workers {
         self.run_in(Vec::new(), bytes, job).await
     }
 
-    /// Like [`Workers::run`]. Before each turn, the job acquires a permit from each of `lanes`, the narrowest first.
+    /// Like [`Workers::run`]. Before it computes, the job also acquires a permit from each of `lanes`, the narrowest first.
     pub(crate) async fn run_in<T: Send + 'static>(
         &self,
         mut lanes: Vec<Lane>,
@@ -85,7 +85,7 @@ impl Workers {
         self.run_beside(job).await
     }
 
-    /// Like [`Workers::run`], but takes no turn and no memory. Use it for work that must not
+    /// Like [`Workers::run`], but takes no permit and no memory. Use it for work that must not
     /// wait behind requests.
     pub(crate) async fn run_beside<T: Send + 'static>(
         &self,
@@ -113,7 +113,7 @@ impl Workers {
     }
 }
 
-/// Polls a future only while it has a turn. Turns are given out in the order in which they were asked for.
+/// Polls a future only while it has a permit. Permits are given out in the order in which they were asked for.
 async fn with_permit<T>(lanes: &[Lane], work: impl Future<Output = T>) -> T {
     let permit = async || {
         let mut permits = Vec::with_capacity(lanes.len());
@@ -144,11 +144,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn jobs_that_wait_hold_no_turn() {
+    async fn jobs_that_wait_hold_no_permit() {
         let workers = Workers::with_permits(Handle::current(), 1, Trees::new(0));
-        let (tell, told) = oneshot::channel();
-        let first = workers.run(0, async || told.await.map_err(Status::internal));
-        let second = workers.run(0, async || Ok(tell.send(thread::current().id()).is_ok()));
+        let (sender, receiver) = oneshot::channel();
+        let first = workers.run(0, async || receiver.await.map_err(Status::internal));
+        let second = workers.run(0, async || Ok(sender.send(thread::current().id()).is_ok()));
         let (first, second) = tokio::join!(first, second);
         assert!(second.unwrap() && first.unwrap() != thread::current().id());
     }

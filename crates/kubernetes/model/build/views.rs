@@ -21,7 +21,7 @@ pub(crate) fn generate(fields: &[Vec<&str>]) -> String {
     types.retain(|name, _| leaf(name).is_none());
     let mut modules: BTreeMap<String, String> = BTreeMap::new();
     for full in types.keys() {
-        let (module, name) = place(full);
+        let (module, name) = module_and_name(full);
         let mut methods = [String::new(), String::new()];
         add_methods(&types, full, &mut methods);
         let [reading, changing] = methods;
@@ -40,7 +40,7 @@ fn add_methods(types: &Types<'_>, owner: &str, methods: &mut [String; 2]) {
         let (name, read, change) = match field {
             "<inline>" => {
                 add_methods(types, kind, methods);
-                let name = format!("as_{}", snake_case(place(kind).1));
+                let name = format!("as_{}", snake_case(module_and_name(kind).1));
                 (name, "v::View::cast(self)".to_owned(), "v::ViewMut::wrap(self.0.reborrow())".to_owned())
             }
             _ => (
@@ -64,7 +64,7 @@ fn view(kind: &str, suffix: &str, life: &str) -> String {
     } else if let Some(leaf) = leaf(kind) {
         format!("v::{leaf}{suffix}<{life}>")
     } else {
-        let (module, name) = place(kind);
+        let (module, name) = module_and_name(kind);
         format!("super::{module}::{name}{suffix}<{life}>")
     }
 }
@@ -87,7 +87,7 @@ fn leaf(kind: &str) -> Option<&'static str> {
 }
 
 /// The module and the name of a type: `core.v1.Pod` is `Pod` in `core_v1`.
-fn place(kind: &str) -> (String, &str) {
+fn module_and_name(kind: &str) -> (String, &str) {
     let (package, name) = kind.rsplit_once('.').unwrap_or(("", kind));
     (package.replace('.', "_"), name)
 }

@@ -114,8 +114,8 @@ mod tests {
         assert!(load(&pods, Raw::bare(b"k8s\0\xff", 7)).is_err() && load(&pods, Raw::bare(b"{", 7)).is_err());
         // For protobuf clients the resource version is appended.
         let Schema::BuiltIn(id) = pods.schema else { panic!("a pod is built in") };
-        let told = message(&pods, id, Raw::bare(&bytes, 7)).unwrap();
-        assert!(told.ends_with(b"\x0a\x03\x32\x017") && told.len() < bytes.len());
+        let encoded = message(&pods, id, Raw::bare(&bytes, 7)).unwrap();
+        assert!(encoded.ends_with(b"\x0a\x03\x32\x017") && encoded.len() < bytes.len());
         // A client can send what it has read.
         let sent = write(Media::Protobuf, &again, false).unwrap();
         assert_eq!(read_body(Media::Protobuf, &sent, "Pod", "v1").unwrap().object, again);

@@ -35,11 +35,11 @@ fn kind(group: &str, version: &str, kind: &str) -> Value {
 impl Dialect {
     /// A reference to the schema with a public name.
     fn reference(self, name: &str) -> Value {
-        let place = match self {
+        let prefix = match self {
             Dialect::V2 => "definitions",
             Dialect::V3 => "components/schemas",
         };
-        json!({"$ref": format!("#/{place}/{name}")})
+        json!({"$ref": format!("#/{prefix}/{name}")})
     }
 
     /// Prepares a property's schema for further keywords: version 3 ignores keywords next to a reference.

@@ -100,5 +100,5 @@ pub(crate) trait Feed: Send {
     fn ask_progress(&mut self);
 
     /// Whether the store's progress notifications can be trusted.
-    fn tells_progress(&self) -> bool;
+    fn reports_progress(&self) -> bool;
 }

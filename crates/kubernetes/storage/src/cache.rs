@@ -62,7 +62,7 @@ impl Cache {
         let (list, watch) = source.begin(at).await?;
         let mut state = State::new(source.root, without_history);
         state.replace(list);
-        let shared = Arc::new(Shared::new(state, watch.tells_progress()));
+        let shared = Arc::new(Shared::new(state, watch.reports_progress()));
         let feed = tokio::spawn(feed::run(source.clone(), watch, Arc::clone(&shared))).abort_handle();
         Ok(Cache { source, running: Arc::new(Running { shared, feed }) })
     }

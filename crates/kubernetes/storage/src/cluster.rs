@@ -119,7 +119,7 @@ impl Feed for Watch {
         Watch::ask_progress(self);
     }
 
-    fn tells_progress(&self) -> bool {
+    fn reports_progress(&self) -> bool {
         Watch::tells_progress(self)
     }
 }

@@ -104,7 +104,7 @@ impl Feed for Silence {
 
     fn ask_progress(&mut self) {}
 
-    fn tells_progress(&self) -> bool {
+    fn reports_progress(&self) -> bool {
         true
     }
 }

@@ -105,8 +105,8 @@ impl Feed for GatedFeed {
         self.feed.ask_progress();
     }
 
-    fn tells_progress(&self) -> bool {
-        self.feed.tells_progress()
+    fn reports_progress(&self) -> bool {
+        self.feed.reports_progress()
     }
 }
 

@@ -239,7 +239,7 @@ impl Feed for Following {
 
     fn ask_progress(&mut self) {}
 
-    fn tells_progress(&self) -> bool {
+    fn reports_progress(&self) -> bool {
         true
     }
 }

@@ -155,7 +155,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
     }
 
     /// Polls the calls that were woken. `cx` is woken when more calls are woken.
-    pub(crate) fn turn(&mut self, cx: &mut Context<'_>, clock: &Clock) {
+    pub(crate) fn poll_woken(&mut self, cx: &mut Context<'_>, clock: &Clock) {
         let mut due = std::mem::take(&mut self.due);
         self.woken.collect(&mut due, cx.waker());
         self.prefetch_worker(due.first());
@@ -311,23 +311,23 @@ mod tests {
         };
         let (count, mut calls, clock) = (Arc::new(Count::default()), Calls::new(), Clock::default());
         let waker = Waker::from(Arc::clone(&count));
-        let turn = |calls: &mut Calls<_, _>| {
-            calls.turn(&mut Context::from_waker(&waker), &clock);
+        let poll_woken = |calls: &mut Calls<_, _>| {
+            calls.poll_woken(&mut Context::from_waker(&waker), &clock);
             (polls.get(), count.0.load(std::sync::atomic::Ordering::Acquire))
         };
         calls.start(true, &clock, hire);
         calls.start(false, &clock, hire);
-        assert_eq!(turn(&mut calls), (2, 0));
-        assert_eq!(turn(&mut calls), (2, 0), "nothing was woken");
+        assert_eq!(poll_woken(&mut calls), (2, 0));
+        assert_eq!(poll_woken(&mut calls), (2, 0), "nothing was woken");
         let waker_of_call: Waker = wakers.take().unwrap();
         waker_of_call.wake_by_ref();
         waker_of_call.wake_by_ref();
-        assert_eq!(turn(&mut calls), (3, 1));
+        assert_eq!(poll_woken(&mut calls), (3, 1));
         // The call has ended. Its slot is reused, and its old waker does no harm.
         waker_of_call.wake_by_ref();
         goal.set(5);
         calls.start(false, &clock, hire);
-        assert_eq!((turn(&mut calls), calls.slots.len()), ((5, 2), 2));
+        assert_eq!((poll_woken(&mut calls), calls.slots.len()), ((5, 2), 2));
         assert!(!calls.is_empty());
     }
 
@@ -347,13 +347,13 @@ mod tests {
                 }
             }
         };
-        clock.turn(|| {
+        clock.cached(|| {
             for millis in [3, 1, 2, 1] {
                 calls.start(begin + Duration::from_millis(millis), &clock, hire);
             }
         });
         poll_fn(|cx| {
-            clock.turn(|| calls.turn(cx, &clock));
+            clock.cached(|| calls.poll_woken(cx, &clock));
             if calls.is_empty() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
@@ -387,7 +387,7 @@ mod tests {
             for _ in 0..3 * IDLE_MAX {
                 calls.start(false, &clock, hire);
             }
-            calls.turn(&mut Context::from_waker(Waker::noop()), &clock);
+            calls.poll_woken(&mut Context::from_waker(Waker::noop()), &clock);
             let workers = calls.slots.iter().filter(|slot| slot.worker.is_some()).count();
             assert_eq!((calls.is_empty(), workers), (!lasts, IDLE_MAX + usize::from(lasts)));
             calls
@@ -396,7 +396,7 @@ mod tests {
         let mut calls = begin(false);
         calls.alarm = Some(Instant::now());
         poll_fn(|cx| {
-            calls.turn(cx, &clock);
+            calls.poll_woken(cx, &clock);
             if calls.slots.is_empty() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;

@@ -114,10 +114,10 @@ where
     /// Ready when the connection has ended.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Verdict> {
         let thread = Rc::clone(&self.thread);
-        thread.clock.turn(|| self.poll_turn(cx))
+        thread.clock.cached(|| self.poll_connection(cx))
     }
 
-    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<Verdict> {
+    fn poll_connection(&mut self, cx: &mut Context<'_>) -> Poll<Verdict> {
         if self.pause.as_ref().is_some_and(|pause| pause.poll().is_pending()) {
             return Poll::Pending;
         }
@@ -130,7 +130,7 @@ where
         }
         // Replies to what was read may have filled the output buffer.
         let was_blocked = was_blocked || self.link.frames.is_blocked();
-        self.calls.turn(cx, &self.thread.clock);
+        self.calls.poll_woken(cx, &self.thread.clock);
         if self.judge_pings() {
             return Poll::Ready(Verdict::TooManyPings);
         }
@@ -162,15 +162,15 @@ where
     fn poll_requests(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         let thread = Rc::clone(&self.thread);
         let buffer = &mut *thread.buffer.borrow_mut();
-        let turn = self.frame_police.turn();
+        let budget = self.frame_police.read_budget();
         let begun = self.link.frames.counts().frames;
         // While a client does not read its replies, nothing more is read from it.
         while !self.link.frames.is_blocked() {
-            if self.link.frames.counts().frames.wrapping_sub(begun) >= turn.frames {
+            if self.link.frames.counts().frames.wrapping_sub(begun) >= budget.frames {
                 self.pause = Some(Pause::begin(cx));
                 break;
             }
-            let len = buffer.len().min(turn.bytes);
+            let len = buffer.len().min(budget.bytes);
             match self.link.poll_read(cx, &mut buffer[..len]) {
                 Poll::Ready(Ok(())) => {}
                 Poll::Ready(Err(ended)) => return Poll::Ready(ended),

@@ -83,7 +83,7 @@ impl FramePolice {
     }
 
     /// How much may be read in one turn.
-    pub(crate) fn turn(&self) -> ReadBudget {
+    pub(crate) fn read_budget(&self) -> ReadBudget {
         let trusted = self.credit >= u64::from(CREDIT_TRUSTED) * PARTS;
         if trusted { BUDGET } else { BUDGET_SUSPECT }
     }
@@ -143,11 +143,11 @@ mod tests {
     fn suspicious_connections_are_read_in_small_portions() {
         let start = Instant::now();
         let mut police = FramePolice::new(CREDIT_SUSPECT, start);
-        assert_eq!(police.turn(), BUDGET_SUSPECT);
+        assert_eq!(police.read_budget(), BUDGET_SUSPECT);
         assert!(!police.judge(Totals { idle: 1, sent: 0 }, || start + Duration::from_secs(5)));
-        assert_eq!(police.turn(), BUDGET);
+        assert_eq!(police.read_budget(), BUDGET);
         assert!(!police.judge(Totals { idle: 2_000, sent: 0 }, || start + Duration::from_secs(5)));
-        assert_eq!(police.turn(), BUDGET_SUSPECT);
+        assert_eq!(police.read_budget(), BUDGET_SUSPECT);
     }
 
     #[test]

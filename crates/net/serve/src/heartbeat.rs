@@ -34,14 +34,19 @@ impl Heartbeat {
         Heartbeat { keepalive, timer, rare: Rare::default(), asked: None }
     }
 
-    /// The next action. `last_read` is the time when data last arrived from the client, and `turn` the time of
+    /// The next action. `last_read` is the time when data last arrived from the client, and `poll_time` the time of
     /// this turn of the connection.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, last_read: Instant, turn: Instant) -> Poll<Beat> {
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        last_read: Instant,
+        poll_time: Instant,
+    ) -> Poll<Beat> {
         let Some(timer) = &mut self.timer else {
             return Poll::Pending;
         };
         loop {
-            let may_be_ready = turn >= timer.deadline();
+            let may_be_ready = poll_time >= timer.deadline();
             ready!(self.rare.poll(timer.as_mut(), may_be_ready, cx));
             match self.asked {
                 Some(asked) if last_read < asked => return Poll::Ready(Beat::Dead),

@@ -38,7 +38,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// Number of connections that are accepted before other tasks get their turn. Otherwise, a client that
 /// connects and disconnects in a loop could block the thread.
-const TURN_CONNECTIONS: usize = 8;
+const CONNECTIONS_PER_POLL: usize = 8;
 /// Idle time after which the kernel checks whether the other end still exists.
 const PROBE_AFTER: Duration = Duration::from_secs(30);
 
@@ -256,7 +256,7 @@ impl Dispatcher {
     async fn accept_all(&self, listener: usize, socket: &Socket) {
         let mut failures = Failures { pause: RETRY_PAUSE, reported: None };
         for accepted in 1_usize.. {
-            if accepted.is_multiple_of(TURN_CONNECTIONS) {
+            if accepted.is_multiple_of(CONNECTIONS_PER_POLL) {
                 Pause::take().await;
             }
             match self.accept(socket).await {

@@ -105,8 +105,8 @@ impl Offenders {
     }
 
     fn hold(&self) -> Option<HoldSlot> {
-        let place = |held: usize| (held < HELD_MAX).then_some(held + 1);
-        self.held.fetch_update(Relaxed, Relaxed, place).ok()?;
+        let one_more = |held: usize| (held < HELD_MAX).then_some(held + 1);
+        self.held.fetch_update(Relaxed, Relaxed, one_more).ok()?;
         Some(HoldSlot(Arc::clone(&self.held)))
     }
 
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn places_and_addresses_are_bounded() {
+    fn held_connections_and_addresses_are_bounded() {
         let offenders = Offenders::default();
         let start = Instant::now();
         let mut penalties = Vec::new();

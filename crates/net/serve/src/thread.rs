@@ -97,13 +97,13 @@ impl Default for Scheduler {
 /// only microseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
-    turn: Cell<Turn>,
+    reading: Cell<Reading>,
     /// The earliest deadline that the running call is waiting for.
     alarm: Cell<Option<Instant>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-enum Turn {
+enum Reading {
     /// No connection is running its calls.
     #[default]
     None,
@@ -113,40 +113,40 @@ enum Turn {
 }
 
 impl Clock {
-    /// Runs the calls of a connection.
-    pub(crate) fn turn<T>(&self, run: impl FnOnce() -> T) -> T {
+    /// Runs the calls of a connection, which all see the same time.
+    pub(crate) fn cached<T>(&self, run: impl FnOnce() -> T) -> T {
         /// Clears the cached time even on a panic, which ends only one connection. The other connections must
         /// not see a frozen clock.
-        struct End<'a>(&'a Cell<Turn>);
+        struct End<'a>(&'a Cell<Reading>);
 
         impl Drop for End<'_> {
             fn drop(&mut self) {
-                self.0.set(Turn::None);
+                self.0.set(Reading::None);
             }
         }
 
-        self.turn.set(Turn::Begun);
-        let _end = End(&self.turn);
+        self.reading.set(Reading::Begun);
+        let _end = End(&self.reading);
         run()
     }
 
     #[inline]
     pub(crate) fn now(&self) -> Instant {
-        match self.turn.get() {
-            Turn::None => Instant::now(),
-            Turn::Begun => {
+        match self.reading.get() {
+            Reading::None => Instant::now(),
+            Reading::Begun => {
                 let now = Instant::now();
-                self.turn.set(Turn::Read(now));
+                self.reading.set(Reading::Read(now));
                 now
             }
-            Turn::Read(now) => now,
+            Reading::Read(now) => now,
         }
     }
 
     /// Whether `time` has passed. If not, the connection polls the running call again at that time. `None` if
     /// no connection is running its calls.
     pub(crate) fn has_passed(&self, time: Instant) -> Option<bool> {
-        if let Turn::None = self.turn.get() {
+        if let Reading::None = self.reading.get() {
             return None;
         }
         let passed = self.now() >= time;
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn a_panic_does_not_stop_the_clock() {
         let clock = Clock::default();
-        let failed = catch_unwind(AssertUnwindSafe(|| clock.turn::<()>(|| panic!("a call fails"))));
+        let failed = catch_unwind(AssertUnwindSafe(|| clock.cached::<()>(|| panic!("a call fails"))));
         assert!(failed.is_err());
         assert_eq!(clock.has_passed(Instant::now()), None, "no connection runs its calls");
     }

@@ -175,7 +175,7 @@ impl Envelope {
         is_valid.then(|| (std::mem::take(&mut sealed.data), sealed))
     }
 
-    pub(super) fn seal(&self, place: &[u8], plain: &[u8]) -> Result<Vec<u8>, String> {
+    pub(super) fn seal(&self, store_key: &[u8], plain: &[u8]) -> Result<Vec<u8>, String> {
         let writing =
             self.state().writing.clone().filter(|(.., confirmed)| confirmed.elapsed() < CONFIRMED_FOR);
         let Some((seed, mut sealed, _)) = writing else {
@@ -187,18 +187,18 @@ impl Envelope {
         };
         sealed.data = vec![0; INFO_BYTES];
         fill_randomly(&mut sealed.data)?;
-        sealed.data.extend(Mode::Gcm.seal(&derive(&seed, &sealed.data), place, plain)?);
+        sealed.data.extend(Mode::Gcm.seal(&derive(&seed, &sealed.data), store_key, plain)?);
         Ok([&self.prefix[..], &sealed.encode_to_vec()].concat())
     }
 
-    pub(super) fn open(&self, place: &[u8], stored: &[u8]) -> Result<Vec<u8>, String> {
+    pub(super) fn open(&self, store_key: &[u8], stored: &[u8]) -> Result<Vec<u8>, String> {
         let (data, rest) = self.parts(stored).ok_or("it is not in the format of KMS v2")?;
         let secret = self.secret(Source(rest.encode_to_vec()))?;
         if rest.source_type == KEY {
-            return Ok(Mode::Gcm.open(&secret, place, &data)?);
+            return Ok(Mode::Gcm.open(&secret, store_key, &data)?);
         }
         let (info, data) = data.split_at_checked(INFO_BYTES).ok_or("it is cut off")?;
-        Ok(Mode::Gcm.open(&derive(&secret, info), place, data)?)
+        Ok(Mode::Gcm.open(&derive(&secret, info), store_key, data)?)
     }
 
     fn secret(&self, source: Source) -> Result<KeyBytes, String> {

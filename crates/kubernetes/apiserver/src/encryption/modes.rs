@@ -45,17 +45,27 @@ impl Mode {
         }
     }
 
-    /// `place` is the key in the store.
-    pub(super) fn seal(self, secret: &[u8], place: &[u8], plain: &[u8]) -> Result<Vec<u8>, &'static str> {
+    /// `store_key` is the key in the store.
+    pub(super) fn seal(self, secret: &[u8], store_key: &[u8], plain: &[u8]) -> Result<Vec<u8>, &'static str> {
         let mut sealed = vec![0; self.nonce_length()];
         fill_randomly(&mut sealed)?;
-        sealed.extend(self.apply(Direction::Encrypt, secret, &sealed, Payload { msg: plain, aad: place })?);
+        sealed.extend(self.apply(
+            Direction::Encrypt,
+            secret,
+            &sealed,
+            Payload { msg: plain, aad: store_key },
+        )?);
         Ok(sealed)
     }
 
-    pub(super) fn open(self, secret: &[u8], place: &[u8], sealed: &[u8]) -> Result<Vec<u8>, &'static str> {
+    pub(super) fn open(
+        self,
+        secret: &[u8],
+        store_key: &[u8],
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, &'static str> {
         let (nonce, msg) = sealed.split_at_checked(self.nonce_length()).ok_or(CUT_OFF)?;
-        self.apply(Direction::Decrypt, secret, nonce, Payload { msg, aad: place })
+        self.apply(Direction::Decrypt, secret, nonce, Payload { msg, aad: store_key })
     }
 
     fn apply(

@@ -96,13 +96,13 @@ fn nulls_of(value: &Value) -> Option<Value> {
 fn restore_nulls(value: &mut Value, nulls: Value) {
     let Value::Object(nulls) = nulls else { return };
     for (name, below) in nulls {
-        let place = match &mut *value {
+        let slot = match &mut *value {
             Value::Object(map) if below.is_null() => Some(map.entry(name).or_insert(Value::Null)),
             Value::Array(list) => name.parse().ok().and_then(|at: usize| list.get_mut(at)),
             value => value.get_mut(&name),
         };
-        if let Some(place) = place {
-            restore_nulls(place, below);
+        if let Some(slot) = slot {
+            restore_nulls(slot, below);
         }
     }
 }

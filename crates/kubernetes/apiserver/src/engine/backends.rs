@@ -73,11 +73,11 @@ async fn read(call: &Call<'_>, plural: &str, namespace: &str, name: &str) -> Res
 }
 
 fn kubelet_path(call: &Call<'_>, pod: Pod<'_>, options: &[(&str, String)]) -> Result<String> {
-    let place = format!("{}/{}", escaped(&call.target.namespace), escaped(&call.target.name));
+    let pod_path = format!("{}/{}", escaped(&call.target.namespace), escaped(&call.target.name));
     let path = match call.target.subresource.as_str() {
-        "portforward" => format!("/portForward/{place}"),
-        "log" => format!("/containerLogs/{place}/{}", container(call, pod)?),
-        subresource => format!("/{subresource}/{place}/{}", container(call, pod)?),
+        "portforward" => format!("/portForward/{pod_path}"),
+        "log" => format!("/containerLogs/{pod_path}/{}", container(call, pod)?),
+        subresource => format!("/{subresource}/{pod_path}/{}", container(call, pod)?),
     };
     let options: Vec<String> =
         options.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();

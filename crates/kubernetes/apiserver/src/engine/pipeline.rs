@@ -41,11 +41,11 @@ pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Res
         record.name(meta(&object).name().get());
         record.sent(&object);
     }
-    place(call, &mut object).map(|()| object)
+    set_namespace(call, &mut object).map(|()| object)
 }
 
 /// Sets an object's namespace from the request.
-pub(super) fn place(call: &Call<'_>, object: &mut Value) -> Result<()> {
+pub(super) fn set_namespace(call: &Call<'_>, object: &mut Value) -> Result<()> {
     let (given, wanted) = (meta(object).namespace().get(), call.namespace());
     if call.resource.namespaced && wanted.is_empty() {
         return Err(Status::bad_request("an empty namespace may not be set during creation"));
@@ -108,7 +108,7 @@ pub(super) async fn mutate(
     Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
     strategy.default(object);
     call.charge(object)?;
-    place(call, object)
+    set_namespace(call, object)
 }
 
 /// Completes, validates and stores an object that has passed mutating admission. In an update, `object` carries the

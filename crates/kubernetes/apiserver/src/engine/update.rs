@@ -125,7 +125,7 @@ impl Change {
                 object.clone()
             }
         };
-        pipeline::place(call, &mut object)?;
+        pipeline::set_namespace(call, &mut object)?;
         pipeline::check_name(call, &object)?;
         if matches!(self, Change::Patch(_)) {
             call.charge(&object)?;

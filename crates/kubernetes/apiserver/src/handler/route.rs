@@ -18,7 +18,7 @@ pub(super) fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>>
     if !has_known_form(resource, target) {
         return Err(Status::unknown_path());
     }
-    if !is_place(resource, target) {
+    if !has_scope(resource, target) {
         // A request without a namespace can only list and watch.
         let is_list = resource.namespaced && target.namespace.is_empty() && target.name.is_empty();
         return Err(if is_list { Status::method_not_allowed() } else { Status::unknown_path() });
@@ -57,7 +57,7 @@ fn hides_method(target: &Target, method: &Method) -> bool {
 
 /// Whether the path fits the scope of the resource. Without this check, permissions in a namespace would apply to
 /// cluster-scoped objects.
-fn is_place(resource: &Resource, target: &Target) -> bool {
+fn has_scope(resource: &Resource, target: &Target) -> bool {
     let is_namespace = resource.group.is_empty() && resource.plural == "namespaces";
     match resource.namespaced {
         true => {
@@ -126,7 +126,7 @@ mod tests {
         ] {
             let target = Target::read(&method, path, &Query::default());
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
-            assert_eq!(is_place(resource, &target), expected, "{path}");
+            assert_eq!(has_scope(resource, &target), expected, "{path}");
         }
     }
 

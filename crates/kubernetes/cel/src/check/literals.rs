@@ -36,7 +36,7 @@ pub(super) fn clauses(at: usize, format: &str, values: &[(usize, Type<'_>)]) -> 
         if clause == Some('%') {
             continue;
         }
-        let (place, given) =
+        let (offset, given) =
             values.get(used).ok_or_else(|| Fault::new(at, format!("index {used} out of range")))?;
         used += 1;
         let (fitting, rule): (&[&str], _) = match clause {
@@ -58,7 +58,7 @@ pub(super) fn clauses(at: usize, format: &str, values: &[(usize, Type<'_>)]) -> 
             None => return Err(Fault::new(at, "unexpected end of string")),
         };
         if !given.is_unknown() && !given.kind().is_some_and(|kind| fitting.contains(&kind)) {
-            return Err(Fault::new(*place, format!("error during formatting: {rule}, was given {given}")));
+            return Err(Fault::new(*offset, format!("error during formatting: {rule}, was given {given}")));
         }
     }
     match values.len() {

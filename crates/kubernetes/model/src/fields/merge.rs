@@ -45,19 +45,19 @@ fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value>
     }
     let mut merged = Vec::with_capacity(others.len() + wanted.len());
     let mut others = others.into_iter().peekable();
-    let (mut position, mut placed) = (0, 0);
+    let (mut position, mut copied) = (0, 0);
     for (index, mut before) in shared.into_iter().enumerate().filter(|(_, before)| !before.is_empty()) {
         // If the configuration reverses two elements, the rest of the object's list comes first.
         position = before.iter().map(|(at, _)| *at).find(|at| *at >= position).unwrap_or(usize::MAX);
         merged
             .extend(std::iter::from_fn(|| others.next_if(|(at, _)| *at < position)).map(|(_, other)| other));
-        merged.extend_from_slice(&wanted[placed..index]);
+        merged.extend_from_slice(&wanted[copied..index]);
         // If several stored elements have this name, the configuration replaces them all.
         let only = before.pop().filter(|_| before.is_empty()).map(|(_, element)| element);
         merged.push(merge(node.element(), only.unwrap_or_default(), &wanted[index]));
-        placed = index + 1;
+        copied = index + 1;
     }
     merged.extend(others.map(|(_, other)| other));
-    merged.extend_from_slice(&wanted[placed..]);
+    merged.extend_from_slice(&wanted[copied..]);
     merged
 }

@@ -127,7 +127,7 @@ fn apply(object: &mut Value, operation: &Value, budget: &mut Budget) -> Result<(
         "remove" => drop(remove(object, path, budget)?),
         "replace" => {
             check_limits(path, value)?;
-            *place(object, path)? = value.clone();
+            *target_of(object, path)? = value.clone();
         }
         "move" => {
             let moved = remove(object, from()?, budget)?;
@@ -181,7 +181,7 @@ fn get<'a>(object: &'a mut Value, path: &str) -> Result<&'a Value, String> {
 }
 
 /// The value that `replace` overwrites.
-fn place<'a>(object: &'a mut Value, path: &str) -> Result<&'a mut Value, String> {
+fn target_of<'a>(object: &'a mut Value, path: &str) -> Result<&'a mut Value, String> {
     if path.is_empty() {
         return Ok(object);
     }

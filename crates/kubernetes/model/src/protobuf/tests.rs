@@ -21,11 +21,11 @@ fn round_trip(group: &str, version: &str, kind: &str, object: Value) {
     // `write_json` returns the same object, with a resource version.
     let mut text = Vec::new();
     write_json(id, &message, "\"kind\":\"K\"", 7, &mut text).unwrap();
-    let mut told: Value = serde_json::from_slice(&text).unwrap();
-    assert_eq!((&told["kind"], &told["metadata"]["resourceVersion"]), (&json!("K"), &json!("7")));
-    told.as_object_mut().unwrap().remove("kind");
-    told["metadata"].as_object_mut().unwrap().remove("resourceVersion");
-    assert_eq!(told, bare);
+    let mut decoded: Value = serde_json::from_slice(&text).unwrap();
+    assert_eq!((&decoded["kind"], &decoded["metadata"]["resourceVersion"]), (&json!("K"), &json!("7")));
+    decoded.as_object_mut().unwrap().remove("kind");
+    decoded["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+    assert_eq!(decoded, bare);
     // `part` removes `managedFields`.
     bare["metadata"].as_object_mut().unwrap().remove("managedFields");
     assert_eq!(decode(id, &part(id, &message, &[]).unwrap()).unwrap(), bare);

@@ -83,8 +83,8 @@ impl<'a> Trail<'a> {
     }
 
     fn step(mut self, step: u32) -> Trail<'a> {
-        if let Some(place) = self.steps.get_mut(self.len) {
-            *place = step;
+        if let Some(slot) = self.steps.get_mut(self.len) {
+            *slot = step;
             self.len += 1;
         }
         self

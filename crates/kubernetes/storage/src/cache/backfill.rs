@@ -84,7 +84,7 @@ async fn replay(source: &Source, prefix: &str, gap: &Gap) -> Result<Replayed, Er
     let mut watch = source.backend.watch(prefix, gap.after, true).await?;
     let mut replayed = Replayed { after: gap.after, changes: VecDeque::new(), bytes: gap.bytes };
     loop {
-        if !watch.tells_progress() {
+        if !watch.reports_progress() {
             return Err(Error::Unsupported { reason: "the store does not report watch progress".to_owned() });
         }
         let Ok(changes) = timeout(ASK_AGAIN, watch.next()).await else {

@@ -65,7 +65,7 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let error = loop {
-        shared.trusted.store(watch.tells_progress(), Ordering::Relaxed);
+        shared.trusted.store(watch.reports_progress(), Ordering::Relaxed);
         tokio::select! {
             changes = watch.next() => {
                 match changes {

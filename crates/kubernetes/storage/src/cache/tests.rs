@@ -254,21 +254,21 @@ async fn the_index_of_nodes_agrees_with_the_selector_in_any_state() {
     let fixture = Fixture::new().await;
     let Fixture { store, pods, prefix } = &fixture;
     let mut states = Vec::new();
-    for turn in 0..60 {
-        let name = format!("n{}/p{}", turn % 2, turn % 7);
-        let revision = fixture.put_pod(&name, ["", "a", "b"][turn % 3]).await;
-        if turn % 5 == 0 {
+    for round in 0..60 {
+        let name = format!("n{}/p{}", round % 2, round % 7);
+        let revision = fixture.put_pod(&name, ["", "a", "b"][round % 3]).await;
+        if round % 5 == 0 {
             store.delete_if(format!("{prefix}{name}"), revision).await.unwrap();
         }
         states.push(store.cache.latest().await.unwrap().objects(prefix));
     }
     let on = |node: &str| Selector::default().and_field("spec.nodeName", node);
-    for turn in 0..240 {
-        let (state, selector) = (&states[turn * 37 % 59], on(["", "a", "b", "c"][turn % 4]));
+    for round in 0..240 {
+        let (state, selector) = (&states[round * 37 % 59], on(["", "a", "b", "c"][round % 4]));
         let narrowed = store.cache.narrow(pods, prefix, &selector, state.clone()).await;
         let selection = Selection::new(pods, selector);
         let expected = state.range(&[], &[]).filter(|object| selection.matches(pods, object).unwrap());
-        assert!(narrowed.range(&[], &[]).map(Arc::as_ptr).eq(expected.map(Arc::as_ptr)), "{turn}");
+        assert!(narrowed.range(&[], &[]).map(Arc::as_ptr).eq(expected.map(Arc::as_ptr)), "{round}");
     }
     // A kubelet that missed this pod would stop it.
     fixture.put("pods/n0/damaged", "k8s\0\x7f").await;

@@ -201,7 +201,7 @@ impl Check {
             Ok(program) => program.run_with(&names, &mut self.budget, &mut self.patterns),
             Err(why) => {
                 let why = format!("rule compile error: {why}");
-                self.causes.push(Cause::invalid(place(path), &schema.r#type().shown(), &why));
+                self.causes.push(Cause::invalid(field_name(path), &schema.r#type().shown(), &why));
                 return Ok(());
             }
         };
@@ -228,19 +228,20 @@ impl Check {
             }
             Err(Trouble::Other(why)) => (format!("{why} evaluating rule: {named}"), Ok(())),
         };
-        self.causes.push(Cause::invalid(place(path), &schema.r#type().shown(), &why));
+        self.causes.push(Cause::invalid(field_name(path), &schema.r#type().shown(), &why));
         goes_on
     }
 }
 
-fn place(path: &str) -> &str {
+fn field_name(path: &str) -> &str {
     if path.is_empty() { "<nil>" } else { path.trim_start_matches('.') }
 }
 
 /// The error for a rule that is false.
 fn broken(rule: ValidationRule<'_>, schema: Schema<'_>, value: &Value, path: &str, why: &str) -> Cause {
     let below = field_at(schema, rule.field_path().get().trim(), Steps::DotsAndBrackets);
-    let field = place(&format!("{path}{}", below.map(|(_, shown)| shown).unwrap_or_default())).to_owned();
+    let field =
+        field_name(&format!("{path}{}", below.map(|(_, shown)| shown).unwrap_or_default())).to_owned();
     // The error does not contain whole objects and lists.
     let shown = (!value.is_object() && !value.is_array()).then_some(value);
     match (rule.reason().get(), shown) {

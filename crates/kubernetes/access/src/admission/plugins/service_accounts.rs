@@ -137,10 +137,10 @@ fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::resul
     let first = spec.init_containers().iter().map(|own| ("init ", own));
     let last = spec.ephemeral_containers().iter().map(|own| ("ephemeral ", own.cast()));
     for (word, container) in first.chain(spec.containers().iter().map(|own| ("", own))).chain(last) {
-        if let Some((place, name)) = variable_secrets(container).find(|(_, name)| !secrets.contains(name)) {
+        if let Some((usage, name)) = variable_secrets(container).find(|(_, name)| !secrets.contains(name)) {
             return refusal(
                 format!(
-                    "{word}container {} with {place} referencing secret.secretName={}",
+                    "{word}container {} with {usage} referencing secret.secretName={}",
                     container.name(),
                     quote(name)
                 ),

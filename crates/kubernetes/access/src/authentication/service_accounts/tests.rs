@@ -39,8 +39,8 @@ fn tokens_are_verified() {
     let elsewhere = issue(&accounts, json!({"audiences": ["others"]})).unwrap();
     assert_eq!(accounts.read(&elsewhere, ours, now), None);
     assert!(accounts.read(&elsewhere, &["more".to_owned(), "others".to_owned()], now).is_some());
-    let (mut forged, place) = (token.clone(), token.len() - 4);
-    forged.replace_range(place..=place, if token.as_bytes()[place] == b'A' { "B" } else { "A" });
+    let (mut forged, index) = (token.clone(), token.len() - 4);
+    forged.replace_range(index..=index, if token.as_bytes()[index] == b'A' { "B" } else { "A" });
     let unsigned =
         format!("{}.{}.", URL_SAFE_NO_PAD.encode("{\"alg\":\"none\"}"), token.split('.').nth(1).unwrap());
     assert!(

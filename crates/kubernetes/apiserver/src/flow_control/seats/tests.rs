@@ -24,8 +24,8 @@ impl Hall {
     }
 
     fn ask(&mut self, level: &str, flow: &str, seats: u32) -> Result<(), Refusal> {
-        let (granted, told) = oneshot::channel();
-        self.waiting.push((self.seats.ask(&level.into(), flow.into(), seats, granted)?, told));
+        let (granted, receiver) = oneshot::channel();
+        self.waiting.push((self.seats.ask(&level.into(), flow.into(), seats, granted)?, receiver));
         self.collect();
         Ok(())
     }
@@ -35,7 +35,7 @@ impl Hall {
     }
 
     fn collect(&mut self) {
-        let granted = self.waiting.extract_if(.., |(_, told)| told.try_recv().is_ok());
+        let granted = self.waiting.extract_if(.., |(_, receiver)| receiver.try_recv().is_ok());
         self.served.extend(granted.map(|(ticket, _)| ticket));
     }
 

@@ -37,16 +37,16 @@ enum Position<'a> {
     Other,
 }
 
-fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mut Errors) {
+fn walk(defaults: &mut Defaults, schema: Schema<'_>, position: Position<'_>, e: &mut Errors) {
     let path = schema.field_path();
     let schema = schema.at(&path);
     if schema.default().is_set() {
-        default(defaults, schema, place, e);
+        default(defaults, schema, position, e);
     }
-    let is_object = matches!(place, Position::Root) || schema.x_kubernetes_embedded_resource().get();
+    let is_object = matches!(position, Position::Root) || schema.x_kubernetes_embedded_resource().get();
     let fields = schema.properties().iter().map(|(name, field)| (Some(name), field));
     for (name, child) in schema.item_schema().map(|items| (None, items)).into_iter().chain(fields) {
-        match (place, name) {
+        match (position, name) {
             (_, Some("apiVersion" | "kind" | "metadata")) if is_object => {
                 walk(defaults, child, Position::Metadata(&[name]), e);
             }
@@ -58,9 +58,9 @@ fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mu
     }
 }
 
-fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mut Errors) {
-    let (default, is_root) = (schema.default(), matches!(place, Position::Root));
-    if let Position::Metadata(way) = place {
+fn default(defaults: &mut Defaults, schema: Schema<'_>, position: Position<'_>, e: &mut Errors) {
+    let (default, is_root) = (schema.default(), matches!(position, Position::Root));
+    if let Position::Metadata(way) = position {
         if let Some(why) = metadata_problem(defaults, default.json(), way) {
             return e.invalid(default, format!("must result in valid metadata: {why}"));
         }

@@ -118,8 +118,8 @@ fn walk(schema: Schema<'_>, within: Within<'_>, faulty: &mut Faulty, e: &mut Err
 
 fn words(schema: Schema<'_>, within: Within<'_>, e: &mut Errors) {
     e.check(schema.r#type()).optional().one_of(&TYPES);
-    if let Some(place) = within.no_default {
-        e.check(schema.default()).forbidden(format!("must not be set {place}"));
+    if let Some(context) = within.no_default {
+        e.check(schema.default()).forbidden(format!("must not be set {context}"));
     }
     for word in unsupported(schema).into_iter().filter(Node::is_set) {
         e.forbidden(word, format!("{} is not supported", word.field_name()));

@@ -79,14 +79,14 @@ struct Walk<'w> {
 }
 
 impl Walk<'_> {
-    fn schema(&mut self, schema: Schema<'_>, place: Position<'_>) {
+    fn schema(&mut self, schema: Schema<'_>, position: Position<'_>) {
         let path = schema.field_path();
         let schema = schema.at(&path);
-        let often = place
+        let often = position
             .often
             .zip(sizes::children(schema.json()))
             .map(|(often, children)| often.saturating_mul(children));
-        let below = Position { is_root: false, is_stray: false, often, ..place };
+        let below = Position { is_root: false, is_stray: false, often, ..position };
         for field in
             schema.value_schema().into_iter().chain(schema.properties().iter().map(|(_, field)| field))
         {
@@ -94,17 +94,17 @@ impl Walk<'_> {
         }
         if let Some(items) = schema.item_schema() {
             let is_stray = schema.r#type() != "array";
-            let unpaired = place.unpaired.or((schema.x_kubernetes_list_type() != "map").then_some(&path));
+            let unpaired = position.unpaired.or((schema.x_kubernetes_list_type() != "map").then_some(&path));
             self.schema(items, Position { unpaired, is_stray, ..below });
         }
         let rules = schema.x_kubernetes_validations();
         if rules.is_empty() || self.faulty.contains(&std::ptr::from_ref(schema.json())) {
             return;
         }
-        if place.is_stray {
+        if position.is_stray {
             return self.e.internal(rules, "failed to convert to declType for CEL validation rules");
         }
-        let form = of_self(schema, place.is_root);
+        let form = of_self(schema, position.is_root);
         if Type::of_schema(&form).is_none() {
             let why = "failed to construct type information for x-kubernetes-validations rules";
             return self.e.internal(
@@ -112,10 +112,10 @@ impl Walk<'_> {
                 format!("internal error: {why}: unable to convert structural schema to CEL declarations"),
             );
         }
-        rules.iter().for_each(|rule| self.rule(rule, &form, place));
+        rules.iter().for_each(|rule| self.rule(rule, &form, position));
     }
 
-    fn rule(&mut self, rule: ValidationRule<'_>, form: &serde_json::Value, place: Position<'_>) {
+    fn rule(&mut self, rule: ValidationRule<'_>, form: &serde_json::Value, position: Position<'_>) {
         let old = if rule.optional_old_self().get() { Form::Optional(form) } else { Form::Schema(form) };
         let names = [("self", Form::Schema(form)), ("oldSelf", old)];
         let compile = |source: Text<'_>, wanted: &str, prefix: &str, subject: &str| match Program::typed(
@@ -131,7 +131,7 @@ impl Walk<'_> {
         match program {
             Err(why) => self.refuse(rule, rule.rule(), &why),
             Ok(program) => {
-                let often = place.often.unwrap_or_else(|| sizes::often(form));
+                let often = position.often.unwrap_or_else(|| sizes::often(form));
                 self.add(
                     "estimated rule cost",
                     program.cost_max(&names, form).saturating_mul(often),
@@ -150,7 +150,7 @@ impl Walk<'_> {
                 }
             }
         }
-        if let Some(list) = place.unpaired.filter(|_| uses_old) {
+        if let Some(list) = position.unpaired.filter(|_| uses_old) {
             self.e.invalid(
                 rule.rule(),
                 format!("oldSelf cannot be used on the uncorrelatable portion of the schema within {list}"),

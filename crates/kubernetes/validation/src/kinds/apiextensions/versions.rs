@@ -151,10 +151,10 @@ fn scale(scale: Scale<'_>, e: &mut Errors) {
         (Some(scale.status_replicas_path()), &[".status."], ".status"),
         (selector, &[".spec.", ".status."], "either .spec or .status"),
     ];
-    for (path, starts, place) in paths {
+    for (path, starts, location) in paths {
         if let Some(path) = path.filter(|path| simple_path(*path, e)) {
             let fits = starts.iter().any(|start| path.get().starts_with(start));
-            e.check(path).that(fits, format!("should be a json path under {place}"));
+            e.check(path).that(fits, format!("should be a json path under {location}"));
         }
     }
     if !can_be_scaled(scale) {

@@ -205,7 +205,7 @@ fn source_ranges(service: Service<'_>, e: &mut Errors) {
     let path = Path::new("spec.LoadBalancerSourceRanges");
     let field = service.spec().load_balancer_source_ranges().at(&path);
     let annotation = service.metadata().annotations().get(SOURCE_RANGES);
-    let (place, ranges): (Path, Vec<(Path, &str)>) = if field.is_set() {
+    let (location, ranges): (Path, Vec<(Path, &str)>) = if field.is_set() {
         (field.field_path(), field.iter().map(|range| (range.field_path(), range.get())).collect())
     } else if annotation.is_set() {
         let ranges = annotation.get().split(',').filter(|_| !annotation.get().trim().is_empty());
@@ -214,10 +214,10 @@ fn source_ranges(service: Service<'_>, e: &mut Errors) {
         return;
     };
     if !is_balanced(service.spec()) {
-        e.forbidden(place, ONLY_BALANCED);
+        e.forbidden(location, ONLY_BALANCED);
     }
-    for (place, range) in ranges {
-        e.format(place, range.trim(), Format::LegacyCidr);
+    for (location, range) in ranges {
+        e.format(location, range.trim(), Format::LegacyCidr);
     }
 }
 

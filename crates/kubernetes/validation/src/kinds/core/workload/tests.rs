@@ -20,7 +20,7 @@ fn base(name: &str) -> (String, Value) {
 
 fn edit(object: &mut Value, changes: &str) {
     for (path, value) in changes.split(" ; ").filter_map(|change| change.split_once('=')) {
-        let place = path.split('.').fold(&mut *object, |holder, step| match step.parse::<usize>() {
+        let slot = path.split('.').fold(&mut *object, |holder, step| match step.parse::<usize>() {
             Ok(index) => {
                 let mut list = holder.as_array().cloned().unwrap_or_default();
                 list.resize(list.len().max(index + 1), json!({}));
@@ -29,7 +29,7 @@ fn edit(object: &mut Value, changes: &str) {
             }
             Err(_) => &mut holder[step],
         });
-        *place = serde_json::from_str(value).unwrap();
+        *slot = serde_json::from_str(value).unwrap();
     }
 }
 
