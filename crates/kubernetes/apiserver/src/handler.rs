@@ -279,7 +279,7 @@ async fn serve(
     if !is_watch {
         return limited(api, lanes, request, body, measure).await.map(Answer::from);
     }
-    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(&[]) {
+    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(0) {
         true => request.watch().await?,
         false => engine.workers.run_in(lanes, 0, async move || request.watch().await).await?,
     };
@@ -359,7 +359,7 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     // An update that creates its object needs another permission check, as does an unsafe deletion.
     let may_block = engine.access.authorizers.may_block
         && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
-    let is_light = !may_block && weigh(request, &catalog).is_light(body);
+    let is_light = !may_block && weigh(request, &catalog).is_light(body.len());
     request.memory.set_access(weigh(request, &catalog).access(is_light));
     if is_light {
         return request.run(body).await;
@@ -372,8 +372,8 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
 }
 
 fn weigh<'a>(request: &'a Incoming, catalog: &'a Catalog) -> Weighed<'a> {
-    let Incoming { engine, resource, target, query, .. } = request;
-    Weighed { store: &engine.store, catalog, resource, target, query }
+    let Incoming { engine, resource, target, query, headers, .. } = request;
+    Weighed { store: &engine.store, catalog, resource, target, query, headers }
 }
 
 fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Query) -> Labels {

@@ -33,6 +33,9 @@ pub trait Validator: fmt::Debug + Send + Sync {
     /// The validation errors in the values of an object, or only in its `status`.
     fn values(&self, root: &Value, object: &Value, old: Option<&Value>, only_status: bool) -> Vec<Cause>;
 
+    /// Whether the schema has CEL rules.
+    fn has_rules(&self) -> bool;
+
     /// The CEL rules that an object violates. The rules are skipped if `faulty` is set, which means that the object's
     /// values have serious errors.
     fn rules(&self, root: &Value, object: &Value, old: Option<&Value>, faulty: bool) -> Vec<Cause>;

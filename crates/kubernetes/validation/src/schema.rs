@@ -75,6 +75,10 @@ impl Validator for Compiled {
         check.causes
     }
 
+    fn has_rules(&self) -> bool {
+        !self.rules.is_empty()
+    }
+
     fn rules(&self, root: &Value, object: &Value, old: Option<&Value>, faulty: bool) -> Vec<Cause> {
         if faulty && !self.rules.is_empty() {
             let why = "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation";

@@ -1,17 +1,22 @@
 //! Decides whether a request is served on its network thread, which saves two thread switches, or by a worker.
 //!
 //! A request is light only if everything that it reads is known to be small, and no expression runs for it.
+//! The decision rests on sizes, the media type and the compiled schema. It never looks into a body.
 
+use http::HeaderMap;
 use kube_storage::{NODE, Snapshot, Store};
 
 use crate::{
+    engine::PatchKind,
     list_options::{WatchOptions, limit_of, selector_bytes},
+    media::{self, Media},
     memory::Access,
 };
 use kube_model::{
-    catalog::{Catalog, Resource},
+    catalog::{Catalog, Resource, Schema},
     query::Query,
     request::{Target, Verb},
+    selector::only_value,
 };
 
 /// Limits of a light request, in bytes: its body, and each set of stored objects that it reads.
@@ -26,26 +31,27 @@ const SELECTORS_MAX: usize = 2 << 10;
 const OBJECT_BYTES: usize = 128;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
-/// Groups whose writes compile expressions, check signatures, or compare permissions.
-const HEAVY_GROUPS: [&str; 6] = [
-    ADMISSION,
-    "apiextensions.k8s.io",
-    "authorization.k8s.io",
-    "certificates.k8s.io",
-    "rbac.authorization.k8s.io",
-    "resource.k8s.io",
-];
-/// Resources and subresources whose writes read any number of other objects, or an object of any size.
-const HEAVY_WRITES: [&str; 5] = ["eviction", "namespaces", "resize", "services", "token"];
-/// Each entry is a resource, followed by the group and name of another resource that admission plugins read when the
-/// first is written.
-const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
-    ("ingresses", "networking.k8s.io", "ingressclasses"),
-    ("persistentvolumeclaims", "storage.k8s.io", "storageclasses"),
-    ("pods", "", "serviceaccounts"),
-    ("pods", "node.k8s.io", "runtimeclasses"),
-    ("pods", "scheduling.k8s.io", "priorityclasses"),
-    ("priorityclasses", "scheduling.k8s.io", "priorityclasses"),
+/// The group and the name of a resource.
+type Name = (&'static str, &'static str);
+/// The built-in resources that a cluster writes most often, each with the resources that admission reads for it. Only
+/// their writes can be light, so a new kind needs no thought here.
+const FREQUENT: [(Name, &[Name]); 8] = [
+    (("", "configmaps"), &[]),
+    (("", "endpoints"), &[]),
+    (("", "events"), &[]),
+    (("", "nodes"), &[]),
+    (
+        ("", "pods"),
+        &[
+            ("", "limitranges"),
+            ("", "serviceaccounts"),
+            ("node.k8s.io", "runtimeclasses"),
+            ("scheduling.k8s.io", "priorityclasses"),
+        ],
+    ),
+    (("coordination.k8s.io", "leases"), &[]),
+    (("discovery.k8s.io", "endpointslices"), &[]),
+    (("events.k8s.io", "events"), &[]),
 ];
 /// If any object of these resources exists, all writes are heavy: they may evaluate expressions, or read webhook
 /// replies of any size.
@@ -63,16 +69,17 @@ pub(super) struct Weighed<'a> {
     pub(super) resource: &'a Resource,
     pub(super) target: &'a Target,
     pub(super) query: &'a Query,
+    pub(super) headers: &'a HeaderMap,
 }
 
 impl Weighed<'_> {
-    pub(super) fn is_light(&self, body: &[u8]) -> bool {
+    pub(super) fn is_light(&self, body_bytes: usize) -> bool {
         let Weighed { store, resource, target, query, .. } = self;
         let prefix = self.prefix(resource);
         let state = store.cached(&prefix);
         let stored = stored_bytes(&state, &prefix, &target.name);
         if resource.converter.is_some()
-            || body.len() > BODY_MAX
+            || body_bytes > BODY_MAX
             || stored > STORED_MAX
             || selector_bytes(query) > SELECTORS_MAX
         {
@@ -81,8 +88,9 @@ impl Weighed<'_> {
         match target.verb {
             Verb::Get => true,
             Verb::Watch => {
-                let may_use_index = query.get("fieldSelector").is_some_and(|fields| fields.contains(NODE))
-                    && WatchOptions::read(query).is_ok_and(|options| options.sends_initial);
+                let may_use_index =
+                    query.get("fieldSelector").and_then(|fields| only_value(fields, NODE)).is_some()
+                        && WatchOptions::read(query).is_ok_and(|options| options.sends_initial);
                 store.is_cached(&prefix) && (!may_use_index || is_small(&state, &prefix))
             }
             // An earlier state can be larger than the current one.
@@ -93,7 +101,7 @@ impl Weighed<'_> {
             }
             Verb::List => store.is_cached(&prefix) && is_small(&state, &prefix),
             Verb::DeleteCollection => false,
-            _ => !can_grow(body) && self.has_light_rules(&store.cache.any(), body.len() + stored),
+            _ => self.has_plain_body() && self.has_light_rules(&store.cache.any(), body_bytes + stored),
         }
     }
 
@@ -137,41 +145,45 @@ impl Weighed<'_> {
         self.store.prefix_of(&resource.storage, if resource.namespaced { &self.target.namespace } else { "" })
     }
 
+    /// Whether the body's format rules out that it expands. YAML has aliases, and a JSON patch can copy.
+    fn has_plain_body(&self) -> bool {
+        match self.target.verb {
+            Verb::Patch => matches!(
+                PatchKind::of_body(self.headers, self.resource),
+                Ok(PatchKind::Merge | PatchKind::Strategic)
+            ),
+            _ => matches!(media::of_body(self.headers), Ok(Media::Json | Media::Protobuf)),
+        }
+    }
+
     /// `bytes` is the size of the objects that the write works on.
     fn has_light_rules(&self, state: &Snapshot, bytes: usize) -> bool {
         let Weighed { catalog, resource, target, .. } = self;
-        if HEAVY_GROUPS.contains(&resource.group.as_str())
-            || [&resource.plural, &target.subresource]
-                .iter()
-                .any(|name| HEAVY_WRITES.contains(&name.as_str()))
-        {
-            return false;
-        }
         let prefix = |group: &str, plural: &str| {
             catalog.resource(group, "v1", plural).map(|own| self.prefix(own)).unwrap_or_default()
         };
-        let is_absent = |prefix: String| prefix.is_empty() || state.prefix(&prefix).next().is_none();
-        let definition_is_light = |(name, _): &(String, _)| {
-            let entry = state.get(prefix("apiextensions.k8s.io", "customresourcedefinitions") + name);
-            let entry = entry
-                .filter(|entry| entry.value.len().saturating_mul(bytes.max(OBJECT_BYTES)) <= SCHEMA_WORK_MAX);
-            entry
-                .and_then(|entry| entry.value.to_str().ok())
-                .is_some_and(|text| !text.contains("x-kubernetes-validations"))
+        let kind_is_light = match (&resource.schema, &resource.definition) {
+            (Schema::Custom(schema), Some((name, _))) => {
+                let definition =
+                    state.get(prefix("apiextensions.k8s.io", "customresourcedefinitions") + name);
+                let work = definition.map(|entry| entry.value.len().saturating_mul(bytes.max(OBJECT_BYTES)));
+                !schema.validator.has_rules() && work.is_some_and(|work| work <= SCHEMA_WORK_MAX)
+            }
+            _ => FREQUENT.iter().any(|((group, plural), read)| {
+                resource.group == *group
+                    && resource.plural == *plural
+                    && (!target.subresource.is_empty()
+                        || read.iter().all(|(group, plural)| is_small(state, &prefix(group, plural))))
+            }),
         };
-        let namespace_is_light = |namespace: &str| {
-            is_absent(prefix("", "resourcequotas"))
-                && is_small(state, &prefix("", "limitranges"))
-                && state
-                    .get(prefix("", "namespaces") + namespace)
-                    .is_none_or(|entry| entry.value.len() <= STORED_MAX)
+        let namespace_is_light = || {
+            state.prefix(&prefix("", "resourcequotas")).next().is_none()
+                && stored_bytes(state, &prefix("", "namespaces"), &target.namespace) <= STORED_MAX
         };
-        let mut read = READ_BY_PLUGINS.iter().filter(|(written, ..)| *written == resource.plural);
-        !self.has_admission_rules(state)
-            && (target.subresource == "status"
-                || read.all(|(_, group, plural)| is_small(state, &prefix(group, plural))))
-            && resource.definition.as_ref().is_none_or(definition_is_light)
-            && (!resource.namespaced || namespace_is_light(&target.namespace))
+        kind_is_light
+            && matches!(target.subresource.as_str(), "" | "status" | "binding")
+            && !self.has_admission_rules(state)
+            && (!resource.namespaced || namespace_is_light())
     }
 }
 
@@ -188,14 +200,6 @@ fn is_small(state: &Snapshot, prefix: &str) -> bool {
     })
 }
 
-/// Whether a body may expand far beyond its size: YAML with aliases, or a JSON patch that copies.
-fn can_grow(body: &[u8]) -> bool {
-    // A protobuf body has neither aliases nor copies. Any other body that is not UTF-8 may be YAML in UTF-16.
-    let Ok(text) = str::from_utf8(body) else { return !body.starts_with(b"k8s\0") };
-    (text.contains('&') && text.contains('*'))
-        || (text.trim_start().starts_with('[') && (text.contains("copy") || text.contains("\\u")))
-}
-
 #[cfg(test)]
 mod tests {
     use http::Method;
@@ -210,21 +214,23 @@ mod tests {
             let revision = store.update_if(store.own_key(key), Revision(0), vec![0; bytes]).await.unwrap();
             store.cache.at_least(revision).await.unwrap();
         };
-        let weigh = |method: Method, uri: &str, body: &str| {
+        let weigh = |method: Method, uri: &str, media: &str, bytes: usize| {
             let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
             let query = &Query::parse(query);
             let target = &Target::read(&method, &format!("/api/v1/namespaces/{path}"), query);
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
-            let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query };
-            (weighed.is_light(body.as_bytes()), weighed.access(false))
+            let media = format!("application/{media}").parse().unwrap();
+            let headers = &HeaderMap::from_iter([(http::header::CONTENT_TYPE, media)]);
+            let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query, headers };
+            (weighed.is_light(bytes), weighed.access(false))
         };
-        let is_light = |method: Method, uri: &str, body: &str| weigh(method, uri, body).0;
+        let is_light = |method: Method, uri: &str, media: &str| weigh(method, uri, media, 100).0;
         put("pods/a/small", 2000).await;
         put("pods/b/large", STORED_MAX + 1).await;
         put("resourcequotas/c/any", 10).await;
         put("serviceaccounts/d/large", STORED_MAX + 1).await;
         let picky = format!("a/pods?labelSelector={}a", "a,".repeat(SELECTORS_MAX));
-        for (method, uri, body, expected) in [
+        for (method, uri, media, expected) in [
             (Method::GET, "a/pods/small", "", true),
             (Method::GET, "b/pods/large", "", false),
             (Method::GET, "a/pods?resourceVersion=0", "", true),
@@ -232,24 +238,26 @@ mod tests {
             (Method::GET, "b/pods", "", false),
             (Method::GET, "b/pods?watch=1&fieldSelector=spec.nodeName=n", "", false),
             (Method::GET, "b/pods?watch=1&fieldSelector=spec.nodeName=n&resourceVersion=5", "", true),
-            (Method::POST, "b/pods", "{}", true),
-            (Method::POST, "b/pods", &" ".repeat(BODY_MAX + 1), false),
-            (Method::POST, "b/pods", "{a: &x [1], b: *x}", false),
-            (Method::POST, "c/pods", "{}", false),
-            (Method::POST, "d/pods", "{}", false),
-            (Method::POST, "d/configmaps", "{}", true),
+            (Method::POST, "b/pods", "json", true),
+            (Method::POST, "b/services", "json", false),
+            (Method::POST, "b/pods", "yaml", false),
+            (Method::POST, "c/pods", "json", false),
+            (Method::POST, "d/pods", "json", false),
+            (Method::POST, "d/configmaps", "json", true),
             (Method::GET, &picky, "", false),
-            (Method::POST, "a/pods/small/eviction", "{}", false),
-            (Method::PATCH, "a/pods/small", r#"[{"op": "add"}]"#, true),
-            (Method::PATCH, "a/pods/small", r#"[{"op": "copy"}]"#, false),
-            (Method::PATCH, "b/pods/large", "{}", false),
+            (Method::POST, "a/pods/small/eviction", "json", false),
+            (Method::PATCH, "a/pods/small", "merge-patch+json", true),
+            (Method::PATCH, "a/pods/small", "json-patch+json", false),
+            (Method::PATCH, "a/pods/small", "apply-patch+yaml", false),
+            (Method::PATCH, "b/pods/large", "merge-patch+json", false),
             (Method::DELETE, "a/pods", "", false),
         ] {
-            assert_eq!(is_light(method.clone(), uri, body), expected, "{method} {uri}");
+            assert_eq!(is_light(method.clone(), uri, media), expected, "{method} {uri} {media}");
         }
-        assert_eq!(weigh(Method::POST, "b/pods", "{}").1, Access::Write);
+        assert_eq!(weigh(Method::POST, "b/pods", "json", 100).1, Access::Write);
+        assert!(!weigh(Method::POST, "b/pods", "json", BODY_MAX + 1).0);
         put("validatingadmissionpolicybindings/any", 10).await;
-        assert_eq!(weigh(Method::POST, "b/pods", "{}").1, Access::AdmittedWrite);
-        assert!(!is_light(Method::POST, "b/pods", "{}") && is_light(Method::GET, "a/pods/small", ""));
+        assert_eq!(weigh(Method::POST, "b/pods", "json", 100).1, Access::AdmittedWrite);
+        assert!(!is_light(Method::POST, "b/pods", "json") && is_light(Method::GET, "a/pods/small", ""));
     }
 }
