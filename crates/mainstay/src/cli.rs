@@ -103,8 +103,10 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
     match is_ours.then(|| past::Request::parse(words)) {
         None | Some(Ok(None)) => {}
         Some(Ok(Some(request))) => {
-            return cli::load_past(request.flags.clone(), request.prefix().as_bytes())
-                .map_or_else(|code| code, |loaded| serve_api(|| request.serve(loaded)));
+            return cli::load_past(request.flags.clone(), request.prefix().as_bytes()).map_or_else(
+                |code| code,
+                |loaded| serve_api(logging::start_default(), || request.serve(loaded)),
+            );
         }
         Some(Err(text)) => {
             complain(&format!("Error: {text}\n"));
@@ -126,12 +128,15 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
             return ExitCode::from(FAILED);
         }
     };
-    serve_api(|| mainstay::apiserver::run(settings))
+    // A store in this process would log a page about Raft before the address.
+    let is_quiet = settings.data_dir.is_some() && !settings.is_verbose;
+    let log = if is_quiet { logging::start_quiet() } else { logging::start_default() };
+    serve_api(log, || mainstay::apiserver::run(settings))
 }
 
-/// Runs an API server with its log.
-fn serve_api(run: impl FnOnce() -> anyhow::Result<()>) -> ExitCode {
-    if let Err(error) = logging::start_default() {
+/// Runs an API server. `log` is the result of starting its log.
+fn serve_api(log: io::Result<()>, run: impl FnOnce() -> anyhow::Result<()>) -> ExitCode {
+    if let Err(error) = log {
         complain(&format!("{error}\n"));
     }
     let ended = run();

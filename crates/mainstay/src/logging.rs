@@ -33,6 +33,14 @@ pub(crate) fn start_default() -> io::Result<()> {
     log::start(Level::Info, Format::Json, &[Output::Stderr])
 }
 
+/// Like [`start_default`], for warnings and errors only.
+///
+/// # Errors
+/// Fails if the writer cannot be started.
+pub(crate) fn start_quiet() -> io::Result<()> {
+    log::start(Level::Warn, Format::Json, &[Output::Stderr])
+}
+
 fn output(output: &LogOutput, rotation: Option<config::Rotation>) -> Output {
     match output {
         LogOutput::Stderr => Output::Stderr,

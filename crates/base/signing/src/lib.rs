@@ -101,7 +101,7 @@ impl PublicKey {
             modulus: UintRef::new(modulus).ok()?,
             public_exponent: UintRef::new(exponent).ok()?,
         };
-        Some(PublicKey { key_type: KeyType::Rsa, bytes: key.to_der().ok()? })
+        Some(PublicKey { key_type: KeyType::Rsa, bytes: to_der(&key)? })
     }
 
     /// The modulus and the exponent of an RSA key, without leading zeros.
@@ -158,6 +158,20 @@ impl PrivateKey {
             Pair::Ed25519(pair) => Some(pair.sign(message).as_ref().to_vec()),
         }
     }
+}
+
+/// Rewrites an elliptic curve key from PKCS #8 to SEC1, which then names the curve itself.
+pub fn to_sec1(der: &[u8]) -> Option<Vec<u8>> {
+    let info = PrivateKeyInfo::from_der(der).ok().filter(|info| info.algorithm.oid == EC)?;
+    let mut key = sec1::EcPrivateKey::from_der(info.private_key).ok()?;
+    key.parameters = Some(sec1::EcParameters::NamedCurve(info.algorithm.parameters_oid().ok()?));
+    to_der(&key)
+}
+
+fn to_der(value: &impl Encode) -> Option<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(value.encoded_len().ok()?).ok()?];
+    value.encode_to_slice(&mut bytes).ok()?;
+    Some(bytes)
 }
 
 fn on_curve(der: &[u8], public: Option<&PublicKey>) -> Option<Pair> {

@@ -4,21 +4,27 @@
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},
-    time::{Duration, SystemTime},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
     KeyUsagePurpose, SanType,
 };
+use tls::der::{self, Certificate};
 
 use crate::files::{self, FileError, write};
 
-const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// Lifetime of the authority, which is kept across restarts. The other certificates are created at each
-/// start.
-const AUTHORITY_YEARS: u32 = 10;
+/// The lifetime of the certificates of the server and the administrator. They are created at each start.
+pub const LIFETIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+/// The lifetime of the authority, which is kept across restarts.
+const AUTHORITY_LIFETIME: Duration = LIFETIME.saturating_mul(10);
+/// Certificates are valid from this long before their creation, to allow for clock skew.
+pub const BACKDATING: Duration = Duration::from_secs(300);
+const AUTHORITY_NAME: &str = "kubernetes";
+/// The extension `subjectKeyIdentifier`.
+const KEY_ID: &[u8] = &[0x55, 0x1d, 0x0e];
 /// Names that programs inside a cluster use for the API server.
 const SERVICE_NAMES: [&str; 5] = [
     "localhost",
@@ -52,36 +58,62 @@ pub struct Authority {
     /// Its certificate, as PEM.
     pub certificate: String,
     issuer: Issuer<'static, KeyPair>,
+    /// Whether its certificate has a key identifier, which those that it signs can repeat.
+    has_key_id: bool,
 }
 
 impl Authority {
-    /// Opens the authority in `dir`, or creates it if there is none.
+    /// Opens the authority in `dir`, or creates it if there is none. In its last year it is renewed with the same key, so
+    /// that what it has signed stays valid.
     ///
     /// # Errors
-    /// When its files cannot be read or written.
+    /// When its files cannot be read or written, or another program has created it and it has expired.
     pub fn open(dir: &Path) -> Result<Authority, CertificateError> {
+        Authority::open_at(dir, SystemTime::now())
+    }
+
+    fn open_at(dir: &Path, now: SystemTime) -> Result<Authority, CertificateError> {
         let path = dir.join("ca.crt");
         let key_path = dir.join("ca.key");
-        let (certificate, key) = match (files::own(&path)?, files::own(&key_path)?) {
+        let mut params = params(now);
+        let issue = |params: &CertificateParams, key: &KeyPair| -> Result<String, CertificateError> {
+            let certificate = params.self_signed(key)?.pem();
+            write(&path, &certificate, 0o644)?;
+            Ok(certificate)
+        };
+        let (mut certificate, key) = match (files::own(&path)?, files::own(&key_path)?) {
             (Some(certificate), Some(key)) => (certificate, KeyPair::from_pem(&key)?),
             _ => {
                 let key = KeyPair::generate()?;
-                let certificate = params().self_signed(&key)?.pem();
                 // The key is written first. This way, a crash cannot leave a new certificate without its key.
                 write(&key_path, &key.serialize_pem(), 0o600)?;
-                write(&path, &certificate, 0o644)?;
-                (certificate, key)
+                (issue(&params, &key)?, key)
             }
         };
-        Ok(Authority { path, certificate, issuer: Issuer::new(params(), key) })
+        let facts =
+            Facts::of(&certificate).ok_or_else(|| FileError::new(&path, "it is not a certificate in PEM"))?;
+        let is_own = facts.name.as_deref() == Some(AUTHORITY_NAME)
+            && facts.key_id == Some(params.key_identifier(&key));
+        if is_own && facts.end < now + LIFETIME {
+            certificate = issue(&params, &key)?;
+        } else if facts.end < now {
+            let why =
+                "this CA has expired: replace it, or remove it and ca.key, so that the server creates one";
+            return Err(FileError::new(&path, why).into());
+        }
+        let has_key_id = facts.key_id.is_some();
+        if let Some(id) = facts.key_id {
+            params.key_identifier_method = KeyIdMethod::PreSpecified(id);
+        }
+        Ok(Authority { path, certificate, issuer: Issuer::new(params, key), has_key_id })
     }
 
-    /// Creates a certificate for a server with these addresses.
-    fn for_server(&self, addresses: &[IpAddr]) -> Result<Pair, CertificateError> {
+    /// Creates a certificate for a server with these addresses, and a further host name.
+    fn for_server(&self, addresses: &[IpAddr], host: Option<&str>) -> Result<Pair, CertificateError> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "kube-apiserver");
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        for name in SERVICE_NAMES {
+        for name in SERVICE_NAMES.into_iter().chain(host) {
             params.subject_alt_names.push(SanType::DnsName(name.try_into()?));
         }
         params.subject_alt_names.extend(addresses.iter().map(|address| SanType::IpAddress(*address)));
@@ -102,28 +134,51 @@ impl Authority {
 
     fn sign(&self, mut params: CertificateParams) -> Result<Pair, CertificateError> {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-        (params.not_before, params.not_after) = validity(1);
+        set_validity(&mut params, SystemTime::now(), LIFETIME);
+        // Python verifies strictly since 3.13, and demands this extension.
+        params.use_authority_key_identifier_extension = self.has_key_id;
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        Ok(Pair { certificate, key: key.serialize_pem() })
+        // Java's client fabric8 takes every key in PKCS #8 for an RSA key.
+        let key = signing::to_sec1(key.serialized_der()).ok_or(rcgen::Error::CouldNotParseKeyPair)?;
+        let lines = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+        Ok(Pair { certificate, key: pem::encode_config(&pem::Pem::new("EC PRIVATE KEY", key), lines) })
     }
 }
 
-/// The validity period. It starts five minutes ago, to allow for clock skew.
-fn validity<T: From<SystemTime>>(years: u32) -> (T, T) {
-    let now = SystemTime::now();
-    ((now - Duration::from_secs(300)).into(), (now + YEAR * years).into())
+/// What the certificate of an authority says.
+struct Facts {
+    name: Option<String>,
+    key_id: Option<Vec<u8>>,
+    end: SystemTime,
+}
+
+impl Facts {
+    fn of(text: &str) -> Option<Facts> {
+        let block = pem::parse(text).ok()?;
+        let certificate = Certificate::parse(block.contents())?;
+        Some(Facts {
+            name: der::common_name(block.contents()),
+            key_id: certificate.extension(KEY_ID).and_then(der::element).map(|(_, id, _)| id.to_vec()),
+            end: UNIX_EPOCH + Duration::from_secs(certificate.not_after()?.try_into().ok()?),
+        })
+    }
+}
+
+fn set_validity(params: &mut CertificateParams, now: SystemTime, lifetime: Duration) {
+    params.not_before = (now - BACKDATING).into();
+    params.not_after = (now + lifetime).into();
 }
 
 /// The parameters of the authority. They must be the same at each start, so that new certificates match the
 /// authority on disk.
-fn params() -> CertificateParams {
+fn params(now: SystemTime) -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, "kubernetes");
+    params.distinguished_name.push(DnType::CommonName, AUTHORITY_NAME);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages =
         vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-    (params.not_before, params.not_after) = validity(AUTHORITY_YEARS);
+    set_validity(&mut params, now, AUTHORITY_LIFETIME);
     params
 }
 
@@ -135,10 +190,11 @@ pub fn of_server(
     dir: &Path,
     authority: Option<&Authority>,
     addresses: &[IpAddr],
+    host: Option<&str>,
 ) -> Result<(PathBuf, PathBuf), CertificateError> {
     let (certificate, key) = (dir.join("apiserver.crt"), dir.join("apiserver.key"));
     let Some(authority) = authority else { return Ok((certificate, key)) };
-    let pair = authority.for_server(addresses)?;
+    let pair = authority.for_server(addresses, host)?;
     write(&key, &pair.key, 0o600)?;
     write(&certificate, &pair.certificate, 0o644)?;
     Ok((certificate, key))
@@ -170,11 +226,60 @@ mod tests {
         let first = Authority::open(dir.path()).unwrap().certificate;
         let again = Authority::open(dir.path()).unwrap();
         assert_eq!(first, again.certificate);
-        let (certificate, _) = of_server(dir.path(), Some(&again), &["127.0.0.1".parse().unwrap()]).unwrap();
+        let (certificate, _) =
+            of_server(dir.path(), Some(&again), &["127.0.0.1".parse().unwrap()], None).unwrap();
         assert!(fs::read_to_string(certificate).unwrap().contains("BEGIN CERTIFICATE"));
         let user = again.for_user("admin", "system:masters").unwrap();
         let text = kubeconfig("https://127.0.0.1:6443", &first, &user);
         assert!(text.contains("server: https://127.0.0.1:6443\n"));
         assert!(!text.contains("PRIVATE KEY"));
+    }
+
+    /// The identifier of the key that a certificate names as its signer's.
+    fn signer_id(pair: &Pair) -> Option<Vec<u8>> {
+        let block = pem::parse(&pair.certificate).unwrap();
+        let extension = der::extension(block.contents(), &[0x55, 0x1d, 0x23]).unwrap()?;
+        Some(der::element(der::element(extension)?.1)?.1.to_vec())
+    }
+
+    #[test]
+    fn strict_clients_can_use_a_certificate() {
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::open(dir.path()).unwrap();
+        let user = authority.for_user("admin", "system:masters").unwrap();
+        assert_eq!(signer_id(&user).unwrap(), Facts::of(&authority.certificate).unwrap().key_id.unwrap());
+        let key = pem::parse(&user.key).unwrap();
+        assert_eq!(key.tag(), "EC PRIVATE KEY");
+        assert!(signing::PrivateKey::from_der(key.contents(), None).is_some());
+    }
+
+    #[test]
+    fn the_own_authority_is_renewed_in_its_last_year_with_the_same_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = SystemTime::now();
+        let open =
+            |time| Facts::of(&Authority::open_at(dir.path(), start + time).unwrap().certificate).unwrap();
+        let first = open(Duration::ZERO);
+        assert_eq!(open(8 * LIFETIME).end, first.end);
+        let renewed = open(9 * LIFETIME + LIFETIME / 2);
+        assert!(renewed.end > first.end + 9 * LIFETIME && renewed.key_id == first.key_id);
+        assert!(open(30 * LIFETIME).end > start + 39 * LIFETIME);
+    }
+
+    #[test]
+    fn the_authority_of_another_program_is_never_rewritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let now = SystemTime::now();
+        let key = KeyPair::generate().unwrap();
+        let mut theirs = params(now);
+        theirs.key_identifier_method = KeyIdMethod::PreSpecified(vec![7; 20]);
+        let certificate = theirs.self_signed(&key).unwrap().pem();
+        fs::write(dir.path().join("ca.crt"), &certificate).unwrap();
+        fs::write(dir.path().join("ca.key"), key.serialize_pem()).unwrap();
+        let authority = Authority::open_at(dir.path(), now + AUTHORITY_LIFETIME - LIFETIME / 2).unwrap();
+        assert_eq!(signer_id(&authority.for_user("a", "b").unwrap()), Some(vec![7; 20]));
+        let error = Authority::open_at(dir.path(), now + 11 * LIFETIME).err().unwrap();
+        assert!(error.to_string().contains("has expired"), "{error}");
+        assert_eq!(fs::read_to_string(dir.path().join("ca.crt")).unwrap(), certificate);
     }
 }

@@ -178,7 +178,7 @@ async fn run(engine: &Engine, page: Page, check: Check) -> Result<(), String> {
             let apis = engine.registry.unreadable().unwrap_or_default();
             readiness.rules().and_then(|()| apis.check()).map_err(|unreadable| unreadable.to_string())
         }
-        Check::Started if readiness.has_begun() => Ok(()),
+        Check::Started if readiness.has_started() => Ok(()),
         Check::Started if page == Page::Live && engine.started.elapsed() < settings.livez_grace => Ok(()),
         Check::Started => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),
         Check::Shutdown => unless(*readiness.stopping.borrow(), "process is shutting down"),

@@ -33,6 +33,8 @@ const LIMITING: [&str; 5] =
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     begun: AtomicBool,
+    /// True until the kubeconfig is written, so that a script that waits for `/readyz` finds the file.
+    pub(crate) lacks_kubeconfig: AtomicBool,
     start_failure: Mutex<Option<String>>,
     /// Roles and other rules up to this revision are in effect.
     applied: watch::Sender<Revision>,
@@ -47,6 +49,11 @@ impl Readiness {
     /// Whether the system objects have been created.
     pub(crate) fn has_begun(&self) -> bool {
         self.begun.load(Ordering::Relaxed)
+    }
+
+    /// Whether the start is complete.
+    pub(crate) fn has_started(&self) -> bool {
+        self.has_begun() && !self.lacks_kubeconfig.load(Ordering::Relaxed)
     }
 
     /// Why the last attempt to create the system objects has failed.

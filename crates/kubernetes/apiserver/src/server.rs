@@ -1,15 +1,16 @@
 //! Starts and stops the server.
 
+mod identity;
+mod notices;
 mod stores;
 
 use std::{
     io,
-    net::IpAddr,
-    path::{Path, PathBuf},
+    path::Path,
     rc::Rc,
-    sync::{Arc, mpsc},
+    sync::{Arc, atomic::Ordering, mpsc},
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use kube_access::{
@@ -18,7 +19,7 @@ use kube_access::{
     audit::Audit,
     authentication::{AuthenticationConfig, Authenticators, ServiceAccounts, TokenFile},
     authorization::Authorizers,
-    certificates::{self, Authority, CertificateError},
+    certificates::CertificateError,
     files,
 };
 use kube_storage::Options;
@@ -38,12 +39,14 @@ use crate::{
 };
 use kube_model::catalog::Catalog;
 
-/// The directory in which kube-apiserver keeps generated certificates.
-const CERT_DIR: &str = "/var/run/kubernetes";
 /// Time for running requests to finish when the server stops.
 const GRACE: Duration = Duration::from_secs(2);
 /// How often startup checks for a signal while it waits for the store.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(100);
+/// Longest wait for the system objects. After that, `/readyz` says what is missing.
+const SYSTEM_OBJECTS_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often startup checks whether they exist.
+const READY_PAUSE: Duration = Duration::from_millis(2);
 /// How often shutdown checks whether the background tasks have cleaned up.
 const STOP_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
@@ -132,6 +135,23 @@ impl ApiServer {
         self.end(GRACE);
     }
 
+    /// A client that begins at once must find the namespace `default` and the default roles.
+    fn wait_for_system_objects(&self, is_interrupted: &dyn Fn() -> bool) -> Result<(), StartError> {
+        let readiness = &self.engine.readiness;
+        let deadline = Instant::now() + SYSTEM_OBJECTS_TIMEOUT;
+        while !readiness.has_begun()
+            && readiness.start_failure().is_none()
+            && !self.has_ended()
+            && Instant::now() < deadline
+        {
+            if is_interrupted() {
+                return Err(StartError::Interrupted);
+            }
+            thread::sleep(READY_PAUSE);
+        }
+        Ok(())
+    }
+
     fn end(&mut self, grace: Duration) {
         if let Some(network) = self.network.take() {
             network.shutdown(grace);
@@ -149,13 +169,14 @@ impl Drop for ApiServer {
 }
 
 /// Starts the server. `endpoints` point to the store, which can run in this process. The wait for the store ends early
-/// when `is_interrupted` returns true.
+/// when `is_interrupted` returns true. Returns when clients can use the server, or when it has failed to create the system
+/// objects, which it then keeps trying.
 ///
 /// # Errors
 /// When the certificates, the address or the store cannot be used. The server has then been stopped
 /// completely.
 pub fn start(
-    settings: Settings,
+    mut settings: Settings,
     endpoints: mainstay_client::Settings,
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<ApiServer, StartError> {
@@ -168,8 +189,9 @@ pub fn start(
     let encryption = settings.encryption.as_deref().map(Encryption::read).transpose();
     let encryption =
         encryption.map_err(|error| StartError::Encryption(error.to_string()))?.unwrap_or_default();
-    let (tls, authority) = identity(&settings)?;
-    let access = access(&settings, &directory(&settings))?;
+    let (tls, authority) = identity::create(&settings)?;
+    settings.own_ca = authority.as_ref().map(|own| own.path.clone());
+    let access = access(&settings, &identity::directory(&settings))?;
     let backends = BackendTls::read(&settings).map_err(StartError::File)?;
     let address =
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
@@ -181,8 +203,7 @@ pub fn start(
         true => format!("127.0.0.1:{}", port_of(&sockets)),
         false => std::net::SocketAddr::new(settings.bind_address, port_of(&sockets)).to_string(),
     };
-    let kubeconfig = settings.write_kubeconfig.clone();
-    let secrets = Secrets { access, backends, encryption };
+    let secrets = Secrets { access, backends, encryption, created: SystemTime::now() };
     let (engine, stop, background) = begin(settings, endpoints, secrets, address, is_interrupted)?;
     let mut server = ApiServer {
         engine: Arc::clone(&engine),
@@ -197,9 +218,17 @@ pub fn start(
         }
         thread::sleep(STOP_PAUSE);
     }
+    engine.readiness.lacks_kubeconfig.store(engine.settings.write_kubeconfig.is_some(), Ordering::Relaxed);
     let limits = network_limits(&engine);
-    let config =
-        serve::Config { limits, threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
+    let notices = notices::Notices::default();
+    let notify = Arc::new(move |notice| notices.log(notice));
+    let config = serve::Config {
+        limits,
+        notify,
+        threads: threads(),
+        stack_bytes: STACK_BYTES,
+        ..serve::Config::default()
+    };
     let api = Arc::new(handler::Api::new(engine));
     let make_app = move |thread: &Rc<serve::Thread>| handler::ApiApp {
         api: Arc::clone(&api),
@@ -207,11 +236,9 @@ pub fn start(
     };
     let sockets = sockets.open().map_err(|error| StartError::Listen(error.to_string()))?;
     server.network = Some(serve::start(config, sockets, make_app)?);
-    if let (Some(path), Some(authority)) = (kubeconfig, authority) {
-        let admin = authority.for_user("admin", "system:masters")?;
-        let text = certificates::kubeconfig(&server.url(), &authority.certificate, &admin);
-        files::write(&path, &text, 0o600).map_err(CertificateError::from)?;
-    }
+    server.wait_for_system_objects(is_interrupted)?;
+    identity::write_kubeconfig(&server.engine.settings, authority.as_ref(), &server.url())?;
+    server.engine.readiness.lacks_kubeconfig.store(false, Ordering::Relaxed);
     Ok(server)
 }
 
@@ -299,50 +326,13 @@ fn port_of(sockets: &serve::Reserved) -> u16 {
     text.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
 
-/// The directory for keys and certificates.
-fn directory(settings: &Settings) -> PathBuf {
-    let own_dir = settings.data_dir.as_ref().map(|dir| dir.join("kubernetes"));
-    settings.cert_dir.clone().or(own_dir).unwrap_or_else(|| PathBuf::from(CERT_DIR))
-}
-
-/// The TLS settings, and the certificate authority if the server has its own.
-fn identity(settings: &Settings) -> Result<(serve::Tls, Option<Authority>), StartError> {
-    let dir = directory(settings);
-    // Tools such as envtest put certificates into the directory.
-    let given = settings.identity.clone().or_else(|| {
-        let pair = (dir.join("apiserver.crt"), dir.join("apiserver.key"));
-        (pair.0.exists() && pair.1.exists() && !dir.join("ca.key").exists()).then_some(pair)
-    });
-    let needs_authority = given.is_none() || settings.client_ca.is_none();
-    // The server recreates its own certificate files at each start, and recognizes them by the presence of `ca.key`.
-    // Files from other programs are kept.
-    let is_foreign = !dir.join("ca.key").exists()
-        && ["ca.crt", "apiserver.crt", "apiserver.key"].iter().any(|name| dir.join(name).exists());
-    let own_dir = if is_foreign { dir.join("own") } else { dir };
-    let authority = if needs_authority { Some(Authority::open(&own_dir)?) } else { None };
-    let (cert, key) = match given {
-        Some(pair) => pair,
-        None => certificates::of_server(&own_dir, authority.as_ref(), &addresses(settings))?,
-    };
-    let trusted_ca = settings.client_ca.clone().or_else(|| authority.as_ref().map(|own| own.path.clone()));
-    Ok((serve::Tls { cert, key, trusted_ca, cert_optional: true, ..serve::Tls::default() }, authority))
-}
-
-/// The addresses in the server's certificate.
-fn addresses(settings: &Settings) -> Vec<IpAddr> {
-    let mut addresses = vec![IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
-    let others = [Some(settings.bind_address), settings.advertise_address];
-    addresses.extend(
-        others.into_iter().flatten().filter(|address| !address.is_unspecified() && !address.is_loopback()),
-    );
-    addresses
-}
-
 /// The configuration that is read from files before the store is opened.
 struct Secrets {
     access: Access,
     backends: BackendTls,
     encryption: Encryption,
+    /// When the server created its certificates.
+    created: SystemTime,
 }
 
 type Begun = (Arc<Engine>, oneshot::Sender<()>, JoinHandle<()>);
@@ -402,7 +392,9 @@ fn begin(
             }
         }
         if opened.send(Ok(Arc::clone(&engine))).is_ok() {
+            let url = format!("https://{}", engine.address);
             tokio::select! {
+                () = identity::renew(&engine.settings, &url, secrets.created) => {}
                 // An error means that the server was dropped.
                 _ = stopped => {}
                 () = background::run(&engine) => {}
@@ -425,31 +417,6 @@ fn begin(
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return Err(io::Error::other("the store's thread has exited").into());
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use super::*;
-    use crate::settings::{Command, Program};
-
-    #[test]
-    fn certificates_of_others_are_kept() {
-        let dir = tempfile::tempdir().unwrap();
-        let words = [format!("--cert-dir={}", dir.path().display()), "--etcd-servers=127.0.0.1:1".to_owned()];
-        let Command::Serve(settings) = Settings::parse(Program::Kubernetes, &words).unwrap() else {
-            panic!("these are settings")
-        };
-        for name in ["ca.crt", "apiserver.crt", "apiserver.key"] {
-            fs::write(dir.path().join(name), "theirs").unwrap();
-            // The second start finds the files from the first start.
-            for _ in 0..2 {
-                assert!(identity(&settings).unwrap().1.is_some());
-                assert_eq!(fs::read_to_string(dir.path().join(name)).unwrap(), "theirs");
             }
         }
     }

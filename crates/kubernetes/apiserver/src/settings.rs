@@ -78,6 +78,8 @@ pub struct Settings {
     pub identity: Option<(PathBuf, PathBuf)>,
     /// `--client-ca-file`.
     pub client_ca: Option<PathBuf>,
+    /// The CA that the server has created or opened itself. It is set at the start.
+    pub own_ca: Option<PathBuf>,
     /// `--token-auth-file`.
     pub token_file: Option<PathBuf>,
     /// `--anonymous-auth`.
@@ -144,6 +146,8 @@ pub struct Settings {
     pub past: Option<kube_storage::Frozen>,
     /// The memory that the process may use, in bytes.
     pub memory_limit: Option<u64>,
+    /// Whether `--v` is above zero.
+    pub is_verbose: bool,
     /// `--request-timeout`.
     pub request_timeout: Duration,
     /// Flags that were specified but have no effect.
@@ -254,6 +258,7 @@ impl Given {
             cert_dir: self.path("cert-dir"),
             identity: self.pair("tls-cert-file", "tls-private-key-file")?,
             client_ca: self.path("client-ca-file"),
+            own_ca: None,
             token_file: self.path("token-auth-file"),
             anonymous: self.switch("anonymous-auth", true)?,
             // The default of Kubernetes is `AlwaysAllow`.
@@ -316,6 +321,7 @@ impl Given {
             controllers: is_ours,
             past: None,
             memory_limit: None,
+            is_verbose: self.parsed::<i32>("v", "0", "a number")? > 0,
             request_timeout: self.time("request-timeout", "1m0s")?,
             ignored,
         };

@@ -131,6 +131,10 @@ fn a_watch_does_not_prune_by_an_old_schema() {
 fn metrics_count_requests_and_need_a_right() {
     let api = Api::start();
     assert_eq!(api.ask(false, "GET", "/metrics", "Authorization: Bearer jane-token\r\n", "").0, 403);
+    // The server creates two config maps in `kube-system` after its start.
+    let creations =
+        r#"etcd_request_duration_seconds_count{group="",operation="create",resource="configmaps"}"#;
+    until(|| (metric(&api, creations) == 2).then_some(()));
     let mut events = watch(&api, MAPS, "");
     let map = json!({"metadata": {"name": "a"}});
     assert_eq!(
@@ -151,10 +155,10 @@ fn metrics_count_requests_and_need_a_right() {
             ),
             2,
         ),
-        (r#"etcd_request_duration_seconds_count{group="",operation="create",resource="configmaps"}"#, 2),
-        (r#"apiserver_watch_cache_events_received_total{group="",resource="configmaps"}"#, 1),
+        (creations, 2 + 2),
+        (r#"apiserver_watch_cache_events_received_total{group="",resource="configmaps"}"#, 2 + 1),
         (r#"apiserver_watch_events_total{group="",resource="configmaps",version="v1"}"#, 1),
-        (r#"apiserver_resource_objects{group="",resource="configmaps"}"#, 1),
+        (r#"apiserver_resource_objects{group="",resource="configmaps"}"#, 2 + 1),
         (&open, 1),
     ] {
         assert_eq!(metric(&api, series), expected, "{series}");

@@ -22,11 +22,8 @@ const TRACKING: &str = "kube-apiserver-legacy-service-account-token-tracking";
 const PAUSE: Duration = Duration::from_secs(30);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Never returns. Does nothing if no CAs are configured, since there are then no other programs to inform.
+/// Never returns.
 pub(super) async fn run(engine: &Arc<Engine>) {
-    if engine.settings.client_ca.is_none() && engine.settings.front_proxy.ca.is_none() {
-        return std::future::pending().await;
-    }
     loop {
         let written = announce(engine).await;
         if let Err(status) = &written {
@@ -66,9 +63,8 @@ async fn announce(engine: &Engine) -> Result<()> {
 fn trust(engine: &Engine, old: &Value) -> Result<Value> {
     let (proxy, mut data) = (&engine.settings.front_proxy, Map::new());
     let stored = |key: &str| old[key].as_str().unwrap_or_default();
-    for (key, path) in
-        [("client-ca-file", &engine.settings.client_ca), ("requestheader-client-ca-file", &proxy.ca)]
-    {
+    let client_ca = engine.settings.client_ca.as_ref().or(engine.settings.own_ca.as_ref());
+    for (key, path) in [("client-ca-file", client_ca), ("requestheader-client-ca-file", proxy.ca.as_ref())] {
         if let Some(path) = path {
             data.insert(key.to_owned(), with_certificates(stored(key), path)?.into());
         }
