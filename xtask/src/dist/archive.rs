@@ -76,6 +76,7 @@ pub(crate) fn gzip(content: &[u8]) -> Result<Vec<u8>> {
 pub(crate) fn tarball(release: &Release, files: &Files) -> Result<Vec<u8>> {
     let mut tree = Tree::new();
     tree.insert("mainstay".into(), Entry::File(0o755, files.binary.clone()));
+    tree.insert(super::files::API_SERVER_LINK.into(), Entry::Link("mainstay".into()));
     for name in super::files::LINKS {
         tree.insert(name.into(), Entry::Link("mainstay".into()));
         tree.insert(format!("man/man1/{name}.1"), Entry::Link(super::files::page_of(name)));

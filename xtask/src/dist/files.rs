@@ -9,6 +9,9 @@ use super::{Release, arch::Arch, completion, printed};
 /// The names under which the binary works like etcd and its tools.
 pub(crate) const LINKS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
+/// The name under which the binary works like the API server of Kubernetes.
+pub(crate) const API_SERVER_LINK: &str = "kube-apiserver";
+
 /// The file name of the manual page for one of [`LINKS`]. A link shares the page of the corresponding `mainstay`
 /// command.
 pub(crate) fn page_of(link: &str) -> String {

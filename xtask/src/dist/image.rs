@@ -13,7 +13,7 @@ use super::{
     Release,
     arch::Arch,
     archive::{Entry, Tree, gzip, tar},
-    files::{Files, LINKS},
+    files::{API_SERVER_LINK, Files, LINKS},
     hex,
 };
 
@@ -102,7 +102,7 @@ fn name(release: &Release) -> String {
 fn root(release: &Release, files: &Files) -> Result<Tree> {
     let mut tree = Tree::new();
     tree.insert("usr/local/bin/mainstay".into(), Entry::File(0o755, files.binary.clone()));
-    for name in LINKS {
+    for name in LINKS.into_iter().chain([API_SERVER_LINK]) {
         tree.insert(format!("usr/local/bin/{name}"), Entry::Link("mainstay".into()));
     }
     tree.insert("etc/passwd".into(), Entry::File(0o644, USERS.into()));

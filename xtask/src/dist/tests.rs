@@ -182,7 +182,7 @@ fn the_image_holds_blobs_under_their_digests() {
     let layer = unzip(&blobs[&at(&manifest["layers"][0]["digest"])]);
     assert_eq!(config["rootfs"]["diff_ids"][0], format!("sha256:{}", hex(&Sha256::digest(&layer))));
     let links = listed(&layer).into_iter().filter(|(_, _, text)| text == "-> mainstay").count();
-    assert_eq!(links, 3, "etcd, etcdctl and etcdutl");
+    assert_eq!(links, 4, "etcd, etcdctl, etcdutl and kube-apiserver");
     assert_eq!(json("manifest.json")[0]["Layers"][0], at(&manifest["layers"][0]["digest"]));
 }
 
