@@ -3,12 +3,14 @@
 
 mod attributes;
 mod compiled;
+mod config;
 mod expressions;
 mod matching;
 mod plugins;
 mod policies;
 mod review;
 mod rounds;
+mod settings;
 mod versioned;
 mod webhooks;
 
@@ -18,12 +20,13 @@ use kube_model::status::Result;
 use serde_json::Value;
 
 use attributes::Attributes;
-pub use attributes::{Notes, Operation, PluginSettings, Request};
+pub use attributes::{Notes, Operation, Request};
 use compiled::{Compiled, GROUP};
 pub use plugins::protection_of;
 use plugins::{PLUGINS, Plugin};
 use policies::{Mutating, Policies, Validating};
 use rounds::Rounds;
+pub use settings::PluginSettings;
 use webhooks::Webhooks;
 
 use crate::{
@@ -38,10 +41,20 @@ const VALIDATING_POLICIES: &str = "ValidatingAdmissionPolicy";
 const VALIDATING_WEBHOOKS: &str = "ValidatingAdmissionWebhook";
 
 /// The plugins that run only if `--enable-admission-plugins` names them.
-pub const OPTIONAL: [&str; 3] = ["NodeRestriction", plugins::OWNER_REFERENCES, plugins::EXTERNAL_IPS];
+pub const OPTIONAL: [&str; 8] = [
+    "AlwaysPullImages",
+    plugins::EXTERNAL_IPS,
+    "EventRateLimit",
+    "ExtendedResourceToleration",
+    "NodeRestriction",
+    plugins::OWNER_REFERENCES,
+    "PodNodeSelector",
+    "PodTolerationRestriction",
+];
 
-/// Whether a plugin is supported. The server itself implements `NamespaceLifecycle` and charges quotas.
-pub fn is_known(name: &str) -> bool {
+/// The plugins that are supported; a name may occur twice. The server itself implements `NamespaceLifecycle` and
+/// charges quotas.
+pub fn names() -> impl Iterator<Item = &'static str> {
     let others = [
         "NamespaceLifecycle",
         quota::PLUGIN,
@@ -50,7 +63,12 @@ pub fn is_known(name: &str) -> bool {
         VALIDATING_POLICIES,
         VALIDATING_WEBHOOKS,
     ];
-    others.contains(&name) || PLUGINS.iter().any(|plugin| plugin.name == name)
+    others.into_iter().chain(PLUGINS.iter().map(|plugin| plugin.name))
+}
+
+/// Whether a plugin is supported.
+pub fn is_known(name: &str) -> bool {
+    names().any(|own| own == name)
 }
 
 /// The admission chain of a server.
@@ -98,16 +116,18 @@ impl Admission {
         object: &mut Value,
         old: Option<&Value>,
     ) -> Result<Option<Value>> {
-        let attributes = &Attributes::new(request, Some(&*object), self.settings, &self.classes);
+        let attributes = &Attributes::new(request, Some(&*object), &self.settings, &self.classes);
         timed(attributes, StepKind::Phase, true, async {
             // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
             // policies and webhooks with `reinvocationPolicy: IfNeeded`.
             let (mut policies, mut hooks) = (Rounds::default(), Rounds::default());
             for _ in 0..2 {
-                for (name, mutate) in
-                    self.plugins(attributes).filter_map(|plugin| Some((plugin.name, plugin.mutate?)))
-                {
-                    timed(attributes, StepKind::Plugin(name), true, async {
+                for plugin in self.plugins(attributes) {
+                    let Some(mutate) = plugin.mutate else { continue };
+                    if plugin.reads_namespace {
+                        attributes.load_namespace().await;
+                    }
+                    timed(attributes, StepKind::Plugin(plugin.name), true, async {
                         mutate(attributes, object, old)
                     })
                     .await?;
@@ -140,7 +160,7 @@ impl Admission {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let attributes = &Attributes::new(request, object, self.settings, &self.classes);
+        let attributes = &Attributes::new(request, object, &self.settings, &self.classes);
         timed(attributes, StepKind::Phase, false, async {
             if let Some(object) = object {
                 plugins::check_admin_access(attributes, object, old).await?;

@@ -39,6 +39,12 @@ pub(crate) struct Standard {
     pub(crate) version: Version,
 }
 
+impl Default for Standard {
+    fn default() -> Standard {
+        Standard { level: Level::Privileged, version: Version::Latest }
+    }
+}
+
 impl fmt::Display for Standard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.version {

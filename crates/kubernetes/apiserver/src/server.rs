@@ -15,7 +15,7 @@ use std::{
 
 use kube_access::{
     Access,
-    admission::{Admission, PluginSettings},
+    admission::{self, Admission, PluginSettings},
     audit::Audit,
     authentication::{AuthenticationConfig, Authenticators, ServiceAccounts, TokenFile},
     authorization::Authorizers,
@@ -272,10 +272,19 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
         Some(path) => Authorizers::read(path),
         None => Authorizers::new(&settings.authorization),
     };
-    let plugins = PluginSettings {
-        has_controllers: settings.controllers,
-        toleration_seconds: settings.toleration_seconds,
-    };
+    let is_enabled =
+        |plugin: &str| admission::is_known(plugin) && !settings.plugins_off.iter().any(|off| off == plugin);
+    let mut plugins = PluginSettings::new(settings.controllers, settings.toleration_seconds);
+    if let Some(path) = &settings.admission_config {
+        plugins
+            .configure(path, is_enabled)
+            .map_err(|why| StartError::File(format!("--admission-control-config-file: {why}")))?;
+    }
+    if is_enabled("EventRateLimit") && !plugins.has_event_limits() {
+        let why =
+            "the plugin EventRateLimit needs limits: give it a section in --admission-control-config-file";
+        return Err(StartError::File(why.to_owned()));
+    }
     Ok(Access {
         authenticators,
         authorizers: authorizers.map_err(unusable)?,

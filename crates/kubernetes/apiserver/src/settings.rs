@@ -126,6 +126,8 @@ pub struct Settings {
     pub compaction: Duration,
     /// `--disable-admission-plugins`, and the optional plugins that are not enabled.
     pub plugins_off: Vec<String>,
+    /// `--admission-control-config-file`.
+    pub admission_config: Option<PathBuf>,
     /// `--default-not-ready-toleration-seconds` and `--default-unreachable-toleration-seconds`.
     pub toleration_seconds: [i64; 2],
     /// `--allow-privileged`.
@@ -308,6 +310,7 @@ impl Given {
             event_ttl: self.time("event-ttl", "1h0m0s")?,
             compaction: self.time("etcd-compaction-interval", "5m0s")?,
             plugins_off: self.plugins_off()?,
+            admission_config: self.path("admission-control-config-file"),
             toleration_seconds: [
                 self.parsed("default-not-ready-toleration-seconds", "300", "a number")?,
                 self.parsed("default-unreachable-toleration-seconds", "300", "a number")?,
@@ -368,7 +371,15 @@ impl Given {
 
     /// Refuses unsupported plugins, since users would rely on their restrictions.
     fn plugins_off(&mut self) -> Result<Vec<String>, String> {
-        let (mut off, mut optional) = (self.list("disable-admission-plugins"), admission::OPTIONAL.to_vec());
+        let mut off = self.list("disable-admission-plugins");
+        // In kube-apiserver the older flag replaces the defaults. Here it has always added to them, and an upgrade must
+        // not lift restrictions. So it turns plugins off only if it names none, which can have no other purpose.
+        let names_none =
+            |lists: &Vec<String>| lists.iter().all(|list| matches!(list.as_str(), "" | "AlwaysAdmit"));
+        let mut optional = match self.0.get("admission-control").is_some_and(names_none) {
+            true => admission::names().collect(),
+            false => admission::OPTIONAL.to_vec(),
+        };
         for flag in ["enable-admission-plugins", "admission-control"] {
             for name in self.list(flag) {
                 if name != "AlwaysAdmit" && !admission::is_known(&name) {
@@ -459,6 +470,25 @@ mod tests {
     }
 
     #[test]
+    fn the_older_flag_turns_plugins_off_only_if_it_names_none() {
+        let is_off = |flag: &str, plugin: &str| {
+            parse(Program::Mainstay, &format!("--data-dir d {flag}"))
+                .unwrap()
+                .plugins_off
+                .contains(&plugin.to_owned())
+        };
+        assert!(
+            is_off("--admission-control=", "ServiceAccount")
+                && is_off("--admission-control=AlwaysAdmit", "PodSecurity")
+        );
+        assert!(!is_off("--admission-control=PodSecurity", "ServiceAccount"));
+        assert!(
+            !is_off("--enable-admission-plugins=PodNodeSelector", "ServiceAccount")
+                && is_off("", "PodNodeSelector")
+        );
+    }
+
+    #[test]
     fn unsupported_and_invalid_flags_are_refused() {
         for (words, part) in [
             ("--data-dir d --oidc-issuer-url https://x", "need --oidc-issuer-url and --oidc-client-id"),
@@ -468,7 +498,10 @@ mod tests {
             ("--data-dir d --authorization-mode Webhook", "needs --authorization-webhook-config-file"),
             ("--data-dir d --authorization-webhook-config-file f", "needs Webhook"),
             ("--data-dir d --authentication-config f --oidc-client-id c", "mutually exclusive"),
-            ("--data-dir d --enable-admission-plugins=AlwaysPullImages", "AlwaysPullImages is not supported"),
+            (
+                "--data-dir d --enable-admission-plugins=ImagePolicyWebhook",
+                "ImagePolicyWebhook is not supported",
+            ),
             ("--data-dir d --admission-control=AlwaysDeny", "AlwaysDeny is not supported"),
             ("--data-dir d --tls-min-version 1.3", "VersionTLS12 or VersionTLS13"),
             ("--data-dir d --tls-sni-cert-key a.crt:example.com", "CERT,KEY"),

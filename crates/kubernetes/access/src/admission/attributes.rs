@@ -13,7 +13,7 @@ use kube_model::{
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use super::compiled::Compiled;
+use super::{compiled::Compiled, settings::PluginSettings};
 use crate::{
     authorization::Authorizers,
     cluster::{BuiltIn, Cluster, Step, StepKind, WHOLE},
@@ -39,15 +39,6 @@ impl Operation {
             Operation::Connect => "CONNECT",
         }
     }
-}
-
-/// What plugins need to know about the server.
-#[derive(Clone, Copy, Debug)]
-pub struct PluginSettings {
-    /// Whether the server creates the `default` service account of each namespace.
-    pub has_controllers: bool,
-    /// How long a pod tolerates a node that is not ready, and a node that is unreachable.
-    pub toleration_seconds: [i64; 2],
 }
 
 /// Receives the warnings and audit annotations that admission produces.
@@ -86,7 +77,7 @@ pub struct Request<'a> {
 /// A request during one phase of admission.
 pub(super) struct Attributes<'a> {
     request: &'a Request<'a>,
-    pub(super) settings: PluginSettings,
+    pub(super) settings: &'a PluginSettings,
     /// The priority classes of the cluster.
     pub(super) classes: &'a Compiled<Value>,
     /// The namespace of the object. For a namespace, this is its own name.
@@ -110,7 +101,7 @@ impl<'a> Attributes<'a> {
     pub(super) fn new(
         request: &'a Request<'a>,
         object: Option<&Value>,
-        settings: PluginSettings,
+        settings: &'a PluginSettings,
         classes: &'a Compiled<Value>,
     ) -> Attributes<'a> {
         let name_prefix = object.map(|object| meta(object).generate_name().to_string()).unwrap_or_default();

@@ -3,7 +3,10 @@
 mod certificates;
 mod classes;
 mod devices;
+mod events;
+mod images;
 mod limits;
+mod node_selectors;
 mod nodes;
 mod owners;
 mod restriction;
@@ -12,6 +15,7 @@ mod scheduling;
 mod security;
 mod service_accounts;
 mod services;
+mod tolerations;
 mod volumes;
 
 use kube_model::status::Result;
@@ -37,7 +41,7 @@ pub(super) struct Plugin {
     pub(super) resources: &'static [BuiltIn],
     pub(super) mutate: Option<Mutate>,
     pub(super) validate: Option<Validate>,
-    /// Whether the namespace is loaded before the plugin's validation runs.
+    /// Whether the namespace is loaded before the plugin runs.
     pub(super) reads_namespace: bool,
     /// Whether it is also called for deletions and CONNECT requests.
     pub(super) sees_all: bool,
@@ -61,7 +65,7 @@ const PODS: &[BuiltIn] = &[BuiltIn::PODS];
 const CLAIMS: &[BuiltIn] = &[BuiltIn::VOLUME_CLAIMS];
 const REQUESTS: &[BuiltIn] = &[certificates::REQUESTS];
 
-pub(super) static PLUGINS: [Plugin; 22] = [
+pub(super) static PLUGINS: [Plugin; 27] = [
     plugin("LimitRanger", &[BuiltIn::PODS, BuiltIn::VOLUME_CLAIMS])
         .mutates(limits::mutate)
         .validates(limits::validate),
@@ -71,15 +75,28 @@ pub(super) static PLUGINS: [Plugin; 22] = [
         ..plugin("NodeRestriction", &restriction::RESOURCES).mutates(restriction::restrict)
     },
     plugin("TaintNodesByCondition", &[BuiltIn::NODES]).mutates(nodes::taint),
+    plugin("AlwaysPullImages", PODS).mutates(images::mutate).validates(images::validate),
     plugin("PodSecurity", &[BuiltIn::NAMESPACES]).validates(security::check_namespace),
     Plugin {
         reads_namespace: true,
         ..plugin("PodSecurity", &security::WITH_PODS).validates(security::check_pod)
     },
+    Plugin {
+        reads_namespace: true,
+        ..plugin("PodNodeSelector", PODS).mutates(node_selectors::mutate).validates(node_selectors::validate)
+    },
     plugin("Priority", &[BuiltIn::PODS, scheduling::CLASSES])
         .mutates(scheduling::prioritize)
         .validates(scheduling::check_class),
     plugin("DefaultTolerationSeconds", PODS).mutates(scheduling::tolerate),
+    Plugin {
+        reads_namespace: true,
+        ..plugin("PodTolerationRestriction", PODS)
+            .mutates(tolerations::add_defaults)
+            .validates(tolerations::restrict)
+    },
+    plugin("EventRateLimit", &[BuiltIn("", "events")]).validates(events::limit),
+    plugin("ExtendedResourceToleration", PODS).mutates(tolerations::add_for_devices),
     plugin("DefaultStorageClass", CLAIMS).mutates(classes::of_storage),
     plugin("StorageObjectInUseProtection", &volumes::PROTECTED).mutates(volumes::protect),
     plugin(owners::NAME, &[]).validates(owners::check),

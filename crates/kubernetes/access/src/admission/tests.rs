@@ -28,15 +28,9 @@ fn admit(
     disabled: &[&str],
     spec: Value,
 ) -> std::result::Result<(Value, Vec<String>), String> {
-    let disabled: Vec<String> = disabled.iter().map(|name| (*name).to_owned()).collect();
-    let (admission, notes) = (
-        Admission::new(
-            &disabled,
-            PluginSettings { has_controllers: true, toleration_seconds: [300; 2] },
-            Arc::default(),
-        ),
-        Noted::default(),
-    );
+    let disabled: Vec<String> = disabled.iter().chain(&OPTIONAL).map(|name| (*name).to_owned()).collect();
+    let (admission, notes) =
+        (Admission::new(&disabled, PluginSettings::new(true, [300; 2]), Arc::default()), Noted::default());
     let request = Request {
         cluster: objects,
         authorizers: &Authorizers::new(&[Mode::Rbac]).unwrap(),

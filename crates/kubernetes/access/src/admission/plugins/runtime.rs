@@ -11,12 +11,11 @@ use kube_model::{
 };
 use serde_json::{Map, Value};
 
+use super::tolerations::without_redundant;
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};
 
 const MISMATCH: &str = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
 const UNDEFINED: &str = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
-/// Longer lists of tolerations are not deduplicated, because that takes quadratic time.
-const COMPARED_MAX: usize = 500;
 
 /// The class of a pod. Null if it has none.
 fn class_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
@@ -69,29 +68,4 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
         None if own.is_set() => Err(attributes.forbidden(UNDEFINED)),
         _ => Ok(()),
     }
-}
-
-/// Drops each toleration that is covered by another. Of equal tolerations, the first is kept.
-fn without_redundant(all: &[Toleration<'_>]) -> Vec<Value> {
-    let is_redundant = |index: usize, own: Toleration<'_>| {
-        let replaces = |(at, other): (usize, &Toleration<'_>)| {
-            includes(*other, own) && (at < index || !includes(own, *other))
-        };
-        all.len() <= COMPARED_MAX && all.iter().enumerate().any(replaces)
-    };
-    all.iter()
-        .enumerate()
-        .filter(|(index, own)| !is_redundant(*index, **own))
-        .map(|(_, own)| own.json().clone())
-        .collect()
-}
-
-/// Whether `wide` tolerates every taint that `narrow` does, for at least as long.
-fn includes(wide: Toleration<'_>, narrow: Toleration<'_>) -> bool {
-    let any_value = wide.operator() == "Exists";
-    let seconds = |own: Toleration<'_>| own.toleration_seconds().opt().unwrap_or(i64::MAX);
-    (wide.key() == narrow.key() || (wide.key().is_empty() && any_value))
-        && (wide.effect().is_empty() || wide.effect() == narrow.effect())
-        && (any_value || (wide.operator() == narrow.operator() && wide.value() == narrow.value()))
-        && seconds(wide) >= seconds(narrow)
 }

@@ -37,10 +37,11 @@ pub(super) const WITH_PODS: [BuiltIn; 9] = [
 
 /// The prefix of the plugin's labels and audit annotations.
 const PREFIX: &str = "pod-security.kubernetes.io/";
+const MODES: [&str; 3] = ["enforce", "audit", "warn"];
 /// Maximum number of existing pods that are checked when a namespace's standard changes, as in Kubernetes.
 const PODS_MAX: usize = 3000;
 
-/// The standards in the labels of a namespace.
+/// The standards of a namespace: those in its labels, or else the server's defaults.
 struct Labels {
     enforce: Standard,
     audit: Standard,
@@ -49,13 +50,15 @@ struct Labels {
 }
 
 impl Labels {
-    fn of(namespace: &Value) -> Labels {
+    fn of(attributes: &Attributes<'_>, namespace: &Value) -> Labels {
         let all = Namespace::of(namespace).metadata().labels();
         let own: BTreeMap<&str, &str> =
             all.iter().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.get()))).collect();
         let label = |name: &str| own.get(name).copied();
         let mut invalid = Vec::new();
-        let [enforce, audit, mut warn] = ["enforce", "audit", "warn"].map(|mode| {
+        let [enforce, audit, mut warn] = std::array::from_fn(|index| {
+            let mode = MODES[index];
+            let default = attributes.settings.security.defaults[index];
             let mut refuse = |name: &str, why: &str| {
                 invalid.push(Cause::invalid(
                     format!("metadata.labels[{PREFIX}{name}]"),
@@ -63,13 +66,13 @@ impl Labels {
                     why,
                 ));
             };
-            let level = label(mode).map_or(Some(Level::Privileged), Level::parse).unwrap_or_else(|| {
+            let level = label(mode).map_or(Some(default.level), Level::parse).unwrap_or_else(|| {
                 refuse(mode, "must be one of privileged, baseline, restricted");
                 // An invalid label can be stored through a subresource. It must not lift the restrictions.
                 if mode == "enforce" { Level::Restricted } else { Level::Privileged }
             });
             let name = format!("{mode}-version");
-            let version = label(&name).map_or(Some(Version::Latest), Version::parse).unwrap_or_else(|| {
+            let version = label(&name).map_or(Some(default.version), Version::parse).unwrap_or_else(|| {
                 refuse(&name, "must be \"latest\" or \"v1.x\"");
                 Version::Latest
             });
@@ -77,7 +80,9 @@ impl Labels {
         });
         // `warn` defaults to the `enforce` level, so that the author of a deployment learns that its pods will be
         // refused.
-        if label("warn").is_none() && label("enforce").and_then(Level::parse).is_some() {
+        if label("warn").is_none()
+            && label("enforce").and_then(Level::parse).is_some_and(|level| level > warn.level)
+        {
             warn.level = enforce.level;
             if label("warn-version").is_none() {
                 warn.version = enforce.version;
@@ -96,17 +101,46 @@ pub(super) fn check_namespace(
     if !attributes.subresource().is_empty() {
         return Ok(());
     }
-    let (now, before) = (Labels::of(namespace), old.map(Labels::of));
+    let (now, before) = (Labels::of(attributes, namespace), old.map(|old| Labels::of(attributes, old)));
     if !now.invalid.is_empty() && before.as_ref().is_none_or(|before| before.invalid != now.invalid) {
         return Err(Status::invalid(attributes.resource.named_kind(), attributes.name, now.invalid));
     }
     let may_be_stricter = |before: Labels| {
         before.enforce.level < now.enforce.level || before.enforce.version != now.enforce.version
     };
-    if now.enforce.level != Level::Privileged && before.is_some_and(may_be_stricter) {
-        warn_of_existing_pods(attributes, now.enforce)?;
+    let affects_pods = now.enforce.level != Level::Privileged && before.is_some_and(may_be_stricter);
+    if !attributes.settings.security.exempt_namespaces.contains(attributes.name) {
+        return if affects_pods { warn_of_existing_pods(attributes, now.enforce) } else { Ok(()) };
+    }
+    if affects_pods || old.is_none() {
+        warn_of_ignored_labels(attributes, namespace, [now.enforce, now.audit, now.warn]);
     }
     Ok(())
+}
+
+/// Tells the author of an exempt namespace that its labels restrict nothing.
+fn warn_of_ignored_labels(attributes: &Attributes<'_>, namespace: &Value, standards: [Standard; 3]) {
+    let effect = |standard: Standard| Some(standard).filter(|own| own.level != Level::Privileged);
+    let standards = standards.map(effect);
+    if standards == [None; 3] || standards == attributes.settings.security.defaults.map(effect) {
+        return;
+    }
+    let labels = Namespace::of(namespace).metadata().labels();
+    let is_labelled = |mode: &str| {
+        ["", "-version"].iter().any(|suffix| labels.contains(&format!("{PREFIX}{mode}{suffix}")))
+    };
+    let labelled = MODES.into_iter().zip(standards).filter(|(mode, _)| is_labelled(mode));
+    let policy: Vec<String> =
+        labelled.filter_map(|(mode, standard)| Some(format!("{mode}={}", standard?))).collect();
+    attributes.notes.warn(&format!(
+        "namespace {:?} is exempt from Pod Security, and the policy ({}) will be ignored",
+        attributes.name,
+        policy.join(", ")
+    ));
+}
+
+fn has_exempt_class(attributes: &Attributes<'_>, pod: PodTemplateSpec<'_>) -> bool {
+    attributes.settings.security.exempt_runtime_classes.contains(pod.spec().runtime_class_name().get())
 }
 
 fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Result<()> {
@@ -129,7 +163,7 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
         };
         let pod = PodTemplateSpec::of(&pod);
         let titles: Vec<&str> = standard.violations(pod).iter().map(|violation| violation.title).collect();
-        if !titles.is_empty() {
+        if !titles.is_empty() && !has_exempt_class(attributes, pod) {
             groups
                 .entry(titles.join(", "))
                 .and_modify(|(_, others)| *others += 1)
@@ -172,13 +206,23 @@ pub(super) fn check_pod(attributes: &Attributes<'_>, object: &Value, old: Option
         "" if !is_pod => Deployment::of(object).spec().template(),
         _ => return Ok(()),
     };
+    let annotate = |key: &str, value: &str| attributes.notes.annotate(&format!("{PREFIX}{key}"), value);
+    let settings = &attributes.settings.security;
+    let exemptions = [
+        ("namespace", settings.exempt_namespaces.contains(attributes.namespace)),
+        ("user", settings.exempt_users.contains(&attributes.user.name)),
+        ("runtimeClass", has_exempt_class(attributes, pod)),
+    ];
+    if let Some((reason, _)) = exemptions.into_iter().find(|(_, applies)| *applies) {
+        annotate("exempt", reason);
+        return Ok(());
+    }
     // Without the labels of its namespace, a pod would have no restrictions. It is therefore refused if the
     // namespace cannot be read.
     let labels = match attributes.namespace_object() {
         Err(status) if is_pod => return Err(status),
-        namespace => Labels::of(namespace.unwrap_or(&Value::Null)),
+        namespace => Labels::of(attributes, namespace.unwrap_or(&Value::Null)),
     };
-    let annotate = |key: &str, value: &str| attributes.notes.annotate(&format!("{PREFIX}{key}"), value);
     if let Some(why) = labels.audit.objection(pod) {
         annotate("audit-violations", &format!("would violate {why}"));
     }
