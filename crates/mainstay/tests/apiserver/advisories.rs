@@ -163,7 +163,7 @@ fn tokens_reach_neither_logs_nor_metrics() {
     api.stop();
     let dir = api.dir.path().to_owned();
     let mut command = crate::apiserver::program(&dir);
-    command.args(["--data-dir=data", "--token-auth-file=tokens"]).args(&api.flags);
+    command.args(["--data-dir=data", "--token-auth-file=tokens", "--v=1"]).args(&api.flags);
     api.child = command.stderr(fs::File::create(dir.join("log")).unwrap()).spawn().unwrap();
     let mut api = api.ready();
     for (token, expected) in [("jane-token", 403), ("wrong-token", 401)] {

@@ -116,3 +116,39 @@ fn huge_and_deep_values_are_refused() {
     refuses_mutations_that_grow_without_end(&api);
     api.stop();
 }
+
+#[test]
+fn metrics_forget_what_was_deleted() {
+    const FLOWS: &str = "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas";
+    let api = Api::start();
+    let hooks = format!("{ADMISSION}/validatingwebhookconfigurations");
+    let rule =
+        json!({"operations": ["CREATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["books"]});
+    // No connection is attempted, because the service does not exist.
+    let hook = json!({"name": "hook.gone.example", "rules": [rule], "failurePolicy": "Ignore", "sideEffects": "None",
+        "admissionReviewVersions": ["v1"], "clientConfig": {"service": {"namespace": "default", "name": "none"}}});
+    api.create(&hooks, &json!({"metadata": {"name": "gone"}, "webhooks": [hook]}));
+    api.create(
+        FLOWS,
+        &json!({"metadata": {"name": "gone"}, "spec": {"priorityLevelConfiguration": {"name": "catch-all"}}}),
+    );
+    api.create(DEFINITIONS, &definition());
+    crate::apiserver::until(|| (api.post(BOOKS, &book(&json!({"title": "Emma"}))).0 == 201).then_some(()));
+    assert_eq!(api.get(&format!("{MAPS}/absent")).0, 404);
+    let shown = || {
+        let page = api.exchange(true, "GET", "/metrics", "", "");
+        assert!(
+            page.lines()
+                .any(|line| line.contains("code=\"404\"") && line.contains("resource=\"configmaps\""))
+        );
+        [r#"resource="books""#, r#"name="hook.gone.example""#, r#"flow_schema="gone""#]
+            .map(|label| page.contains(label))
+    };
+    crate::apiserver::until(|| (shown() == [true; 3]).then_some(()));
+    for path in
+        [format!("{hooks}/gone"), format!("{FLOWS}/gone"), format!("{DEFINITIONS}/books.library.example")]
+    {
+        assert_eq!(api.admin_asks("DELETE", &path, "json", &Value::Null).0, 200);
+    }
+    crate::apiserver::until(|| (shown() == [false; 3]).then_some(()));
+}

@@ -141,3 +141,22 @@ fn a_server_waits_for_its_store() {
     Relay::start(&socket, first.store());
     patient.ready().stop();
 }
+
+#[test]
+fn the_address_comes_first_and_can_be_used_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = dir.path().join("log");
+    let mut command = crate::apiserver::program(dir.path());
+    let child = command.arg("--data-dir=data").stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+    let mut api = Api { child, address: String::new(), dir, flags: Vec::new() };
+    api.address = api.listens();
+    api.create(MAPS, &json!({"metadata": {"name": "first"}}));
+    let published = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
+    let published = until(|| Some(api.get(published)).filter(|(code, _)| *code == 200)).1;
+    let authority = fs::read_to_string(api.dir.path().join("data/kubernetes/ca.crt")).unwrap();
+    assert_eq!(published["data"]["client-ca-file"], authority);
+    // A client that hangs up during its handshake.
+    drop(std::net::TcpStream::connect(&api.address).unwrap());
+    let log = until(|| fs::read_to_string(&log).ok().filter(|log| log.contains("rejected connection")));
+    assert!(!log.contains(r#""level":"info""#), "{log}");
+}
