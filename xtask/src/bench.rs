@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::{cargo, dist, report, root, target};
 
 /// The parts: the key in `figures.json`, and the command of `bench` with its options.
-const PARTS: [(&str, &str); 11] = [
+const PARTS: [(&str, &str); 10] = [
     (
         "everyday",
         "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-0,everyday-50,everyday-300",
@@ -32,7 +32,6 @@ const PARTS: [(&str, &str); 11] = [
         "compare --rounds 1 --only serializable,kubernetes,watch-100,watch-1000,watch-keys,leases,catch-up,compactions",
     ),
     ("threads", "threads"),
-    ("redis", "redis"),
     (SOAK, "soak"),
 ];
 /// The soak test needs 55 GB and 40 minutes, so it only runs when it is named.
@@ -85,10 +84,6 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
     }
     let is_wanted =
         |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
-    if is_wanted("redis") {
-        // Fail now rather than after all the other measurements.
-        done(Command::new("redis-server").arg("--version"))?;
-    }
     let root = root()?;
     let mainstay = format!("{} server", dist::build(&root)?.display());
     let (tools, out) = (Tools::build(&root)?, target(&root).join("bench"));

@@ -10,7 +10,6 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, bail};
 
-pub(crate) use self::report::Spread;
 use self::{
     report::{Report, Side},
     works::{Bench, Needs, WORKS, Work},

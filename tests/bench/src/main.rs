@@ -4,7 +4,7 @@
 //! turn with the same flags, runs the same loads on each, and prints a table with ratios. CPU time per request is read
 //! from the operating system for all processes of all members, because it is the measure least affected by noise.
 //!
-//! `bench threads` shows which threads of a member use CPU time, `bench redis` compares puts with Redis.
+//! `bench threads` shows which threads of a member use CPU time.
 //!
 //! `bench growth` measures how the cost of an operation depends on the number of keys, watchers and members.
 //!
@@ -24,7 +24,6 @@ mod load;
 mod maintenance;
 mod process;
 mod ranges;
-mod redis;
 mod requests;
 mod scale;
 mod slow;
@@ -50,7 +49,6 @@ const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
   bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--clients PROGRAM] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
-  bench redis SERVER [--requests N]                      puts beside the SETs of Redis
   bench growth SERVER... [--keys N] [--watchers N] [--requests N]   cost of an operation, from few to so many
   bench ranges SERVER [--clients N] [--mib N]            lists of so many MiB at once
   bench stream SERVER [--keys N] [--value BYTES] [--rate N]   a streamed list beside writes
@@ -192,7 +190,6 @@ fn main() -> Result<()> {
             slow::run(server, &plan)
         }
         ["threads", server, rest @ ..] => threads::run(server, requests(rest, 200_000)?),
-        ["redis", server, rest @ ..] => redis::run(server, requests(rest, 300_000)?),
         ["storm", server, rest @ ..] => storm::run(server, requests(rest, 20_000)?),
         ["followers", address, prefix, watchers, seconds] => {
             followers::run(address, prefix, watchers.parse()?, seconds.parse()?)

@@ -28,35 +28,6 @@ impl Side {
     }
 }
 
-/// The required ratios between Mainstay's and etcd's figures. They are minimums if more is better, and
-/// otherwise maximums.
-const BARS: &[(&str, &str, f64)] = &[
-    ("put", "puts/s", 10.0),
-    ("put", "CPU per put, µs", 0.1),
-    ("put", "bytes to disk per put", 1.0),
-    ("latency", "put p99 at 50 % of etcd's rate, ms", 0.35),
-    ("put-4k", "puts/s", 7.0),
-    ("update", "updates/s", 10.0),
-    ("get", "gets/s", 10.0),
-    ("list", "lists/s", 6.0),
-    ("list", "paged lists/s", 6.0),
-    ("kubernetes", "requests/s", 15.0),
-    ("memory", "resident after loading, MiB", 0.17),
-    ("memory", "resident after restart, MiB", 0.17),
-    ("memory", "restart to healthy, s", 0.15),
-    ("everyday-0", "CPU of all members, %", 0.2),
-    ("everyday-50", "CPU of all members, %", 0.33),
-    ("everyday-50", "update p50, ms", 0.4),
-    ("everyday-50", "get p50, ms", 0.4),
-    ("everyday-300", "CPU of all members, %", 0.33),
-    ("everyday-300", "resident, MiB", 0.35),
-];
-/// The target for CPU time or latency is never lower than this multiple of the floor's result.
-const ABOVE_FLOOR: f64 = 1.5;
-/// Maximum number of context switches per update, summed over all members, at 300 updates per second.
-const SWITCHES_MAX: f64 = 20.0;
-/// Maximum duration of any put during maintenance, in milliseconds.
-const STALL_MAX: f64 = 100.0;
 /// Maximum CPU usage of the load generator, in percent. Above this, the generator is the bottleneck, not the server.
 const OWN_SHARE_MAX: f64 = 80.0;
 
@@ -80,42 +51,17 @@ impl Row {
     fn ratio(&self) -> f64 {
         self.spread(Side::Mainstay).median / self.spread(Side::Etcd).median
     }
-
-    /// The required ratio, if there is one, and whether it is reached. No ratio is required for a figure that
-    /// is 0 for both servers, such as disk writes when the files are in memory.
-    fn bar(&self) -> Option<(String, bool)> {
-        if ["stalls", "compactions"].contains(&self.work.name) && self.name.starts_with("worst put beside a")
-        {
-            return Some((format!("≤ {STALL_MAX} ms"), self.spread(Side::Mainstay).median <= STALL_MAX));
-        }
-        if self.work.name == "everyday-300" && self.name.starts_with("context switches") {
-            return Some((format!("≤ {SWITCHES_MAX}"), self.spread(Side::Mainstay).median <= SWITCHES_MAX));
-        }
-        let (.., bar) = BARS.iter().find(|(work, name, _)| *work == self.work.name && *name == self.name)?;
-        if self.ratio().is_nan() {
-            return None;
-        }
-        // If the floor was not measured, this is NaN, which `max` ignores.
-        let floor = ABOVE_FLOOR * self.spread(Side::Floor).median / self.spread(Side::Etcd).median;
-        let bar = if self.name.starts_with("resident") { *bar } else { bar.max(floor) };
-        let (sign, reached) = if self.name.ends_with("/s") {
-            ("≥", self.ratio() >= bar)
-        } else {
-            ("≤", self.ratio() <= bar)
-        };
-        Some((format!("{sign} {bar:.2}"), reached))
-    }
 }
 
 /// The median and the extremes of a figure.
-pub(crate) struct Spread {
-    pub(crate) median: f64,
+struct Spread {
+    median: f64,
     min: f64,
     max: f64,
 }
 
 impl Spread {
-    pub(crate) fn of(mut values: Vec<f64>) -> Spread {
+    fn of(mut values: Vec<f64>) -> Spread {
         values.sort_by(f64::total_cmp);
         let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
         Spread { median: at(values.len() / 2), min: at(0), max: at(values.len().saturating_sub(1)) }
@@ -125,7 +71,7 @@ impl Spread {
         format!("{} ({}–{})", short(self.median), short(self.min), short(self.max))
     }
 
-    pub(crate) fn json(&self) -> Value {
+    fn json(&self) -> Value {
         json!({ "median": self.median, "min": self.min, "max": self.max })
     }
 }
@@ -162,16 +108,13 @@ impl Report {
 
     pub(crate) fn table(&self) -> String {
         let mut text = format!("{}; median (least–most)\n\n", self.heading);
-        text += "| work | figure | mainstay | etcd | ratio | bar | floor |\n|---|---|---|---|---|---|---|\n";
+        text += "| work | figure | mainstay | etcd | ratio | floor |\n|---|---|---|---|---|---|\n";
         for row in &self.rows {
-            let bar = row.bar().map_or(String::new(), |(bar, reached)| {
-                format!("{bar}: {}", if reached { "reached" } else { "missed" })
-            });
             let (ours, theirs) = (row.spread(Side::Mainstay).text(), row.spread(Side::Etcd).text());
             let floor = row.floor().map(|floor| floor.text()).unwrap_or_default();
             let _ = writeln!(
                 text,
-                "| {} | {} | {ours} | {theirs} | {:.2} | {bar} | {floor} |",
+                "| {} | {} | {ours} | {theirs} | {:.2} | {floor} |",
                 row.work.what,
                 row.name,
                 row.ratio()
@@ -200,7 +143,6 @@ impl Report {
     }
 
     fn row_json(row: &Row) -> Value {
-        let bar = row.bar();
         json!({
             "work": row.work.name,
             "figure": row.name,
@@ -208,8 +150,6 @@ impl Report {
             "etcd": row.spread(Side::Etcd).json(),
             "floor": row.floor().map(|floor| floor.json()),
             "ratio": row.ratio(),
-            "bar": bar.as_ref().map(|(bar, _)| bar),
-            "reached": bar.as_ref().map(|(_, reached)| reached),
         })
     }
 
@@ -253,16 +193,13 @@ mod tests {
     }
 
     #[test]
-    fn medians_are_compared_with_bars() {
+    fn medians_are_compared() {
         let ours: [&[_]; 3] = [&[("puts/s", 99.0)], &[("puts/s", 10.0)], &[("puts/s", 98.0)]];
         let theirs: [&[_]; 3] = [&[("puts/s", 9.8)], &[("puts/s", 9.0)], &[("puts/s", 11.0)]];
         let table = report(&ours, &theirs).table();
-        assert!(
-            table.contains("| 98.00 (10.00–99.00) | 9.80 (9.00–11.00) | 10.00 | ≥ 10.00: reached |"),
-            "{table}"
-        );
+        assert!(table.contains("| 98.00 (10.00–99.00) | 9.80 (9.00–11.00) | 10.00 |"), "{table}");
         let json = report(&theirs, &ours).json();
-        assert!(json.contains("\"reached\": false"), "{json}");
+        assert!(json.contains("\"ratio\": 0.1"), "{json}");
     }
 
     #[test]
@@ -272,25 +209,5 @@ mod tests {
             report(&[&busy], &[&[("generator's processor, puts, %", 5.0)]]).void().len()
         };
         assert_eq!([void(79.0), void(81.0)], [0, 1]);
-    }
-
-    #[test]
-    fn the_floor_raises_a_bar_for_time_but_never_lowers_it() {
-        let bar = |name, [ours, floor]: [f64; 2]| {
-            let work = WORKS.iter().find(|work| work.name == "everyday-300").unwrap();
-            Row { work, name: String::from(name), values: [vec![ours], vec![100.0], vec![floor]] }
-                .bar()
-                .unwrap()
-        };
-        assert_eq!(bar("CPU of all members, %", [40.0, 30.0]), ("≤ 0.45".into(), true));
-        assert_eq!(bar("CPU of all members, %", [40.0, 10.0]), ("≤ 0.33".into(), false));
-        assert_eq!(bar("resident, MiB", [40.0, 30.0]), ("≤ 0.35".into(), false));
-    }
-
-    #[test]
-    fn limits_refer_to_existing_workloads() {
-        for (work, ..) in BARS {
-            assert!(WORKS.iter().any(|known| known.name == *work), "{work}");
-        }
     }
 }
