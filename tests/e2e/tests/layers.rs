@@ -48,7 +48,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
     ),
     ("crates/programs", &["snapshot-commands", "etcdutl", "etcdctl", "cli", "proxy"]),
     ("crates", &["mainstay-server", "mainstay"]),
-    ("tests", &["sim", "e2e", "compat"]),
+    ("tests", &["starter", "sim", "e2e", "compat"]),
     ("", &["xtask"]),
 ];
 
