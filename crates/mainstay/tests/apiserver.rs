@@ -33,6 +33,8 @@ use tls::ClientTls;
 
 /// Maximum time to wait for a response or a change.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum duration of a graceful stop, during which the server waits for open requests.
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 
 struct Api {
     child: Child,
@@ -112,8 +114,7 @@ impl Api {
     }
 
     fn stop(&mut self) {
-        Command::new("kill").arg(self.child.id().to_string()).status().unwrap();
-        assert!(self.child.wait().unwrap().success());
+        assert!(starter::child::stop(&mut self.child, STOP_TIMEOUT).expect("the server ends").success());
     }
 
     fn open(&self, admin: bool) -> StreamOwned<ClientConnection, TcpStream> {
@@ -229,8 +230,7 @@ impl Api {
 
 impl Drop for Api {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        starter::child::kill(&mut self.child);
     }
 }
 
@@ -242,21 +242,15 @@ fn spawn(dir: &Path, flags: &[String]) -> Child {
 
 fn program(dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));
+    starter::child::end_with_parent(&mut command);
     command.args(["apiserver", "--secure-port=0"]).stdout(Stdio::piped()).current_dir(dir);
     command.arg(format!("--write-kubeconfig={}", dir.join("config").display()));
     command
 }
 
 /// Waits until `look` returns a value.
-fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let begun = std::time::Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(begun.elapsed() < TIMEOUT, "it did not come");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+fn until<T>(look: impl FnMut() -> Option<T>) -> T {
+    starter::poll_every(Duration::from_millis(20), TIMEOUT, look).expect("it did not come")
 }
 
 /// Checks the code of a refusal, and a part of its message.

@@ -7,10 +7,9 @@ use std::{
     net::{SocketAddr, TcpStream},
     os::unix::process::CommandExt,
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rcgen::{
@@ -19,12 +18,11 @@ use rcgen::{
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, crypto::ring};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
 use serde_json::Value;
+use starter::Process;
 use tempfile::TempDir;
 
 /// Maximum time to wait for any event.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between checks.
-const POLL: Duration = Duration::from_millis(5);
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
@@ -104,30 +102,17 @@ fn etcd(flags: &[String]) -> Command {
 }
 
 /// A running member; killed when dropped.
-struct Server {
-    child: Child,
-    log: PathBuf,
-}
+struct Server(Process);
 
 impl Server {
     fn start(pki: &Pki) -> Server {
-        let log = pki.path("log");
-        let file = fs::File::create(&log).expect("a file for the log");
-        let child = etcd(&pki.flags()).stderr(file).spawn().expect("the binary runs");
-        let mut server = Server { child, log };
-        let begun = Instant::now();
-        while !server.lines().iter().any(|line| line["msg"] == "ready to serve client requests") {
-            assert!(begun.elapsed() < TIMEOUT, "not ready: {:#?}", server.lines());
-            let status = server.child.try_wait().expect("a child can be waited for");
-            assert!(status.is_none(), "ended with {status:?}: {:#?}", server.lines());
-            thread::sleep(POLL);
-        }
-        server
+        let mut process = Process::start(&mut etcd(&pki.flags())).expect("the binary runs");
+        process.wait_for_line(TIMEOUT, "ready to serve client requests").expect("it becomes ready");
+        Server(process)
     }
 
     fn lines(&self) -> Vec<Value> {
-        let text = fs::read_to_string(&self.log).unwrap_or_default();
-        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+        self.0.log().lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
     /// The addresses in the log lines with this message.
@@ -135,14 +120,6 @@ impl Server {
         let lines = self.lines();
         let found = lines.iter().filter(|line| line["msg"] == message);
         found.filter_map(|line| line["address"].as_str()?.parse().ok()).collect()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -195,7 +195,6 @@ fn main() -> Result<()> {
             followers::run(address, prefix, watchers.parse()?, seconds.parse()?)
         }
         [floor::COMMAND, flags @ ..] => floor::run(flags),
-        [process::MEMBER, member @ ..] => process::become_member(member),
         _ => bail!("{USAGE}"),
     }
 }

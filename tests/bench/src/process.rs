@@ -1,34 +1,33 @@
 //! Starts, measures and stops the processes of a cluster.
 
 use std::{
-    env, fs,
+    fs,
     io::{Read, Write},
-    net::{TcpListener, TcpStream},
-    os::unix::{fs::MetadataExt, process::CommandExt},
+    net::{SocketAddr, TcpStream},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
-    thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Signal, set_parent_process_death_signal};
+use anyhow::{Context, Result, anyhow, ensure};
+use rustix::process::{Pid, kill_process};
+use starter::{
+    Process, Signal,
+    usage::{self, Memory},
+};
 
 use crate::{authority::Authority, client::Target};
 
-/// The command that makes this program become a member.
-pub(crate) const MEMBER: &str = "member";
-/// Maximum time until all members are healthy. Startup with ten million keys is slow.
-const START_MAX: Duration = Duration::from_secs(600);
+/// Maximum duration of a start or a stop. Both are slow with ten million keys.
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Contained in the health page of a healthy member.
 const HEALTHY: &str = "\"health\":\"true\"";
 /// The index of the number of written sectors in a disk's statistics, and the size of a sector, which is the
 /// same for all disks.
 const SECTORS_WRITTEN: usize = 6;
 const SECTOR_BYTES: u64 = 512;
-/// Clock ticks per second in `/proc`.
-const TICKS_PER_SEC: f64 = 100.0;
 
 /// The options for starting a cluster.
 #[derive(Clone, Copy)]
@@ -66,11 +65,11 @@ pub(crate) struct Cluster {
     pub(crate) start_secs: f64,
 }
 
-/// The ports of a member.
+/// The addresses of a member.
 struct Ports {
-    client: u16,
-    peer: u16,
-    metrics: u16,
+    client: SocketAddr,
+    peer: SocketAddr,
+    metrics: SocketAddr,
 }
 
 impl Cluster {
@@ -81,20 +80,19 @@ impl Cluster {
 
     /// Like [`Cluster::start`], with more options.
     pub(crate) fn set_up(setup: &Setup<'_>) -> Result<Cluster> {
-        let free = free_ports(3 * setup.members)?;
+        let free = starter::ports::free(3 * setup.members)?;
         let (free, _) = free.as_chunks();
         let ports: Vec<Ports> =
             free.iter().map(|&[client, peer, metrics]| Ports { client, peer, metrics }).collect();
         let scheme = if setup.authority.is_some() { "https" } else { "http" };
-        let entry = |(n, ports): (usize, &Ports)| format!("m{n}={scheme}://127.0.0.1:{}", ports.peer);
+        let entry = |(n, ports): (usize, &Ports)| format!("m{n}={scheme}://{}", ports.peer);
         let initial: Vec<String> = ports.iter().enumerate().map(entry).collect();
         let begun = Instant::now();
         let mut members = Vec::new();
         for (n, ports) in ports.iter().enumerate() {
             members.push(Member::start(setup, &format!("m{n}"), ports, &initial.join(","))?);
         }
-        let addresses: Vec<String> =
-            ports.iter().map(|ports| format!("127.0.0.1:{}", ports.client)).collect();
+        let addresses: Vec<String> = ports.iter().map(|ports| ports.client.to_string()).collect();
         let tls = setup.authority.map(|(authority, _)| Arc::clone(&authority.client));
         let target = |address: &String| Target { address: address.clone(), tls: tls.clone() };
         let targets = addresses.iter().map(target).collect();
@@ -112,7 +110,7 @@ impl Cluster {
     }
 
     fn wait_healthy(&mut self, begun: Instant) -> Result<()> {
-        self.members.iter_mut().try_for_each(|member| member.wait_healthy(begun + START_MAX))?;
+        self.members.iter_mut().try_for_each(Member::wait_healthy)?;
         self.start_secs = begun.elapsed().as_secs_f64();
         Ok(())
     }
@@ -120,14 +118,13 @@ impl Cluster {
     /// Stops one member and waits until it has exited.
     pub(crate) fn stop_one(&mut self, number: usize) -> Result<()> {
         self.members[number].ask_to_stop()?;
-        self.members[number].child.wait()?;
-        Ok(())
+        self.members[number].wait()
     }
 
     /// Starts a stopped member again, without waiting.
     pub(crate) fn start_one(&mut self, number: usize) -> Result<()> {
         let member = &mut self.members[number];
-        member.child = spawn(&member.words)?;
+        member.process = spawn(&member.words)?;
         Ok(())
     }
 
@@ -144,27 +141,27 @@ impl Cluster {
 
     /// The process of the first member.
     pub(crate) fn pid(&self) -> u32 {
-        self.members[0].child.id()
+        self.members[0].process.pid()
     }
 
     /// The processes of all members.
     pub(crate) fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(|member| member.child.id()).collect()
+        self.members.iter().map(|member| member.process.pid()).collect()
     }
 
     /// CPU time of all members so far, user and system, in seconds.
     pub(crate) fn cpu_secs(&self) -> Result<f64> {
-        self.members.iter().map(Member::cpu_secs).sum()
+        self.members.iter().map(|member| cpu_secs(member.process.pid())).sum()
     }
 
     /// Resident memory of all members, in bytes.
     pub(crate) fn resident_bytes(&self) -> Result<u64> {
-        self.members.iter().map(Member::resident_bytes).sum()
+        self.memory(Memory::Resident)
     }
 
     /// The part of the resident memory that does not belong to files.
     pub(crate) fn anonymous_bytes(&self) -> Result<u64> {
-        self.members.iter().map(|member| member.status_bytes("RssAnon:")).sum()
+        self.memory(Memory::Anonymous)
     }
 
     /// Number of bytes that the disk of the members' directories has written so far, for all processes; 0
@@ -184,15 +181,16 @@ impl Cluster {
 
     /// Maximum resident memory since [`Cluster::reset_peak`]: the sum of the members' peaks.
     pub(crate) fn resident_peak(&self) -> Result<u64> {
-        self.members.iter().map(Member::resident_peak).sum()
+        self.memory(Memory::Peak)
+    }
+
+    fn memory(&self, kind: Memory) -> Result<u64> {
+        self.members.iter().map(|member| Ok(usage::memory(member.process.pid(), kind)?)).sum()
     }
 
     /// Resets the peak.
     pub(crate) fn reset_peak(&self) -> Result<()> {
-        self.members.iter().try_for_each(|member| {
-            let path = format!("/proc/{}/clear_refs", member.child.id());
-            fs::write(&path, "5").with_context(|| format!("writing {path}"))
-        })
+        self.pids().into_iter().try_for_each(usage::reset_peak).context("resetting the peak of memory")
     }
 
     /// Stops all members and waits until they have exited.
@@ -202,16 +200,13 @@ impl Cluster {
 
     fn end(&mut self) -> Result<()> {
         self.members.iter().try_for_each(Member::ask_to_stop)?;
-        for member in &mut self.members {
-            member.child.wait()?;
-        }
-        Ok(())
+        self.members.iter_mut().try_for_each(Member::wait)
     }
 }
 
 /// A process.
 struct Member {
-    child: Child,
+    process: Process,
     /// The command line.
     words: Vec<String>,
     /// The address of its HTTP pages: `host:port`.
@@ -228,77 +223,48 @@ impl Member {
         words.extend([
             format!("--name={name}"),
             format!("--data-dir={}", setup.dir.join(name).display()),
-            format!("--listen-client-urls={scheme}://127.0.0.1:{client}"),
-            format!("--advertise-client-urls={scheme}://127.0.0.1:{client}"),
-            format!("--listen-peer-urls={scheme}://127.0.0.1:{peer}"),
-            format!("--initial-advertise-peer-urls={scheme}://127.0.0.1:{peer}"),
-            format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
+            format!("--listen-client-urls={scheme}://{client}"),
+            format!("--advertise-client-urls={scheme}://{client}"),
+            format!("--listen-peer-urls={scheme}://{peer}"),
+            format!("--initial-advertise-peer-urls={scheme}://{peer}"),
+            format!("--listen-metrics-urls=http://{metrics}"),
             format!("--initial-cluster={initial}"),
         ]);
         words.extend(setup.authority.map(|(_, dir)| Authority::flags(dir)).unwrap_or_default());
         words.extend(["--quota-backend-bytes=8589934592", "--log-level=error"].map(str::to_owned));
         words.extend(setup.flags.iter().map(|flag| (*flag).to_owned()));
-        Ok(Member { child: spawn(&words)?, words, pages: format!("127.0.0.1:{metrics}") })
+        Ok(Member { process: spawn(&words)?, words, pages: metrics.to_string() })
     }
 
-    fn wait_healthy(&mut self, deadline: Instant) -> Result<()> {
-        let is_healthy = |address| page(address, "/health").is_ok_and(|text| text.contains(HEALTHY));
-        while !is_healthy(&self.pages) {
-            if let Some(status) = self.child.try_wait()? {
-                bail!("{} ended: {status}", self.words.join(" "));
-            }
-            if Instant::now() > deadline {
-                bail!("{} did not become healthy", self.words.join(" "));
-            }
-            thread::sleep(Duration::from_millis(5));
-        }
+    fn wait_healthy(&mut self) -> Result<()> {
+        let ready = self
+            .process
+            .wait_ready(TIMEOUT, |_| page(&self.pages, "/health").ok().filter(|text| text.contains(HEALTHY)));
+        ready
+            .map_err(|why| anyhow!("a member did not become healthy: {why:?}\n{}", self.process.report()))?;
         Ok(())
     }
 
     fn ask_to_stop(&self) -> Result<()> {
         // The server may run as the child of a program that does not forward signals, such as `unshare`.
-        let pid = self.child.id().to_string();
+        let pid = self.process.pid();
         let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
-        Command::new("kill").args(["-TERM", children.split_whitespace().next().unwrap_or(&pid)]).status()?;
+        match children.split_whitespace().find_map(|child| Pid::from_raw(child.parse().ok()?)) {
+            Some(child) => kill_process(child, Signal::TERM)?,
+            None => self.process.signal(Signal::TERM)?,
+        }
         Ok(())
     }
 
-    fn cpu_secs(&self) -> Result<f64> {
-        cpu_secs(self.child.id())
-    }
-
-    fn resident_bytes(&self) -> Result<u64> {
-        self.status_bytes("VmRSS:")
-    }
-
-    fn resident_peak(&self) -> Result<u64> {
-        self.status_bytes("VmHWM:")
-    }
-
-    fn status_bytes(&self, name: &str) -> Result<u64> {
-        let text = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let line =
-            text.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name}"))?;
-        let kib: u64 = line.trim().trim_end_matches(" kB").trim().parse()?;
-        Ok(kib * 1024)
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    fn wait(&mut self) -> Result<()> {
+        ensure!(self.process.wait(TIMEOUT).is_some(), "a member did not stop\n{}", self.process.report());
+        Ok(())
     }
 }
 
 /// CPU time of a process with its threads so far, user and system, in seconds.
 pub(crate) fn cpu_secs(pid: u32) -> Result<f64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let (_, rest) = text.rsplit_once(") ").context("no command name in stat")?;
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    let ticks: f64 = fields[11].parse::<f64>()? + fields[12].parse::<f64>()?;
-    Ok(ticks / TICKS_PER_SEC)
+    Ok(usage::cpu_time(pid)?.as_secs_f64())
 }
 
 /// Pins this process to one CPU.
@@ -310,19 +276,9 @@ pub(crate) fn pin(core: usize) -> Result<()> {
     Ok(())
 }
 
-/// Starts a program without output. It is killed when this process exits, for whatever reason; see [`become_member`].
-pub(crate) fn spawn(words: &[String]) -> Result<Child> {
-    let mut command = Command::new(env::current_exe()?);
-    command.arg(MEMBER).args(words).spawn().with_context(|| format!("starting {}", words.join(" ")))
-}
-
-/// Replaces this process with another program, which is killed when its parent process exits. Returns only on an error.
-pub(crate) fn become_member(words: &[&str]) -> Result<()> {
+fn spawn(words: &[String]) -> Result<Process> {
     let (binary, arguments) = words.split_first().context("an empty command")?;
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    let mut command = Command::new(binary);
-    let error = command.args(arguments).stdout(Stdio::null()).stderr(Stdio::null()).exec();
-    Err(error).with_context(|| format!("starting {binary}"))
+    Process::start(Command::new(binary).args(arguments)).with_context(|| format!("starting {binary}"))
 }
 
 /// The response to a plain HTTP request, including its headers.
@@ -333,11 +289,4 @@ fn page(address: &str, path: &str) -> Result<String> {
     let mut answer = String::new();
     socket.read_to_string(&mut answer)?;
     Ok(answer)
-}
-
-/// Distinct free ports. All are bound before the first is released, because the OS could otherwise return the
-/// same port twice.
-pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let taken = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    taken.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }

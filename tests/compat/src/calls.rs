@@ -18,10 +18,10 @@ use std::{
     io::{Read, Write},
     os::unix::fs::symlink,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
-use e2e::{binary, server::poll};
+use e2e::{TIMEOUT, binary};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -131,25 +131,17 @@ impl Tools {
     fn finish(&self, command: &mut Command, input: &str) -> (String, Option<i32>) {
         let path = self.dir.path().join("stdout");
         let create = || File::create(&path).expect("a file for the output");
+        starter::child::end_with_parent(command);
         let mut child =
             command.stdin(Stdio::piped()).stdout(create()).stderr(Stdio::null()).spawn().expect("it starts");
         // Fails if the program has already exited without reading its input.
         let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
-        let code = wait(&mut child).unwrap_or_else(|| panic!("{command:?} goes on"));
+        let status = starter::child::wait(&mut child, TIMEOUT);
+        let code = status.unwrap_or_else(|| panic!("{command:?} goes on")).code();
         let mut bytes = Vec::new();
         File::open(&path).and_then(|mut file| file.read_to_end(&mut bytes)).expect("the output is there");
         (String::from_utf8(bytes).unwrap_or_else(|binary| binary.as_bytes().escape_ascii().to_string()), code)
     }
-}
-
-fn wait(child: &mut Child) -> Option<Option<i32>> {
-    let ended = poll(|| child.try_wait().expect("a child can be waited for"));
-    if ended.is_none() {
-        // Fails if the process has just exited.
-        let _ = child.kill();
-        let _ = child.wait();
-    }
-    ended.map(|status| status.code())
 }
 
 /// The lines of an output. If the whole output is JSON, it becomes a single line.

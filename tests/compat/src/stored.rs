@@ -10,10 +10,11 @@ mod make;
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Child, Command},
+    process::Command,
 };
 
-use e2e::server::{NAME, PEER_URL, Server, poll};
+use e2e::server::{NAME, PEER_URL, Server};
+use starter::Process;
 use tempfile::TempDir;
 
 pub use facts::facts;
@@ -127,24 +128,10 @@ pub fn store(release: &str, kind: Kind) {
     Stored::new(release, name(kind)).pack(dir.path(), &facts);
 }
 
-/// A process that is killed when the test ends.
-struct Process(Child);
-
-impl Process {
-    /// Sends SIGTERM, and waits until the process has exited without an error.
-    fn stop(mut self) {
-        assert!(Command::new("kill").arg(self.0.id().to_string()).status().expect("kill runs").success());
-        let status = poll(|| self.0.try_wait().expect("a child can be waited for"));
-        assert!(status.is_some_and(|status| status.success()), "it ended with {status:?}");
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Sends SIGTERM, and waits until the process has exited without an error.
+fn stop(mut process: Process) {
+    let status = process.stop(e2e::TIMEOUT);
+    assert!(status.is_some_and(|status| status.success()), "it ended with {status:?}");
 }
 
 /// Starts the current binary with the data that was unpacked to `dir`.

@@ -1,6 +1,6 @@
 //! Clusters of member processes, on reserved loopback ports.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::path::PathBuf;
 
 use proto::etcdserverpb::{MemberAddRequest, StatusRequest};
 use tempfile::TempDir;
@@ -192,16 +192,11 @@ fn status(client: &Client) -> (u64, u64) {
     (status.header.expect("replies have headers").member_id, status.leader)
 }
 
-/// Binds a free port without listening on it, and returns its URL. While the socket exists, only servers with
-/// `--socket-reuse-port` can use the port. Without the socket, an outgoing connection could take the port
-/// while its member is stopped.
+/// Reserves a port with [`starter::ports::reserve`], and returns its URL.
 ///
 /// # Panics
 /// Panics if no port is free.
 pub fn hold() -> (TcpSocket, String) {
-    let socket = TcpSocket::new_v4().expect("a socket");
-    socket.set_reuseport(true).expect("ports can be shared");
-    socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
-    let address = socket.local_addr().expect("a bound socket has an address");
+    let (socket, address) = starter::ports::reserve().expect("a free port");
     (socket, format!("http://{address}"))
 }

@@ -5,20 +5,16 @@ use std::{
     env, fs,
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
+    process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, PoisonError, Weak},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
+use starter::{NotReady, Process, Signal};
 use tempfile::TempDir;
 
 use crate::{TIMEOUT, binary, client::Client, exposition::Page, http1};
 
-/// Polling interval.
-const POLL: Duration = Duration::from_millis(2);
-/// Number of lines of the log that are printed after a failure.
-const LOG_LINES: usize = 40;
 /// The advertised peer URL of every server, so that all have the same ids. Nothing connects to it.
 pub const PEER_URL: &str = "http://127.0.0.1:2380";
 /// The name of every server.
@@ -78,36 +74,13 @@ pub fn run(flags: &[&str], environment: &[(&str, &str)]) -> Exit {
 /// Panics if it takes too long.
 pub fn run_command(command: &mut Command) -> Exit {
     let dir = TempDir::new().expect("a directory for the output");
-    let (out, err) = (dir.path().join("out"), dir.path().join("err"));
-    let create = |path: &Path| fs::File::create(path).expect("a file for the output");
-    command.current_dir(dir.path());
-    let mut child = command.stdout(create(&out)).stderr(create(&err)).spawn().expect("the program starts");
-    let status = wait(&mut child);
-    let read =
-        |path: &Path| String::from_utf8_lossy(&fs::read(path).expect("the output is there")).into_owned();
-    let (stdout, stderr) = (read(&out), read(&err));
-    assert_no_panic(&stderr);
-    match status {
-        Some(status) => Exit { code: status.code(), stdout, stderr },
-        None => {
-            let _ = child.kill();
-            let _ = child.wait();
-            panic!("{command:?} does not end:\n{stderr}")
-        }
-    }
-}
-
-/// Fails the test if a program has panicked, even if the test got all that it expected.
-fn assert_no_panic(stderr: &str) {
-    if let Some(at) = stderr.find(" panicked at ") {
-        let report: Vec<&str> = stderr[at..].lines().take(LOG_LINES).collect();
-        panic!("the program has{}", report.join("\n"));
-    }
-}
-
-/// Waits for at most [`TIMEOUT`].
-fn wait(child: &mut Child) -> Option<ExitStatus> {
-    poll(|| child.try_wait().expect("a child can be waited for"))
+    let out = dir.path().join("out");
+    let file = fs::File::create(&out).expect("a file for the output");
+    let mut process =
+        Process::start_with_stdout(command.current_dir(dir.path()), file).expect("the program starts");
+    let status = process.wait(TIMEOUT).expect("the program ends");
+    let stdout = String::from_utf8_lossy(&fs::read(&out).expect("the output is there")).into_owned();
+    Exit { code: status.code(), stdout, stderr: process.log() }
 }
 
 /// Calls `ask` repeatedly until it returns a value, for at most [`TIMEOUT`].
@@ -116,14 +89,8 @@ pub fn poll<T>(ask: impl FnMut() -> Option<T>) -> Option<T> {
 }
 
 /// Calls `ask` repeatedly until it returns a value, for at most `timeout`.
-pub fn poll_for<T>(timeout: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
-    let begun = Instant::now();
-    loop {
-        match ask() {
-            None if begun.elapsed() < timeout => thread::sleep(POLL),
-            answer => return answer,
-        }
-    }
+pub fn poll_for<T>(timeout: Duration, ask: impl FnMut() -> Option<T>) -> Option<T> {
+    starter::poll(timeout, ask)
 }
 
 /// The addresses on which a server listens.
@@ -141,11 +108,10 @@ pub struct Listeners {
 
 /// A running server. Dropping it kills the process, and prints the end of its log if the test has failed.
 pub struct Server {
-    child: Child,
-    log: PathBuf,
+    process: Process,
     listeners: Listeners,
     data: PathBuf,
-    /// Contains the log, and the data unless another directory is used.
+    /// The working directory. Contains the data unless another directory is used.
     _dir: TempDir,
 }
 
@@ -155,9 +121,7 @@ impl Server {
     /// # Panics
     /// Panics if it does not become healthy.
     pub fn start(flags: &[&str]) -> Server {
-        let dir = TempDir::new().expect("a directory");
-        let data = dir.path().join("data");
-        Server::spawn(dir, data, flags, &[]).unwrap_or_else(|exit| panic!("does not start: {exit:?}"))
+        Server::start_with(flags, &[])
     }
 
     /// Starts a server with the data directory `data`.
@@ -255,18 +219,14 @@ impl Server {
         flags: &[&str],
         environment: &[(&str, &str)],
     ) -> Server {
-        let log = dir.path().join("log");
-        let file = fs::File::create(&log).expect("a file for the log");
-        let child = command()
+        let mut command = command();
+        command
             .args(base_flags(&data, flags))
             .args(flags)
             .envs(environment.iter().copied())
-            .current_dir(dir.path())
-            .stdout(Stdio::null())
-            .stderr(file)
-            .spawn()
-            .expect("the program starts");
-        Server { child, log, listeners: Listeners::default(), data, _dir: dir }
+            .current_dir(dir.path());
+        let process = Process::start_with_stdout(&mut command, Stdio::null()).expect("the program starts");
+        Server { process, listeners: Listeners::default(), data, _dir: dir }
     }
 
     /// Waits until the server is healthy. Returns the exit code if it exits instead.
@@ -285,15 +245,17 @@ impl Server {
 
     /// Waits until the server logs that it is ready. Returns the exit code if it exits instead.
     fn wait_logged_ready(&mut self) -> Option<Option<i32>> {
-        let ended = poll(|| {
-            if let Some(status) = self.child.try_wait().expect("a child can be waited for") {
-                return Some(Some(status.code()));
-            }
-            self.listeners = listeners(&self.log_lines());
-            let said = self.log().contains("ready to serve client requests");
-            (said && self.listeners.grpc.is_some() && self.listeners.http.is_some()).then_some(None)
+        let ready = self.process.wait_ready(TIMEOUT, |process| {
+            let log = process.log();
+            self.listeners = listeners(&json_lines(&log));
+            let listens = self.listeners.grpc.is_some() && self.listeners.http.is_some();
+            (listens && log.contains("ready to serve client requests")).then_some(())
         });
-        ended.expect("ready in time")
+        match ready {
+            Ok(()) => None,
+            Err(NotReady::Exited(status)) => Some(status.code()),
+            Err(NotReady::TimedOut) => panic!("not ready in time"),
+        }
     }
 
     /// Reads the addresses from the log of a server that may not be ready. Returns `false` while it has no
@@ -350,13 +312,13 @@ impl Server {
 
     /// The log so far.
     pub fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.log()
     }
 
     /// Waits until the log contains `text`. A line about a request may be written after the response was
     /// sent.
     pub fn logs(&self, text: &str) -> bool {
-        poll(|| self.log().contains(text).then_some(())).is_some()
+        self.process.logs(TIMEOUT, text)
     }
 
     /// The lines of the log.
@@ -366,7 +328,7 @@ impl Server {
 
     /// Process id.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// Sends a signal, given by name (`TERM`).
@@ -374,8 +336,19 @@ impl Server {
     /// # Panics
     /// Panics if that fails.
     pub fn signal(&self, name: &str) {
-        let sent = Command::new("kill").arg(format!("-{name}")).arg(self.pid().to_string()).status();
-        assert!(sent.is_ok_and(|status| status.success()), "kill -{name}");
+        let signal = match name {
+            "HUP" => Signal::HUP,
+            "INT" => Signal::INT,
+            "QUIT" => Signal::QUIT,
+            "KILL" => Signal::KILL,
+            "USR1" => Signal::USR1,
+            "USR2" => Signal::USR2,
+            "TERM" => Signal::TERM,
+            "CONT" => Signal::CONT,
+            "STOP" => Signal::STOP,
+            _ => panic!("unknown signal {name}"),
+        };
+        self.process.signal(signal).unwrap_or_else(|error| panic!("signal {name}: {error}"));
     }
 
     /// Waits until the process has exited.
@@ -383,33 +356,18 @@ impl Server {
     /// # Panics
     /// Panics if it takes too long.
     pub fn wait(&mut self) -> ExitStatus {
-        wait(&mut self.child).expect("the server ends")
+        self.process.wait(TIMEOUT).expect("the server ends")
     }
 
     /// Kills the process.
     pub fn kill(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.kill();
     }
 
     /// Sends SIGTERM, and waits until the process has exited.
     pub fn stop(mut self) -> ExitStatus {
         self.signal("TERM");
         self.wait()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.kill();
-        let log = self.log();
-        if !thread::panicking() {
-            assert_no_panic(&log);
-        } else {
-            let lines: Vec<&str> = log.lines().collect();
-            eprintln!("log of the server:\n{}", lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
-        }
     }
 }
 
@@ -457,15 +415,4 @@ fn listeners(log: &[serde_json::Value]) -> Listeners {
 
 fn json_lines(text: &str) -> Vec<serde_json::Value> {
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[should_panic(expected = "the program has panicked at a.rs")]
-    fn a_panic_of_a_program_fails_the_test() {
-        run_command(Command::new("sh").args(["-c", "echo \"thread 'net-0' (7) panicked at a.rs:1:1:\" >&2"]));
-    }
 }

@@ -6,26 +6,27 @@ use std::{
     env, fs,
     os::unix::{fs::FileExt, process::CommandExt},
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::Command,
     thread,
     time::{Duration, SystemTime},
 };
 
 use e2e::{
-    binary,
+    TIMEOUT, binary,
     cluster::{Cluster, OWN_URL},
     server::poll,
 };
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use serde_json::json;
+use starter::{Process, usage::cpu_time};
 use tempfile::TempDir;
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 /// CPU time is measured for this long.
 const WINDOW: Duration = Duration::from_secs(1);
-/// The noise of a measurement, in hundredths of a second. A thread that spins takes more, even on a busy machine.
-const TICKS_NOISE: u64 = 3;
+/// The noise of a measurement. A thread that spins takes more, even on a busy machine.
+const NOISE: Duration = Duration::from_millis(30);
 /// The leases of locks and elections outlast the test, so that their programs keep running.
 const TTL: i64 = 500 * DAY;
 const LEASE: i64 = 0x10;
@@ -61,68 +62,45 @@ impl Clock {
     }
 }
 
-/// A process that is killed when the test ends.
+/// A process and its command line.
 struct Program {
     line: String,
-    child: Child,
-    log: PathBuf,
+    process: Process,
 }
 
 impl Program {
     /// Starts a command line, and waits until its output contains `ready`.
     fn start(clock: &Clock, line: &str, ready: &str) -> Program {
-        let (file, log) = tempfile::NamedTempFile::new_in(clock.dir.path()).unwrap().keep().unwrap();
         let mut words = line.split(' ');
         let mut command = Command::new(binary::mainstay());
         command.arg0(words.next().unwrap()).args(words).envs(clock.environment());
-        command.env("TMPDIR", clock.dir.path()).current_dir(clock.dir.path()).stdin(Stdio::null());
-        let child = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
-        let program = Program { line: line.to_owned(), child, log };
-        let is_ready = poll(|| program.output().contains(ready).then_some(())).is_some();
-        assert!(is_ready, "{line} has not printed {ready:?}:\n{}", program.output());
-        program
+        command.env("TMPDIR", clock.dir.path()).current_dir(clock.dir.path());
+        let process = Process::start(&mut command).unwrap();
+        assert!(process.logs(TIMEOUT, ready), "{line} has not printed {ready:?}");
+        Program { line: line.to_owned(), process }
     }
-
-    fn output(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// The CPU time of a process, in hundredths of a second.
-fn ticks(pid: u32) -> u64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let after_name = stat.rsplit_once(") ").unwrap().1;
-    after_name.split(' ').skip(11).take(2).map(|ticks| ticks.parse::<u64>().unwrap()).sum()
 }
 
 /// The CPU time that each process takes in the next [`WINDOW`].
-fn measure(processes: &[(String, u32)]) -> Vec<u64> {
-    let before: Vec<u64> = processes.iter().map(|(_, pid)| ticks(*pid)).collect();
+fn measure(processes: &[(String, u32)]) -> Vec<Duration> {
+    let before: Vec<Duration> = processes.iter().map(|(_, pid)| cpu_time(*pid).unwrap()).collect();
     thread::sleep(WINDOW);
-    processes.iter().zip(before).map(|((_, pid), before)| ticks(*pid) - before).collect()
+    processes.iter().zip(before).map(|((_, pid), before)| cpu_time(*pid).unwrap() - before).collect()
 }
 
 /// The least CPU time of each process in two windows, since one may contain the end of its start.
-fn measure_idle(processes: &[(String, u32)]) -> Vec<u64> {
+fn measure_idle(processes: &[(String, u32)]) -> Vec<Duration> {
     measure(processes).into_iter().zip(measure(processes)).map(|(first, second)| first.min(second)).collect()
 }
 
 /// The processes that did not become as idle as they were. Work that the move has made due may take a while.
-fn still_busy(processes: &[(String, u32)], idle: &[u64]) -> Vec<String> {
+fn still_busy(processes: &[(String, u32)], idle: &[Duration]) -> Vec<String> {
     let mut busy: Vec<usize> = (0..processes.len()).collect();
     // The programs notice the move within a part of this window, which therefore proves nothing.
     measure(processes);
     poll(|| {
         let now = measure(processes);
-        busy.retain(|index| now[*index] > idle[*index] * 3 / 2 + TICKS_NOISE);
+        busy.retain(|index| now[*index] > idle[*index] * 3 / 2 + NOISE);
         busy.is_empty().then_some(())
     });
     busy.into_iter().map(|index| processes[index].0.clone()).collect()
@@ -178,7 +156,7 @@ fn programs_are_idle_after_an_hour_a_month_and_a_year() {
     member.client().ok(LeaseGrantRequest { id: LEASE, ttl: TTL });
     let mut programs = start_programs(&clock, &member.address().to_string());
     let members = cluster.members.iter().map(|member| ("a member".to_owned(), member.pid()));
-    let others = programs.iter().map(|program| (program.line.clone(), program.child.id()));
+    let others = programs.iter().map(|program| (program.line.clone(), program.process.pid()));
     let processes: Vec<(String, u32)> = members.chain(others).collect();
     let idle = measure_idle(&processes);
 
@@ -186,8 +164,7 @@ fn programs_are_idle_after_an_hour_a_month_and_a_year() {
         clock.set_ahead(seconds);
         assert_eq!(still_busy(&processes, &idle), [""; 0], "busy after {seconds} s");
         for program in &mut programs {
-            let status = program.child.try_wait().unwrap();
-            assert_eq!(status, None, "{} has ended after {seconds} s:\n{}", program.line, program.output());
+            assert_eq!(program.process.status(), None, "{} has ended after {seconds} s", program.line);
         }
         assert!(poll(|| put().ok()).is_some(), "no write after {seconds} s");
     }

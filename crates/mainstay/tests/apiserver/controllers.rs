@@ -177,7 +177,7 @@ fn two_servers_keep_one_quota(api: &Api) {
 fn a_variable_turns_the_controllers_of_kube_apiserver_on() {
     let start = |dir: &std::path::Path, value: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));
-        command
+        starter::child::end_with_parent(&mut command)
             .arg0("kube-apiserver")
             .env("MAINSTAY_CONTROLLERS", value)
             .current_dir(dir)

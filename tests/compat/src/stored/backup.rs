@@ -13,9 +13,10 @@ use e2e::{
 };
 use proto::etcdserverpb as pb;
 use serde_json::Value;
+use starter::Process;
 use tempfile::TempDir;
 
-use super::{FIRST_RELEASE, Process, Stored, TEST_KEY, facts, make};
+use super::{FIRST_RELEASE, Stored, TEST_KEY, facts, make};
 
 /// Prefix of the keys that the backup process itself writes to the cluster.
 const OWN: &[u8] = b"mainstay/backup/";
@@ -132,7 +133,7 @@ pub struct Writer(Process);
 impl Writer {
     /// Stops the writer after it has stored the last changes.
     pub fn stop(self) {
-        self.0.stop();
+        super::stop(self.0);
     }
 }
 
@@ -169,7 +170,7 @@ impl Backup {
         if self.packing == Packing::Encrypted {
             command.args(["--compress", "--encrypt-to"]).arg(self.key());
         }
-        Writer(Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts")))
+        Writer(Process::start(&mut command).expect("it starts"))
     }
 
     /// Waits until the backup has the current state of the cluster, and returns that state.

@@ -2,20 +2,21 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader, Read, Write},
+    io::{Read, Write},
     net::TcpStream,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
     sync::Arc,
 };
 
 use e2e::{TIMEOUT, binary, server::poll};
 use rustls::{ClientConnection, StreamOwned, pki_types::ServerName};
 use serde_json::{Value, json};
+use starter::Process;
 use tempfile::TempDir;
 use tls::ClientTls;
 
-use super::{FIRST_RELEASE, Process, Stored, TEST_KEY};
+use super::{FIRST_RELEASE, Stored, TEST_KEY};
 
 const NAME: &str = "apiserver";
 /// The release that accepted many objects which Kubernetes refuses.
@@ -80,7 +81,7 @@ pub fn store_objects(stored: &Stored, objects: Vec<(&str, Value)>) {
         format!("{path} {object}\n")
     };
     let facts: String = paths.iter().map(describe).collect();
-    api.process.stop();
+    super::stop(api.process);
     stored.pack(dir.path(), &facts);
 }
 
@@ -166,13 +167,9 @@ impl Api {
         command.arg(format!("--data-dir={}", dir.join("data").display()));
         command
             .args(["--token-auth-file=test-tokens.csv", "--encryption-provider-config=test-encryption.yaml"]);
-        let mut process =
-            Process(command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts"));
-        let mut line = String::new();
-        BufReader::new(process.0.stdout.take().expect("it is piped")).read_line(&mut line).expect("a line");
-        let (_, address) =
-            line.trim().rsplit_once("https://").unwrap_or_else(|| panic!("no address: {line:?}"));
-        let api = Api { process, address: address.to_owned(), authority: dir.join("data/kubernetes/ca.crt") };
+        let mut process = Process::start(&mut command).expect("it starts");
+        let address = process.wait_for_line(TIMEOUT, "is served at https://").expect("it listens");
+        let api = Api { process, address, authority: dir.join("data/kubernetes/ca.crt") };
         poll(|| (api.request("GET", "/readyz", "").0 == 200).then_some(())).expect("it becomes ready");
         api
     }

@@ -10,7 +10,6 @@ use std::{
 
 use e2e::{
     TIMEOUT, binary,
-    cluster::hold,
     http1::{self, Answer},
     server::{Exit, Server, poll, run_command},
 };
@@ -67,8 +66,7 @@ pub(super) fn succeeded(exit: Exit) -> String {
 }
 
 pub(super) fn free_port(ports: &mut Vec<TcpSocket>) -> SocketAddr {
-    let (socket, _) = hold();
-    let address = socket.local_addr().unwrap();
+    let (socket, address) = starter::ports::reserve().unwrap();
     ports.push(socket);
     address
 }

@@ -1,17 +1,12 @@
 //! Each route, at each port, with each kind of caller. The expected answers are written down here, not derived from the
 //! rows, so that a wrong row fails.
 
-use std::{
-    fs,
-    net::SocketAddr,
-    process::{Child, Command, Stdio},
-};
+use std::{fs, net::SocketAddr, process::Command};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use e2e::{
-    binary,
+    TIMEOUT, binary,
     http1::{self, Answer},
-    server::poll,
 };
 use routes::{Port, Program, Route};
 
@@ -239,17 +234,6 @@ fn certificates_identify_the_same_callers() {
     );
 }
 
-/// A process that is killed with the test.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// The proxy and `fleet` have no logins. `fleet` itself has root's password.
 fn other_programs_show_no_secrets(setup: &Setup) {
     let dir = setup.dir.path();
@@ -269,15 +253,11 @@ fn other_programs_show_no_secrets(setup: &Setup) {
         (Program::Proxy, proxy.as_str(), r#""started gRPC proxy","address":""#),
         (Program::Fleet, "fleet clusters.yaml --listen 127.0.0.1:0", "see the clusters at http://"),
     ] {
-        let output = fs::File::create(dir.join("output")).unwrap();
         let mut command = Command::new(binary::mainstay());
-        command.args(line.split(' ')).env_clear().current_dir(dir).stdin(Stdio::null());
-        let _process = Process(command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap());
-        let printed = || fs::read_to_string(dir.join("output")).unwrap();
-        let address = poll(|| {
-            printed().split_once(before_address)?.1.split_once(['"', '/'])?.0.parse::<SocketAddr>().ok()
-        });
-        let address = address.unwrap_or_else(|| panic!("{}", printed()));
+        command.args(line.split(' ')).env_clear().current_dir(dir);
+        let mut process = starter::Process::start(&mut command).unwrap();
+        let rest = process.wait_for_line(TIMEOUT, before_address).unwrap();
+        let address: SocketAddr = rest.split(['"', '/']).next().unwrap().parse().unwrap();
         for route in Route::ALL {
             let answer = http1::get(address, &request(*route).path).unwrap();
             assert!(!shows_a_secret(&answer), "{program:?} {route:?}");

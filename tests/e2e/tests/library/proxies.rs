@@ -1,41 +1,29 @@
 //! The cache behind a gRPC proxy. Mainstay's proxy forwards the progress of a watch, and etcd's does not.
 
-use std::{
-    net::TcpListener,
-    path::Path,
-    process::{Child, Command, Stdio},
-    time::Duration,
-};
+use std::{path::Path, process::Command, time::Duration};
 
 use mainstay_cache::Options;
 use mainstay_client::Error;
+use starter::Process;
 
 use crate::library::{connect, etcd::upstream, with_server};
 
 /// A running proxy. Dropping it kills the process.
 pub(super) struct Proxy {
-    child: Child,
+    process: Process,
     pub(super) address: String,
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Proxy {
     /// Starts a proxy, and waits until it listens.
     pub(super) async fn start(binary: &Path, server: &str) -> Proxy {
         loop {
-            let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+            let address = starter::ports::free(1).unwrap()[0].to_string();
             let mut command = Command::new(binary);
             command.args(["grpc-proxy", "start", "--endpoints", server, "--listen-addr", &address]);
-            let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-            let mut proxy = Proxy { child: child.unwrap(), address };
+            let mut proxy = Proxy { process: Process::start(&mut command).unwrap(), address };
             // The port was free shortly before. If another program has taken it, the proxy exits.
-            while proxy.child.try_wait().unwrap().is_none() {
+            while proxy.process.status().is_none() {
                 if tokio::net::TcpStream::connect(&proxy.address).await.is_ok() {
                     return proxy;
                 }

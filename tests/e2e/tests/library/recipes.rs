@@ -269,9 +269,7 @@ struct Go(Child);
 
 impl Drop for Go {
     fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        starter::child::kill(&mut self.0);
     }
 }
 
@@ -280,7 +278,7 @@ impl Go {
         let etcdctl = super::etcd::upstream("etcdctl-3.7")?;
         let mut command = Command::new(etcdctl);
         command.args(["--endpoints", address]).args(arguments).stdout(Stdio::piped());
-        Some(Go(command.spawn().unwrap()))
+        Some(Go(starter::child::end_with_parent(&mut command).spawn().unwrap()))
     }
 
     /// The next line of its output.
@@ -298,7 +296,7 @@ impl Go {
     }
 
     async fn interrupt(mut self) {
-        Command::new("kill").arg("-INT").arg(self.0.id().to_string()).status().unwrap();
+        starter::child::signal(&self.0, starter::Signal::INT).unwrap();
         tokio::task::spawn_blocking(move || self.0.wait().unwrap()).await.unwrap();
     }
 }

@@ -4,14 +4,13 @@ use std::{
     fs,
     io::Write,
     net::SocketAddr,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+    path::PathBuf,
+    process::{Command, Stdio},
+    time::Duration,
 };
 
+use starter::Process;
 use tempfile::TempDir;
-
-use crate::listener::bind;
 
 /// Timeout for each step of these tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,11 +19,8 @@ pub(crate) const TOKEN: &str = "peer-test";
 
 /// Waits until the condition `what` holds.
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < TIMEOUT, "never: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    let held = starter::poll_every(Duration::from_millis(50), TIMEOUT, || holds().then_some(()));
+    assert!(held.is_some(), "never: {what}");
 }
 
 /// The addresses and directories of the members.
@@ -39,9 +35,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn new(folder: PathBuf, version: &'static str) -> Plan {
-        // All ports are held until the last one is chosen, so that they differ.
-        let sockets = [bind(), bind(), bind(), bind()];
-        let [a, b, c, d] = sockets.map(|(_socket, address)| address);
+        let [a, b, c, d] = starter::ports::free(4).unwrap().try_into().unwrap();
         Plan {
             folder,
             version,
@@ -78,11 +72,10 @@ impl Plan {
 
 /// A running etcd; killed when it is dropped.
 pub(crate) struct Etcd {
-    child: Option<Child>,
+    process: Process,
     ctl: PathBuf,
     client: String,
     dir: PathBuf,
-    log: PathBuf,
 }
 
 impl Etcd {
@@ -90,26 +83,21 @@ impl Etcd {
         let n = usize::from(name == "c");
         let client = format!("http://{}", plan.clients[n]);
         let peer = format!("http://{}", plan.peers[n]);
-        let (dir, log) = (plan.dir(name), plan.dir(&format!("{name}.log")));
+        let dir = plan.dir(name);
         let catch_up = if plan.version == "3.5" {
             "--experimental-snapshot-catchup-entries"
         } else {
             "--snapshot-catchup-entries"
         };
-        let output = fs::OpenOptions::new().create(true).append(true).open(&log).unwrap();
-        let child = Command::new(plan.binary("etcd"))
+        let mut command = Command::new(plan.binary("etcd"));
+        command
             .args(["--name", name, "--initial-cluster-state", state, "--initial-cluster-token", TOKEN])
             .args(["--data-dir".as_ref(), dir.as_os_str()])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &plan.initial_cluster()])
-            .args(["--snapshot-count", "10", catch_up, "5"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(output)
-            .spawn()
-            .expect("etcd starts");
-        Etcd { child: Some(child), ctl: plan.ctl(), client, dir, log }
+            .args(["--snapshot-count", "10", catch_up, "5"]);
+        Etcd { process: Process::start(&mut command).expect("etcd starts"), ctl: plan.ctl(), client, dir }
     }
 
     fn ctl(&self, args: &[&str], input: &str) -> Option<String> {
@@ -144,30 +132,10 @@ impl Etcd {
     }
 
     pub(crate) fn stop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
+        self.process.kill();
     }
 
     pub(crate) fn wipe(&self) {
         fs::remove_dir_all(&self.dir).unwrap();
     }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        self.stop();
-        if std::thread::panicking() {
-            println!("{}", tail(&self.log));
-        }
-    }
-}
-
-/// The last lines of a log.
-fn tail(log: &Path) -> String {
-    let text = fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    let end = &lines[lines.len().saturating_sub(40)..];
-    format!("end of {}:\n{}", log.display(), end.join("\n"))
 }

@@ -6,22 +6,23 @@ pub(crate) mod gateway;
 pub(crate) mod grpc;
 
 use std::{
-    fs,
     net::SocketAddr,
-    process::{Child, Command, Stdio},
+    os::unix::process::ExitStatusExt,
+    process::{Command, Stdio},
 };
 
 use e2e::{
-    binary,
+    TIMEOUT, binary,
     client::Client,
-    server::{Exit, poll, run_command},
+    server::{Exit, run_command},
 };
+use starter::Process;
 use tempfile::TempDir;
 
 /// A running proxy. Dropping it kills the process, and prints its log if the test has failed.
 pub(crate) struct Proxy {
-    child: Child,
-    dir: TempDir,
+    process: Process,
+    _dir: TempDir,
     /// The address for clients.
     pub(crate) address: SocketAddr,
 }
@@ -43,23 +44,15 @@ impl Proxy {
     /// `ready`.
     fn start(kind: &str, ready: &str, flags: &[&str]) -> Proxy {
         let dir = TempDir::new().unwrap();
-        let log = fs::File::create(dir.path().join("log")).unwrap();
-        let child = command(kind, &[&["--listen-addr=127.0.0.1:0"], flags].concat())
-            .current_dir(dir.path())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        let mut proxy = Proxy { child, dir, address: SocketAddr::from(([127, 0, 0, 1], 0)) };
-        let address = poll(|| {
-            assert_eq!(proxy.child.try_wait().unwrap(), None, "the proxy ended:\n{}", proxy.log());
-            let log = proxy.log();
+        let mut command = command(kind, &[&["--listen-addr=127.0.0.1:0"], flags].concat());
+        let mut process = Process::start(command.current_dir(dir.path())).unwrap();
+        let address = process.wait_ready(TIMEOUT, |process| {
+            let log = process.log();
             let mut lines =
                 log.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
             lines.find(|line| line["msg"] == ready)?["address"].as_str()?.parse().ok()
         });
-        proxy.address = address.expect("the proxy is ready in time");
-        proxy
+        Proxy { address: address.expect("the proxy is ready"), process, _dir: dir }
     }
 
     pub(crate) fn client(&self) -> Client {
@@ -67,30 +60,17 @@ impl Proxy {
     }
 
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
+        self.process.log()
     }
 
     /// Waits until the log contains `text`.
     pub(crate) fn logs(&self, text: &str) -> bool {
-        poll(|| self.log().contains(text).then_some(())).is_some()
+        self.process.logs(TIMEOUT, text)
     }
 
     /// Sends SIGTERM. Returns the signal that terminated the process.
     pub(crate) fn stop(&mut self) -> Option<i32> {
-        use std::os::unix::process::ExitStatusExt;
-        let sent = Command::new("kill").arg("-TERM").arg(self.child.id().to_string()).status();
-        assert!(sent.is_ok_and(|status| status.success()));
-        poll(|| self.child.try_wait().unwrap()).expect("the process ends").signal()
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("log of the proxy:\n{}", self.log());
-        }
+        assert_eq!(self.process.status(), None, "the proxy has ended by itself");
+        self.process.stop(TIMEOUT).expect("the process ends").signal()
     }
 }
