@@ -1,0 +1,3 @@
+module mainstay.dev/tests/interop/starter
+
+go 1.26.0
