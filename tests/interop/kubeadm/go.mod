@@ -18,4 +18,7 @@ require (
 	google.golang.org/genproto/googleapis/api v0.0.0-20260803160001-6ac0973c030d // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260803160001-6ac0973c030d // indirect
 	google.golang.org/protobuf v1.36.11 // indirect
+	mainstay.dev/tests/interop/starter v0.0.0
 )
+
+replace mainstay.dev/tests/interop/starter => ../starter

@@ -2,7 +2,6 @@
 package kubectl
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"strings"
@@ -26,9 +25,9 @@ func TestPage(t *testing.T) {
 	dir := t.TempDir()
 	// Another program may use the default port.
 	words := append(strings.Fields(command)[1:], "--secure-port=0")
-	server, stdout := start(t, dir, binary, words...)
-	if line, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
-		t.Fatalf("the server does not start: %v %q\n%s", err, line, server.said())
+	// The page does not wait for more than this line.
+	if _, err := start(t, dir, binary, words...).AwaitLog(t.Context(), startTimeout, "is served at"); err != nil {
+		t.Fatal(err)
 	}
 
 	shell := exec.Command("sh", "-e")

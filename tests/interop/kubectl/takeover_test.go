@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -64,7 +65,7 @@ func TestTakeover(t *testing.T) {
 	kubectl("wait --for=condition=Established crd --all --timeout=10s")
 	kubectl("create -f " + folder + "/books.yaml")
 	written := connect(t, dir).objects(t)
-	server.stop()
+	server.End(syscall.SIGTERM)
 
 	for turn, name := range []string{"theirs", "ours", "theirs again"} {
 		t.Logf("%s on the store of the other", name)
@@ -91,7 +92,7 @@ func TestTakeover(t *testing.T) {
 			t.Errorf("%s: the secret is %q", name, password)
 		}
 		written = now.objects(t)
-		server.stop()
+		server.End(syscall.SIGTERM)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -37,7 +38,7 @@ func TestTranscript(t *testing.T) {
 	server, port := ours(t, dir, 0, "--data-dir=own")
 	real := kubernetes(t)
 	if real != "" {
-		server.stop()
+		server.End(syscall.SIGTERM)
 		etcd, err := filepath.Abs("../bin/etcd-3.7")
 		if err != nil {
 			t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // StartStore starts a member of Mainstay, on which several API servers can keep their objects.
@@ -34,7 +36,7 @@ func StartWith(command []string, files map[string]string) (*Server, error) {
 }
 
 func launch(scheme string, files map[string]string, spawn func(s *Server, port int) error) (*Server, error) {
-	ports, err := freePorts(1)
+	ports, err := starter.FreePorts(1)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +52,6 @@ func launch(scheme string, files map[string]string, spawn func(s *Server, port i
 		err = s.awaitReady()
 	}
 	if err != nil {
-		err = fmt.Errorf("%w\n%s", err, s.Log())
 		s.Stop()
 		return nil, err
 	}
@@ -63,23 +64,19 @@ func (s *Server) Accompany(program string, flags ...string) error {
 }
 
 // Terminate asks a server started by StartWith to stop, and does not wait for it.
-func (s *Server) Terminate() error { return s.processes[0].Process.Signal(syscall.SIGTERM) }
+func (s *Server) Terminate() error { return s.processes[0].Signal(syscall.SIGTERM) }
 
 // Restart kills a server started by StartWith, and runs its command again. It does not wait until the server listens.
 func (s *Server) Restart() error {
-	old := s.processes[0]
-	_ = old.Process.Kill()
-	_ = old.Wait()
+	s.processes[0].Kill()
+	old := s.processes[0].Cmd
 	s.processes = nil
 	s.client.CloseIdleConnections()
 	return s.spawn(old.Path, old.Args[0], old.Args[1:]...)
 }
 
 // HasExited reports whether a server started by StartWith has ended.
-func (s *Server) HasExited() bool {
-	pid, err := syscall.Wait4(s.processes[0].Process.Pid, nil, syscall.WNOHANG, nil)
-	return pid > 0 || err != nil
-}
+func (s *Server) HasExited() bool { return !s.processes[0].Running() }
 
 // Client returns an HTTP client that trusts the server.
 func (s *Server) Client() *http.Client { return s.client }

@@ -3,6 +3,7 @@ package servers
 
 import (
 	"bytes"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -12,16 +13,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"syscall"
+	"strings"
 	"time"
 
 	"mainstay.dev/tests/interop/judge/protobuf"
+	"mainstay.dev/tests/interop/starter"
 )
 
 // Token belongs to the user `judge`, who may do everything.
@@ -46,7 +47,7 @@ type Server struct {
 	client        *http.Client
 	codec         *protobuf.Codec
 	directory     string
-	processes     []*exec.Cmd
+	processes     []*starter.Process
 }
 
 // Connect uses a server on this machine that was started with the flags that Start gives, and with Isolated.
@@ -60,7 +61,7 @@ func Connect(url string, codec *protobuf.Codec) *Server {
 // Start starts Mainstay's API server. If `kubernetes` names a program, Start runs that program on Mainstay's
 // store instead. The codec is needed only for requests in protobuf.
 func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) (*Server, error) {
-	ports, err := freePorts(3)
+	ports, err := starter.FreePorts(3)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +87,6 @@ func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) 
 		err = s.awaitReady()
 	}
 	if err != nil {
-		err = fmt.Errorf("%w\n%s", err, s.Log())
 		s.Stop()
 		return nil, err
 	}
@@ -114,33 +114,34 @@ func (s *Server) spawn(program, name string, flags ...string) error {
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(filepath.Join(s.directory, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	command := exec.Command(program, flags...)
+	command.Args[0], command.Dir = name, s.directory
+	process, err := starter.Start(command, starter.Options{Log: s.File("log")})
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	command := exec.Command(program, flags...)
-	command.Args[0], command.Dir, command.Stdout, command.Stderr = name, s.directory, log, log
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := command.Start(); err != nil {
-		return err
-	}
-	s.processes = append(s.processes, command)
+	s.processes = append(s.processes, process)
 	return nil
 }
 
+// awaitReady waits for the newest process. It gives up as soon as any process exits.
 func (s *Server) awaitReady() error {
-	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if response, _, err := s.call("GET", "/readyz", "", "", nil); err == nil && response.StatusCode == http.StatusOK {
-			return nil
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	serves := starter.Serves(s.URL+"/readyz", Token)
+	err := s.processes[len(s.processes)-1].Await(ctx, 3*time.Minute, func(ctx context.Context) error {
+		if store := s.processes[0]; len(s.processes) > 1 && !store.Running() {
+			cancel()
+			return fmt.Errorf("the store has exited: %v", store.ExitError())
 		}
-		for _, process := range s.processes {
-			if pid, _ := syscall.Wait4(process.Process.Pid, nil, syscall.WNOHANG, nil); pid > 0 {
-				return fmt.Errorf("%s has exited", process.Path)
-			}
-		}
+		return serves(ctx)
+	})
+	if err != nil {
+		// Callers search the error for the reason of a refusal, so it has only the very end of the log.
+		why, _, _ := strings.Cut(err.Error(), "\n")
+		return fmt.Errorf("%s\n%s", why, s.Log())
 	}
-	return errors.New("the server is not ready after three minutes")
+	return nil
 }
 
 // Log returns the tail of a started server's log.
@@ -152,8 +153,7 @@ func (s *Server) Log() string {
 // Stop terminates the processes that Start has started, and removes their data.
 func (s *Server) Stop() {
 	for _, process := range s.processes {
-		_ = process.Process.Kill()
-		_ = process.Wait()
+		process.Kill()
 	}
 	if s.directory != "" {
 		_ = os.RemoveAll(s.directory)
@@ -188,16 +188,4 @@ func (s *Server) call(method, path, contentType, accept string, body []byte) (*h
 	defer response.Body.Close()
 	reply, err := io.ReadAll(response.Body)
 	return response, reply, err
-}
-
-func freePorts(count int) (ports []int, err error) {
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer listener.Close()
-		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
-	}
-	return ports, nil
 }

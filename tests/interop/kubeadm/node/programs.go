@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // Patience is the timeout for each command and each wait. The machine may be very busy.
@@ -91,12 +93,10 @@ func (n *Node) Serve(env []string, program string, args ...string) {
 
 func (n *Node) serve(name string, env []string, program string, args ...string) {
 	n.t.Helper()
-	log, err := os.Create("/var/log/" + name + ".log")
-	must(n.t, err)
-	defer log.Close()
 	cmd := n.Command(context.Background(), program, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, env...), log, log
-	must(n.t, cmd.Start())
+	cmd.Env = append(cmd.Env, env...)
+	_, err := starter.Start(cmd, starter.Options{Log: "/var/log/" + name + ".log"})
+	must(n.t, err)
 }
 
 // Await repeats a check until it succeeds.

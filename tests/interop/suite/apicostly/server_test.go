@@ -3,8 +3,6 @@
 package apicostly
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,12 +12,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -39,12 +36,11 @@ const (
 )
 
 type server struct {
-	process *exec.Cmd
+	*starter.Process
 	address string
 	tls     *tls.Config
 	// clients has a client for HTTP/1.1 and one for HTTP/2.
 	clients [2]*http.Client
-	exited  chan struct{}
 }
 
 // start starts a server under the cap.
@@ -58,26 +54,12 @@ func start(t *testing.T) *server {
 	tokens := "admin,admin,1,system:masters\nroot,root,4,system:masters\nguest,guest,2\neditor,editor,3\n"
 	must(t, os.WriteFile(filepath.Join(dir, "tokens"), []byte(tokens), 0o600))
 	words := append(limited, target.Path, "apiserver", "--data-dir=data", "--token-auth-file=tokens", "--secure-port=0")
-	s := &server{process: exec.Command(words[0], words[1:]...), exited: make(chan struct{})}
-	var log bytes.Buffer
-	s.process.Dir, s.process.Stderr = dir, &log
-	stdout, err := s.process.StdoutPipe()
+	cmd := exec.Command(words[0], words[1:]...)
+	cmd.Dir = dir
+	process := starter.Run(t, cmd)
+	address, err := process.AwaitAPI(t.Context(), time.Minute, admin)
 	must(t, err)
-	must(t, s.process.Start())
-	line, readErr := bufio.NewReader(stdout).ReadString('\n')
-	go func() {
-		_ = s.process.Wait()
-		close(s.exited)
-	}()
-	t.Cleanup(func() {
-		_ = s.process.Process.Kill()
-		<-s.exited
-		if at := strings.Index(log.String(), "panicked"); at >= 0 {
-			t.Errorf("the server has %.500s", log.String()[at:])
-		}
-	})
-	must(t, readErr)
-	_, s.address, _ = strings.Cut(strings.TrimSpace(line), "https://")
+	s := &server{Process: process, address: address}
 	authority, err := os.ReadFile(filepath.Join(dir, "data/kubernetes/ca.crt"))
 	must(t, err)
 	s.tls = &tls.Config{RootCAs: x509.NewCertPool(), CurvePreferences: []tls.CurveID{tls.X25519}, ClientSessionCache: tls.NewLRUClientSessionCache(0)}
@@ -85,30 +67,19 @@ func start(t *testing.T) *server {
 	for index := range s.clients {
 		s.clients[index] = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls.Clone(), ForceAttemptHTTP2: index == 1}}
 	}
-	s.await(t, request{user: admin, method: "GET", path: "/readyz"})
 	return s
 }
 
 // peak is the most resident memory that the server has had since the last call, in bytes.
 func (s *server) peak(t *testing.T) int {
 	t.Helper()
-	select {
-	case <-s.exited:
-		t.Fatalf("the server has ended: %v", s.process.ProcessState)
-	default:
+	bytes, err := starter.Peak(s.Pid())
+	if err != nil {
+		t.Fatalf("the server has ended: %v, %v", s.ExitError(), err)
 	}
-	process := fmt.Sprint("/proc/", s.process.Process.Pid)
-	status, err := os.ReadFile(process + "/status")
-	must(t, err)
-	found := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
-	if found == nil {
-		t.Fatal("the server has ended")
-	}
-	kibibytes, err := strconv.Atoi(string(found[1]))
-	must(t, err)
 	// If the peak cannot be reset, later results only include it.
-	_ = os.WriteFile(process+"/clear_refs", []byte("5"), 0)
-	return kibibytes << 10
+	_ = starter.ResetPeak(s.Pid())
+	return bytes
 }
 
 type request struct {
@@ -166,20 +137,13 @@ func (s *server) succeed(t *testing.T, r request) {
 // await repeats a request until it succeeds.
 func (s *server) await(t *testing.T, r request) {
 	t.Helper()
-	ctx := harness.Context(t, time.Minute)
-	for {
+	must(t, s.Await(t.Context(), time.Minute, func(ctx context.Context) error {
 		code, text, err := s.send(ctx, r)
-		if err == nil && code < 300 {
-			return
+		if err != nil || code >= 300 {
+			return fmt.Errorf("%v: %d %.300s %v", r, code, text, err)
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%v: %d %.300s %v", r, code, text, err)
-		case <-s.exited:
-			t.Fatalf("the server has ended: %v", s.process.ProcessState)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+		return nil
+	}))
 }
 
 func must(t *testing.T, err error) {

@@ -2,10 +2,7 @@
 package apiserver
 
 import (
-	"bufio"
 	"context"
-	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +12,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -25,7 +23,7 @@ type api struct {
 	store  *harness.Cluster
 	dir    string
 	port   string
-	server *exec.Cmd
+	server *starter.Process
 }
 
 const token = "a-token"
@@ -41,8 +39,6 @@ func start(t *testing.T) *api {
 	if err := os.WriteFile(filepath.Join(a.dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// Registered before the start, so that a server that never becomes ready is killed too.
-	t.Cleanup(a.kill)
 	a.serve()
 	return a
 }
@@ -54,55 +50,19 @@ func (a *api) serve() {
 	for _, member := range a.store.Members {
 		members = append(members, "http://"+member.Addr)
 	}
-	a.server = exec.Command(a.binary.Path, "apiserver",
+	cmd := exec.Command(a.binary.Path, "apiserver",
 		"--etcd-servers="+strings.Join(members, ","), "--cert-dir="+a.dir, "--token-auth-file="+filepath.Join(a.dir, "tokens"),
 		"--write-kubeconfig="+a.kubeconfig(), "--secure-port="+a.port)
-	log, err := os.OpenFile(filepath.Join(a.dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	a.server = starter.Run(a.t, cmd)
+	address, err := a.server.AwaitAPI(a.t.Context(), patience, token)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	defer log.Close()
-	a.server.Stderr = log
-	stdout, err := a.server.StdoutPipe()
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	if err := a.server.Start(); err != nil {
-		a.t.Fatal(err)
-	}
-	line, err := bufio.NewReader(stdout).ReadString('\n')
-	at := strings.LastIndex(line, ":")
-	if err != nil || at < 0 {
-		said, _ := os.ReadFile(log.Name())
-		a.t.Fatalf("the API server does not start: %q %v\n%s", line, err, said)
-	}
-	go func() { _, _ = io.Copy(io.Discard, stdout) }()
-	a.port = strings.TrimSpace(line[at+1:])
-	client, err := rest.HTTPClientFor(a.config())
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	eventually(a.t, "the API is ready", func() error {
-		answer, err := client.Get(a.config().Host + "/readyz")
-		if err != nil {
-			return err
-		}
-		defer answer.Body.Close()
-		if answer.StatusCode != 200 {
-			return fmt.Errorf("/readyz: %s", answer.Status)
-		}
-		return nil
-	})
+	a.port = address[strings.LastIndex(address, ":")+1:]
 }
 
 // kill ends the API server with SIGKILL.
-func (a *api) kill() {
-	if a.server == nil || a.server.Process == nil {
-		return
-	}
-	_ = a.server.Process.Kill()
-	_ = a.server.Wait()
-}
+func (a *api) kill() { a.server.Kill() }
 
 // replace kills the API server and restarts it.
 func (a *api) replace() {

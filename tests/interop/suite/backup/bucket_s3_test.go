@@ -228,7 +228,7 @@ func (s stores) runsQuietly(t *testing.T, server upstream, target, code string) 
 	eventually(t, "the listing of uploads is refused", isRefused.Load)
 	s.small.restores(t, target)
 	run.end(syscall.SIGTERM)
-	if log := run.log.String(); strings.Contains(log, code) || strings.Contains(log, "unfinished") {
+	if log := run.Log(); strings.Contains(log, code) || strings.Contains(log, "unfinished") {
 		t.Errorf("the writer complains:\n%s", log)
 	}
 }

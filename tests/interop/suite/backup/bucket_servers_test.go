@@ -25,10 +25,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -108,30 +108,11 @@ func installed(t *testing.T, name string) string {
 func launch(t *testing.T, ready string, environment []string, command ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	log, err := os.Create(filepath.Join(dir, "log"))
-	must(t, err)
-	defer log.Close()
-	said := func() string {
-		text, _ := os.ReadFile(log.Name())
-		return string(text)
-	}
 	server := exec.Command(command[0], command[1:]...)
 	server.Dir, server.Env = dir, append(environment, "HOME="+dir, "PATH="+os.Getenv("PATH"))
-	server.Stdout, server.Stderr = log, log
-	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
-	address := regexp.MustCompile(ready + `\S*?//(127\.0\.0\.1:\d+)\D`)
-	for limit := time.Now().Add(2 * time.Minute); time.Now().Before(limit); time.Sleep(20 * time.Millisecond) {
-		if found := address.FindStringSubmatch(said()); found != nil {
-			return found[1]
-		}
-	}
-	t.Fatalf("%s does not listen:\n%s", command[0], said())
-	return ""
+	address, err := starter.Run(t, server).AwaitLog(t.Context(), 2*time.Minute, ready+`\S*?//(127\.0\.0\.1:\d+)\D`)
+	must(t, err)
+	return address
 }
 
 // upstream is a real server that tests and mocks send requests to.

@@ -20,6 +20,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -62,32 +63,11 @@ func startBucket(t *testing.T, faulty bool) *bucket {
 			t.Fatal(err)
 		}
 	}
-	var log bytes.Buffer
 	server := exec.Command(path, socket, objects, attributes)
 	server.Env = append(os.Environ(), "S3_KEY="+key, "S3_SECRET="+secret)
-	server.Stdout, server.Stderr = &log, &log
-	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-		if t.Failed() {
-			t.Logf("the S3 server said:\n%s", log.String())
-		}
-	})
+	must(t, starter.Run(t, server).Await(t.Context(), 30*time.Second, starter.Listens("unix", socket)))
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}
-	for limit := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		if conn, err := dial(t.Context(), "", ""); err == nil {
-			_ = conn.Close()
-			break
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("the S3 server does not listen:\n%s", log.String())
-		}
 	}
 	b := &bucket{
 		forward: &http.Transport{DialContext: dial, DisableCompression: true},

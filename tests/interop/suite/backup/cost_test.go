@@ -18,6 +18,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -150,7 +151,7 @@ func fill(t testing.TB, c *harness.Client, keys int) {
 // cpu returns the CPU time of a server, including that of the kernel on its behalf.
 func cpu(t testing.TB, server *harness.Server) time.Duration {
 	t.Helper()
-	used, err := harness.CPUTime(server.Pid())
+	used, err := starter.CPUTime(server.Pid())
 	if err != nil {
 		t.Fatal(err)
 	}

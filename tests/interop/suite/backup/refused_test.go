@@ -135,7 +135,7 @@ func TestStaleTarget(t *testing.T) {
 	}
 	reached(t, target, 2)
 	backup.end(syscall.SIGTERM)
-	if code := backup.cmd.ProcessState.ExitCode(); code != 0 {
+	if code := backup.Cmd.ProcessState.ExitCode(); code != 0 {
 		t.Errorf("it ended with %d", code)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -63,37 +64,16 @@ func restore(t testing.TB, args ...string) restored {
 }
 
 // runner is a running `mainstay backup run` process.
-type runner struct {
-	cmd *exec.Cmd
-	log bytes.Buffer
-}
+type runner struct{ *starter.Process }
 
 func start(t testing.TB, endpoints, target string, args ...string) *runner {
 	t.Helper()
-	r := &runner{}
 	args = append([]string{"backup", "run", "--endpoints", endpoints, "--to", target}, args...)
-	r.cmd = exec.Command(harness.MustTarget(t).Path, args...)
-	r.cmd.Stdout, r.cmd.Stderr = &r.log, &r.log
-	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := r.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		r.end(syscall.SIGKILL)
-		if t.Failed() {
-			t.Logf("the backup said:\n%s", r.log.String())
-		}
-	})
-	return r
+	return &runner{starter.Run(t, exec.Command(harness.MustTarget(t).Path, args...))}
 }
 
 // end sends a signal to the process and waits until it ends. Later calls have no effect.
-func (r *runner) end(signal syscall.Signal) {
-	if r.cmd.ProcessState == nil {
-		_ = r.cmd.Process.Signal(signal)
-		_ = r.cmd.Wait()
-	}
-}
+func (r *runner) end(signal syscall.Signal) { r.End(signal) }
 
 // span is a range of revisions that can be restored, as listed by `backup show`.
 type span struct{ First, Last int64 }

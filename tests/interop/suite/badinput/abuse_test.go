@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -314,7 +315,7 @@ func latency(t *testing.T, s *harness.Server) time.Duration {
 // resident returns the resident memory of the server in bytes.
 func resident(t *testing.T, s *harness.Server) int {
 	t.Helper()
-	bytes, err := harness.Resident(s.Pid())
+	bytes, err := starter.Resident(s.Pid())
 	if err != nil {
 		t.Fatal(err)
 	}

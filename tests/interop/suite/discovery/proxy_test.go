@@ -1,20 +1,17 @@
 package discovery
 
 import (
-	"context"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"strconv"
-	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -65,60 +62,31 @@ func TestProxiesByDNS(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			port++
 			addr := fmt.Sprintf("127.0.0.1:%d", port)
-			log := filepath.Join(t.TempDir(), "log")
-			file, err := os.Create(log)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer file.Close()
 			cmd := exec.Command(c.bin.Path, append(c.args, "--listen-addr="+addr, "--discovery-srv=proxy.test", "--endpoints=127.0.0.1:1")...)
-			cmd.Stdout, cmd.Stderr = file, file
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer func() {
-				_ = cmd.Process.Kill()
-				_ = cmd.Wait()
-			}()
+			proxy := starter.Run(t, cmd)
 			client, err := harness.Dial(addr, c.dial...)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer client.Close()
 			ctx := harness.Context(t, limit)
-			text := func() string {
-				read, _ := os.ReadFile(log)
-				return string(read)
-			}
-			for !c.found {
+			if !c.found {
 				// The proxy falls back to --endpoints, where no server listens.
-				if strings.Contains(text(), "failed to validate discovered endpoints") && strings.Contains(text(), `"endpoints":["127.0.0.1:1"]`) {
-					return
+				for _, text := range []string{"failed to validate discovered endpoints", `"endpoints":["127.0.0.1:1"]`} {
+					if _, err := proxy.AwaitLog(ctx, limit, regexp.QuoteMeta(text)); err != nil {
+						t.Fatal(err)
+					}
 				}
-				wait(ctx, t, text)
+				return
 			}
-			for {
-				// Wait until the port is open, because a client that is refused waits a second
-				// before it tries again.
-				if conn, err := net.Dial("tcp", addr); err == nil {
-					_ = conn.Close()
-					break
-				}
-				wait(ctx, t, text)
+			// Wait until the port is open, because a client that is refused waits a second
+			// before it tries again.
+			if err := proxy.Await(ctx, limit, starter.Listens("tcp", addr)); err != nil {
+				t.Fatal(err)
 			}
 			if _, err := client.KV.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil {
-				t.Fatalf("%v\n%s", err, text())
+				t.Fatal(err)
 			}
 		})
-	}
-}
-
-// wait pauses before the next check.
-func wait(ctx context.Context, t *testing.T, log func() string) {
-	t.Helper()
-	select {
-	case <-ctx.Done():
-		t.Fatalf("not in time:\n%s", log())
-	case <-time.After(10 * time.Millisecond):
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -104,7 +105,7 @@ func measure(t testing.TB, keys int, flags []string) map[string]float64 {
 	c, figures := s.Client(t), map[string]float64{}
 	fill(t, c, keys)
 	cpu := func() time.Duration {
-		used, err := harness.CPUTime(s.Pid())
+		used, err := starter.CPUTime(s.Pid())
 		must(t, err)
 		return used
 	}
@@ -128,7 +129,7 @@ func measure(t testing.TB, keys int, flags []string) map[string]float64 {
 		_, err := c.KV.Range(t.Context(), &pb.RangeRequest{Key: keyOf(spread(n)), RangeEnd: keyOf(spread(n) + listed)})
 		return err
 	})
-	resident, err := harness.Resident(s.Pid())
+	resident, err := starter.Resident(s.Pid())
 	must(t, err)
 	figures["memory, MiB"] = float64(resident) / (1 << 20)
 	must(t, s.Stop())

@@ -1,4 +1,4 @@
-// Package harness starts, stops and kills real server processes for tests.
+// Package harness starts members and clusters for tests, as processes of package starter.
 //
 // A [Binary] describes how to call a server. [Launch] starts one on ports that the system chooses, and
 // a [Server] is a running process with its data directory. Tests use [Start], which also skips tests

@@ -5,7 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // commandLine returns the executable and its arguments.
@@ -97,37 +98,12 @@ func freePortsFor(servers int) ([]ports, error) {
 	at := make([]ports, servers)
 	for i := range at {
 		for _, to := range []*string{&at[i].client, &at[i].peer, &at[i].metrics} {
-			addr, held, err := holdPort()
+			port, held, err := starter.ReservePort()
 			if err != nil {
 				return nil, err
 			}
-			*to, at[i].held = addr, append(at[i].held, held)
+			*to, at[i].held = fmt.Sprint("127.0.0.1:", port), append(at[i].held, held)
 		}
 	}
 	return at, nil
-}
-
-// soReusePort is SO_REUSEPORT, which package syscall does not define.
-const soReusePort = 15
-
-// holdPort binds a port but does not listen on it. This reserves the port: other tests and outgoing
-// connections cannot use it. Only servers with SO_REUSEPORT can, which the harness enables with
-// --socket-reuse-port. The port is released when the file is closed or garbage-collected.
-func holdPort() (string, *os.File, error) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return "", nil, err
-	}
-	held := os.NewFile(uintptr(fd), "port")
-	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, soReusePort, 1); err != nil {
-		return "", nil, err
-	}
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		return "", nil, err
-	}
-	bound, err := syscall.Getsockname(fd)
-	if err != nil {
-		return "", nil, err
-	}
-	return fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port), held, nil
 }

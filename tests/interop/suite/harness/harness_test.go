@@ -10,21 +10,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-func TestPanicsAreFound(t *testing.T) {
-	for log, want := range map[string]string{
-		"{\"msg\":\"ready\"}\n":                               "",
-		"{}\nthread 'net-0' (7) panicked at a.rs:1:1:\nwhy\n": " panicked at a.rs:1:1:\nwhy\n",
-	} {
-		path := filepath.Join(t.TempDir(), "log")
-		if err := os.WriteFile(path, []byte(log), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got := panicIn(path); got != want {
-			t.Errorf("%q: found %q", log, got)
-		}
-	}
-}
-
 func TestLifeOfAServer(t *testing.T) {
 	EachServer(t, func(t *testing.T, bin Binary) {
 		ctx := Context(t, time.Minute)

@@ -1,18 +1,17 @@
 package harness
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 const (
@@ -88,6 +87,7 @@ type membership struct {
 
 // Server is a process, which may have exited.
 type Server struct {
+	*starter.Process
 	// Bin is the binary of the process.
 	Bin Binary
 	// DataDir is the directory in --data-dir.
@@ -99,16 +99,9 @@ type Server struct {
 	MetricsAddr string
 	// PeerAddr is the peer endpoint, HOST:PORT.
 	PeerAddr string
-	// LogPath is the file with the process's standard output and error.
-	LogPath string
 
 	opts Options
 	at   ports
-	cmd  *exec.Cmd
-	done chan struct{}
-
-	mu      sync.Mutex
-	exitErr error
 }
 
 // Launch starts a server and waits until it is healthy, regardless of alarms.
@@ -181,147 +174,50 @@ func spawn(bin Binary, opts Options, at ports) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer log.Close()
+	log.Close()
 	path, args, err := commandLine(bin, opts, at)
 	if err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(path, args...)
-	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(cleanEnv(), opts.Env...)
-	// Kills the server if the test process dies.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", bin.Label, err)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// Many callers have no test at hand, and many expect the server to end. So a server's panic
+	// becomes one of the test program.
+	passOnPanic := func(p *starter.Process) {
+		if report := p.Panic(); report != "" && bin.Label != "released" {
+			panic(fmt.Sprintf("%s has%s", bin.Label, report))
+		}
+	}
+	process, err := starter.Start(cmd, starter.Options{Log: log.Name(), OnExit: passOnPanic})
+	if err != nil {
+		return nil, err
 	}
 	s := &Server{
-		Bin: bin, DataDir: opts.DataDir, Addr: at.client, MetricsAddr: at.client, PeerAddr: at.peer, LogPath: log.Name(),
-		opts: opts, at: at, cmd: cmd, done: make(chan struct{}),
+		Process: process, Bin: bin, DataDir: opts.DataDir, Addr: at.client, MetricsAddr: at.client, PeerAddr: at.peer,
+		opts: opts, at: at,
 	}
 	if opts.Metrics {
 		s.MetricsAddr = at.metrics
 	}
-	go s.reap()
 	return s, nil
-}
-
-func (s *Server) reap() {
-	err := s.cmd.Wait()
-	// Many callers have no test at hand, and many expect the server to end. So a server's panic
-	// becomes one of the test program.
-	if report := panicIn(s.LogPath); report != "" && s.Bin.Label != "released" {
-		panic(fmt.Sprintf("%s has%s", s.Bin.Label, report))
-	}
-	s.mu.Lock()
-	s.exitErr = err
-	s.mu.Unlock()
-	close(s.done)
-}
-
-// panicIn returns the report of the first Rust panic in a log, or "" if there is none.
-func panicIn(path string) string {
-	// The log is gone if the test has removed its directory.
-	log, _ := os.ReadFile(path)
-	at := bytes.Index(log, []byte(" panicked at "))
-	if at < 0 {
-		return ""
-	}
-	return string(log[at:min(len(log), at+4096)])
 }
 
 // waitReady polls /health until it reports success, the process exits, or the timeout expires.
 func (s *Server) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWait)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if s.healthy(ctx) {
-			return nil
-		}
-		select {
-		case <-s.done:
-			return fmt.Errorf("%s ended before it was ready: %v\n%s", s.Bin.Label, s.ExitError(), s.LogTail(30))
-		case <-ctx.Done():
-			return fmt.Errorf("%s not ready after %s\n%s", s.Bin.Label, readyWait, s.LogTail(30))
-		case <-tick.C:
-		}
-	}
+	return s.Await(ctx, readyWait, starter.Serves("http://"+s.MetricsAddr+healthPath, ""))
 }
 
-func (s *Server) healthy(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.MetricsAddr+healthPath, nil)
-	if err != nil {
-		return false
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return false
-	}
-	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
-}
-
-// Memory returns the current and the peak memory use of the process in MiB.
-func (s *Server) Memory() (now, most int) {
-	page, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
-	if err != nil {
-		return 0, 0
-	}
-	for line := range strings.Lines(string(page)) {
-		var kib int
-		if n, _ := fmt.Sscanf(line, "VmRSS: %d kB", &kib); n == 1 {
-			now = kib >> 10
-		}
-		if n, _ := fmt.Sscanf(line, "VmHWM: %d kB", &kib); n == 1 {
-			most = kib >> 10
-		}
-	}
-	return now, most
-}
-
-// Running reports whether the process is still running.
-func (s *Server) Running() bool {
-	select {
-	case <-s.done:
-		return false
-	default:
-		return true
-	}
-}
-
-// ExitError returns the exit status of the process as an error, or nil while it runs.
-func (s *Server) ExitError() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.exitErr
+// Memory returns the current and the peak memory use of the process in MiB, or 0 if it has exited.
+func (s *Server) Memory() (now, peak int) {
+	now, _ = starter.Resident(s.Pid())
+	peak, _ = starter.Peak(s.Pid())
+	return now >> 20, peak >> 20
 }
 
 // Stop sends SIGTERM and waits for the process to exit. If that takes too long, it kills the process
 // and returns an error.
-func (s *Server) Stop() error {
-	if s.Running() {
-		_ = s.cmd.Process.Signal(syscall.SIGTERM)
-	}
-	select {
-	case <-s.done:
-		return nil
-	case <-time.After(stopWait):
-		s.Kill()
-		return fmt.Errorf("%s did not stop within %s\n%s", s.Bin.Label, stopWait, s.LogTail(30))
-	}
-}
-
-// Pid returns the process id.
-func (s *Server) Pid() int { return s.cmd.Process.Pid }
-
-// Pause stops the process temporarily, like a machine that hangs. Resume continues it.
-func (s *Server) Pause() error { return s.cmd.Process.Signal(syscall.SIGSTOP) }
-
-// Resume continues the process after [Server.Pause].
-func (s *Server) Resume() error { return s.cmd.Process.Signal(syscall.SIGCONT) }
+func (s *Server) Stop() error { return s.Process.Stop(stopWait) }
 
 // Dial connects to the server, with its certificates if it uses TLS.
 func (s *Server) Dial() (*Client, error) {
@@ -329,37 +225,6 @@ func (s *Server) Dial() (*Client, error) {
 		return Dial(s.Addr, s.opts.TLS.Dial(), s.opts.login.Dial())
 	}
 	return Dial(s.Addr, s.opts.login.Dial())
-}
-
-// Kill sends SIGKILL and waits for the process to exit.
-func (s *Server) Kill() {
-	if s.Running() {
-		_ = s.cmd.Process.Kill()
-	}
-	<-s.done
-}
-
-// WaitExit waits until the process exits by itself.
-func (s *Server) WaitExit(limit time.Duration) error {
-	select {
-	case <-s.done:
-		return nil
-	case <-time.After(limit):
-		return fmt.Errorf("%s still runs after %s", s.Bin.Label, limit)
-	}
-}
-
-// LogTail returns the last n lines of the log.
-func (s *Server) LogTail(n int) string {
-	data, err := os.ReadFile(s.LogPath)
-	if err != nil {
-		return err.Error()
-	}
-	lines := bytes.Split(bytes.TrimRight(data, "\n"), []byte("\n"))
-	if len(lines) > n {
-		lines = lines[len(lines)-n:]
-	}
-	return string(bytes.Join(lines, []byte("\n")))
 }
 
 // portTaken reports whether the process exited because another process uses one of its ports.

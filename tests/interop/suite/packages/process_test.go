@@ -6,13 +6,13 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -20,34 +20,7 @@ import (
 // prints the log if the test has failed.
 func start(t *testing.T, cmd *exec.Cmd) (stop func(syscall.Signal)) {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := false
-	stop = func(signal syscall.Signal) {
-		if !ended {
-			ended = true
-			_ = cmd.Process.Signal(signal)
-			_ = cmd.Wait()
-		}
-	}
-	t.Cleanup(func() {
-		stop(syscall.SIGKILL)
-		if out, err := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("%s: %v\n%s", cmd.Path, err, out)
-		}
-	})
-	return stop
+	return starter.Run(t, cmd).End
 }
 
 // putAndGet writes a key through one member and reads it through another, as soon as both are

@@ -2,17 +2,15 @@ package proxy
 
 import (
 	"context"
-	"net"
-	"os"
+	"fmt"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -56,12 +54,7 @@ func (w world) start(t *testing.T, kind string, args ...string) string {
 func start(t *testing.T, bin harness.Binary, kind string, args ...string) string {
 	t.Helper()
 	for range portTries {
-		held, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addr := held.Addr().String()
-		_ = held.Close()
+		addr := fmt.Sprint("127.0.0.1:", of(starter.FreePorts(1)).must(t)[0])
 		if run(t, bin, addr, append([]string{kind, "start", "--listen-addr=" + addr}, args...)) {
 			return addr
 		}
@@ -74,43 +67,14 @@ func start(t *testing.T, bin harness.Binary, kind string, args ...string) string
 // in use.
 func run(t *testing.T, bin harness.Binary, addr string, args []string) bool {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "log")
-	log, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.Command(bin.Path, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), log, log
-	if err := cmd.Start(); err != nil {
+	cmd.Dir = t.TempDir()
+	proxy := starter.Run(t, cmd)
+	err := proxy.Await(t.Context(), limit, starter.Listens("tcp", addr))
+	if err != nil && proxy.Running() {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = cmd.Wait()
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-ended
-		if t.Failed() {
-			text, _ := os.ReadFile(path)
-			lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-			t.Logf("last lines of %s %v:\n%s", bin.Label, args, strings.Join(lines[max(0, len(lines)-40):], "\n"))
-		}
-	})
-	for {
-		conn, err := net.Dial("tcp", addr)
-		if err == nil {
-			_ = conn.Close()
-			return true
-		}
-		select {
-		case <-ended:
-			return false
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+	return err == nil
 }
 
 // dial connects etcd's client to a proxy or server.

@@ -9,12 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -62,10 +62,7 @@ func refused(t testing.TB, why string, args ...string) {
 }
 
 // process is a server that was started by a shell command.
-type process struct {
-	cmd *exec.Cmd
-	log string
-}
+type process struct{ *starter.Process }
 
 // serve runs a shell command in a directory, with mainstay on the PATH. The process is killed when the
 // test ends.
@@ -75,49 +72,15 @@ func serve(t testing.TB, dir, line string) *process {
 	if err := os.Symlink(target(t).Path, filepath.Join(bin, "mainstay")); err != nil {
 		t.Fatal(err)
 	}
-	log, err := os.CreateTemp(dir, "*.log")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	p := &process{cmd: exec.Command("sh", "-c", "exec "+line), log: log.Name()}
-	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, log, log
-	p.cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			t.Logf("%s\n%s", line, p.tail())
-		}
-	})
-	return p
+	cmd := exec.Command("sh", "-c", "exec "+line)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+	return &process{starter.Run(t, cmd)}
 }
 
-// kill ends the process with SIGKILL.
-func (p *process) kill() {
-	if p.cmd.ProcessState == nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-	}
-}
-
-// tail returns the end of the log.
-func (p *process) tail() string {
-	text, _ := os.ReadFile(p.log)
-	lines := strings.Split(string(text), "\n")
-	return strings.Join(lines[max(0, len(lines)-40):], "\n")
-}
-
-// waitForLog waits until the log contains a text.
+// waitForLog waits until the log contains a text. The process may have exited since.
 func (p *process) waitForLog(t testing.TB, text string) {
 	t.Helper()
-	until(t, text, func(context.Context) bool {
-		log, _ := os.ReadFile(p.log)
-		return strings.Contains(string(log), text)
-	})
+	until(t, text, func(context.Context) bool { return strings.Contains(p.Log(), text) })
 }
 
 // until repeats a check until it returns true.

@@ -31,7 +31,7 @@ func TestJoin(t *testing.T) {
 			for _, moment := range []string{"asking the cluster to add this member", "starting local member", "ready to serve client requests"} {
 				p := serve(t, dir, second)
 				p.waitForLog(t, moment)
-				p.kill()
+				p.Kill()
 			}
 			// Wait until this member is ready. Otherwise the next member could take its ports first.
 			serve(t, dir, second).waitForLog(t, "ready to serve client requests")

@@ -349,7 +349,7 @@ func (h *history) takeOut(n int) {
 		return err == nil || strings.Contains(stderr, "there is no member")
 	})
 	m := h.running[n]
-	h.until("the end of "+name, func(context.Context) bool { return m.hasEnded() })
+	h.until("the end of "+name, func(context.Context) bool { return !m.Running() })
 	h.kill(n)
 }
 
@@ -395,6 +395,6 @@ func (h *history) putBack(n int) bool {
 	h.must(os.Rename(h.copies[n].path, h.data(n)))
 	delete(h.copies, n)
 	m := h.start(n, h.finding(n, without(h.members, n))...)
-	h.until("a member that ends or serves", func(context.Context) bool { return m.hasEnded() || m.said("ready to serve client requests") })
-	return m.hasEnded()
+	h.until("a member that ends or serves", func(context.Context) bool { return !m.Running() || m.said("ready to serve client requests") })
+	return !m.Running()
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -66,11 +66,7 @@ type world struct {
 }
 
 // member is a server process.
-type member struct {
-	cmd   *exec.Cmd
-	log   string
-	ended chan struct{}
-}
+type member struct{ *starter.Process }
 
 func newWorld(t *testing.T, size int, flags ...string) *world {
 	w := &world{
@@ -211,14 +207,10 @@ func (w *world) start(n int, more ...string) *member {
 		bin = target(w)
 	}
 	w.starts++
-	log, err := os.Create(filepath.Join(w.dir, fmt.Sprintf("%d-m%d.log", w.starts, n)))
+	log := filepath.Join(w.dir, fmt.Sprintf("%d-m%d.log", w.starts, n))
+	process, err := starter.Start(exec.Command(bin.Path, slices.Concat(bin.Prefix, args, w.flags, more)...), starter.Options{Log: log})
 	w.must(err)
-	defer log.Close()
-	m := &member{cmd: exec.Command(bin.Path, slices.Concat(bin.Prefix, args, w.flags, more)...), log: log.Name(), ended: make(chan struct{})}
-	m.cmd.Stdout, m.cmd.Stderr = log, log
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	w.must(m.cmd.Start())
-	go func() { _ = m.cmd.Wait(); close(m.ended) }()
+	m := &member{process}
 	w.running[n] = m
 	return m
 }
@@ -226,8 +218,7 @@ func (w *world) start(n int, more ...string) *member {
 func (w *world) kill(members ...int) {
 	for _, n := range members {
 		if m := w.running[n]; m != nil {
-			_ = m.cmd.Process.Kill()
-			<-m.ended
+			m.Kill()
 			delete(w.running, n)
 		}
 	}
@@ -241,24 +232,11 @@ func (w *world) wipe(members ...int) {
 	}
 }
 
-func (m *member) hasEnded() bool {
-	select {
-	case <-m.ended:
-		return true
-	default:
-		return false
-	}
-}
-
-func (m *member) said(text string) bool {
-	log, _ := os.ReadFile(m.log)
-	return strings.Contains(string(log), text)
-}
+func (m *member) said(text string) bool { return strings.Contains(m.Log(), text) }
 
 // tail returns the last lines of the log, without those that are repeated all the time.
 func (m *member) tail() string {
-	log, _ := os.ReadFile(m.log)
-	lines := slices.DeleteFunc(strings.Split(string(log), "\n"), func(line string) bool {
+	lines := slices.DeleteFunc(strings.Split(m.Log(), "\n"), func(line string) bool {
 		return strings.Contains(line, "rpc/slow.rs") || strings.Contains(line, "peer/prober.rs")
 	})
 	return strings.Join(lines[max(0, len(lines)-25):], "\n")
@@ -279,11 +257,10 @@ func (w *world) until(what string, ask func(ctx context.Context) bool) {
 func (w *world) ends(n int, advice string) {
 	w.Helper()
 	m := w.running[n]
-	w.until(fmt.Sprintf("the end of m%d", n), func(context.Context) bool { return m.hasEnded() })
-	log, _ := os.ReadFile(m.log)
-	_, fatal, _ := strings.Cut(string(log), `"level":"fatal"`)
-	if m.cmd.ProcessState.ExitCode() != 1 || !strings.Contains(fatal, advice) {
-		w.Fatalf("m%d has ended with %v, and without %q", n, m.cmd.ProcessState, advice)
+	w.until(fmt.Sprintf("the end of m%d", n), func(context.Context) bool { return !m.Running() })
+	_, fatal, _ := strings.Cut(m.Log(), `"level":"fatal"`)
+	if m.Cmd.ProcessState.ExitCode() != 1 || !strings.Contains(fatal, advice) {
+		w.Fatalf("m%d has ended with %v, and without %q", n, m.Cmd.ProcessState, advice)
 	}
 	delete(w.running, n)
 }
@@ -326,7 +303,7 @@ func (w *world) settle() {
 	for _, n := range w.members {
 		w.until(fmt.Sprintf("m%d as one of the voters %v", n, w.members), func(ctx context.Context) bool {
 			for _, other := range w.members {
-				if w.running[other].hasEnded() {
+				if !w.running[other].Running() {
 					w.Fatalf("m%d has ended", other)
 				}
 			}

@@ -1,19 +1,17 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"syscall"
 	"time"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -22,8 +20,6 @@ const (
 	schedulerToken = "token-of-scheduler"
 	// patience is the maximum duration of a start.
 	patience = 5 * time.Minute
-	// pause is the shortest interval at which the readiness of a server is polled.
-	pause = 2 * time.Millisecond
 )
 
 // system is either one program with a built-in store, or an API server with a separate store.
@@ -39,7 +35,7 @@ type system struct {
 // running is a system that has been started.
 type running struct {
 	dir, url  string
-	processes []*exec.Cmd
+	processes []*starter.Process
 	// last is the command line of the newest process.
 	last     []string
 	niceness int
@@ -54,11 +50,11 @@ func (s system) start(parent string, quick bool) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, err := freePorts(3)
+	port, err := starter.FreePorts(3)
 	if err != nil {
 		return nil, err
 	}
-	r := &running{dir: dir, niceness: s.niceness, url: "https://127.0.0.1:" + port[0]}
+	r := &running{dir: dir, niceness: s.niceness, url: fmt.Sprint("https://127.0.0.1:", port[0])}
 	tokens := filepath.Join(dir, "tokens")
 	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"+schedulerToken+",system:kube-scheduler,2\n"), 0o600); err != nil {
 		return nil, err
@@ -67,14 +63,14 @@ func (s system) start(parent string, quick bool) (*running, error) {
 		return nil, err
 	}
 	common := append([]string{
-		"--secure-port=" + port[0], "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
+		fmt.Sprint("--secure-port=", port[0]), "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
 		"--service-cluster-ip-range=10.0.0.0/24",
 	}, s.access...)
 	begun := time.Now()
 	if s.alone != "" {
 		err = r.run(s.alone, append([]string{"apiserver", "--data-dir=" + filepath.Join(dir, "data")}, common...)...)
 	} else {
-		store, peer := "http://127.0.0.1:"+port[1], "http://127.0.0.1:"+port[2]
+		store, peer := fmt.Sprint("http://127.0.0.1:", port[1]), fmt.Sprint("http://127.0.0.1:", port[2])
 		err = r.run(s.store, "--data-dir="+filepath.Join(dir, "data"), "--listen-client-urls="+store, "--advertise-client-urls="+store,
 			"--listen-peer-urls="+peer, "--quota-backend-bytes=8589934592", fmt.Sprintf("--unsafe-no-fsync=%v", quick))
 		if err == nil {
@@ -101,20 +97,14 @@ func (s system) start(parent string, quick bool) (*running, error) {
 }
 
 func (r *running) run(path string, args ...string) error {
-	log, err := os.Create(r.log(len(r.processes)))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	process := exec.Command(path, args...)
-	if r.niceness > 0 {
-		process = exec.Command("nice", append([]string{"-n", fmt.Sprint(r.niceness), path}, args...)...)
-	}
 	r.last = append([]string{path}, args...)
-	process.Stdout, process.Stderr = log, log
-	// Ends the servers if this program is killed.
-	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := process.Start(); err != nil {
+	cmd := exec.Command(path, args...)
+	if r.niceness > 0 {
+		cmd = exec.Command("nice", append([]string{"-n", fmt.Sprint(r.niceness)}, r.last...)...)
+	}
+	log := filepath.Join(r.dir, fmt.Sprint("log-", len(r.processes)))
+	process, err := starter.Start(cmd, starter.Options{Log: log, IsTimed: true})
+	if err != nil {
 		return err
 	}
 	r.processes = append(r.processes, process)
@@ -124,9 +114,7 @@ func (r *running) run(path string, args ...string) error {
 // restart kills the API server, and waits until a new one is ready.
 func (r *running) restart() error {
 	last := len(r.processes) - 1
-	old := r.processes[last]
-	_ = old.Process.Kill()
-	_ = old.Wait()
+	r.processes[last].Kill()
 	r.processes = r.processes[:last]
 	if err := r.run(r.last[0], r.last[1:]...); err != nil {
 		return err
@@ -134,40 +122,16 @@ func (r *running) restart() error {
 	return r.wait(r.url + "/readyz")
 }
 
-func (r *running) log(process int) string {
-	return filepath.Join(r.dir, fmt.Sprintf("log-%d", process))
-}
-
-// wait polls the URL until the response is successful.
+// wait polls a page of the newest process until the response is successful.
 func (r *running) wait(url string) error {
-	client := &http.Client{Transport: transport(), Timeout: 10 * time.Second}
-	defer client.CloseIdleConnections()
-	var last error
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(max(pause, time.Since(begun)/100)) {
-		answer, err := client.Get(url)
-		if err != nil {
-			last = err
-			continue
-		}
-		text, _ := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if answer.StatusCode == http.StatusOK {
-			return nil
-		}
-		last = fmt.Errorf("%s: %s", answer.Status, text)
-	}
-	said, _ := os.ReadFile(r.log(len(r.processes) - 1))
-	return fmt.Errorf("%s is not ready: %w\n%s", url, last, said[max(0, len(said)-2000):])
+	return r.processes[len(r.processes)-1].Await(context.Background(), patience, starter.Serves(url, ""))
 }
 
 // stop gives the programs a few seconds to exit gracefully. An instrumented build writes its profile
 // only on a graceful exit.
 func (r *running) stop() {
 	for _, process := range slices.Backward(r.processes) {
-		_ = process.Process.Signal(syscall.SIGTERM)
-		kill := time.AfterFunc(8*time.Second, func() { _ = process.Process.Kill() })
-		_ = process.Wait()
-		kill.Stop()
+		_ = process.Stop(8 * time.Second)
 	}
 	os.RemoveAll(r.dir)
 }
@@ -175,7 +139,7 @@ func (r *running) stop() {
 // processor returns the CPU time that the programs have used.
 func (r *running) processor() (total time.Duration) {
 	for _, process := range r.processes {
-		used, _ := harness.CPUTime(process.Process.Pid)
+		used, _ := starter.CPUTime(process.Pid())
 		total += used
 	}
 	return total
@@ -184,7 +148,7 @@ func (r *running) processor() (total time.Duration) {
 // memory returns the resident memory of the programs in MB.
 func (r *running) memory() (total float64) {
 	for _, process := range r.processes {
-		bytes, _ := harness.Resident(process.Process.Pid)
+		bytes, _ := starter.Resident(process.Pid())
 		total += float64(bytes) / 1e6
 	}
 	return total
@@ -214,18 +178,4 @@ func identity(dir string) error {
 		return err
 	}
 	return os.Rename(certs.KeyFile, filepath.Join(dir, "apiserver.key"))
-}
-
-// freePorts returns ports that are free now. Another process could take one before the servers
-// start, but that is rare.
-func freePorts(count int) (ports []string, err error) {
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer listener.Close()
-		ports = append(ports, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port))
-	}
-	return ports, nil
 }

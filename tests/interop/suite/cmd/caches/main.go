@@ -21,7 +21,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"mainstay.dev/tests/interop/suite/harness"
+	"mainstay.dev/tests/interop/starter"
 )
 
 const (
@@ -182,13 +182,13 @@ func measure(client *clientv3.Client, command []string) (figures, error) {
 	if !lines.Scan() || !strings.HasPrefix(lines.Text(), "ready") {
 		return took, fmt.Errorf("it is not ready: %q", lines.Text())
 	}
-	before, _ := harness.CPUTime(cmd.Process.Pid)
+	before, _ := starter.CPUTime(cmd.Process.Pid)
 	ctx, stop := context.WithCancel(context.Background())
 	written := make(chan error, 1)
 	go func() { written <- write(ctx, client) }()
 	told := lines.Scan()
-	after, _ := harness.CPUTime(cmd.Process.Pid)
-	memory, _ := harness.Resident(cmd.Process.Pid)
+	after, _ := starter.CPUTime(cmd.Process.Pid)
+	memory, _ := starter.Resident(cmd.Process.Pid)
 	stop()
 	if err := <-written; err != nil {
 		return took, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // size is the number of members.
@@ -31,7 +32,7 @@ type cluster struct {
 	server
 	number  int
 	dir     string
-	members [size]*process
+	members [size]*starter.Process
 	// network and disks are nil unless they were requested.
 	network *network
 	disks   *[size]disk
@@ -102,7 +103,7 @@ func (c *cluster) start(member int) (err error) {
 // write.
 func (c *cluster) revive() error {
 	for i, p := range c.members {
-		if p == nil || !p.running() {
+		if p == nil || !p.Running() {
 			if err := c.start(i); err != nil {
 				return err
 			}
@@ -110,6 +111,7 @@ func (c *cluster) revive() error {
 	}
 	return parallel(size, func(i int) error {
 		err := until(func() error {
+			// gRPC would wait a second after a refused connection.
 			if err := listens(c.endpoint(i)); err != nil {
 				return err
 			}
@@ -119,19 +121,17 @@ func (c *cluster) revive() error {
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("member %d does not serve: %w\n%s", i, err, tail(c.log(i)))
+			return fmt.Errorf("member %d does not serve: %w\n%s", i, err, c.members[i].Report())
 		}
 		return nil
 	})
 }
 
-// listens checks that a connection is accepted. gRPC would wait a second after a refusal.
+// listens checks that a connection is accepted.
 func listens(url string) error {
-	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(url, "http://"), time.Second)
-	if err != nil {
-		return err
-	}
-	return conn.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return starter.Listens("tcp", strings.TrimPrefix(url, "http://"))(ctx)
 }
 
 // client connects to one member. It does not retry calls, so that each error is seen when it arrives.
@@ -186,7 +186,7 @@ func (c *cluster) agree() (v view, err error) {
 func (c *cluster) close() {
 	for _, p := range c.members {
 		if p != nil {
-			p.kill()
+			p.Kill()
 		}
 	}
 	if c.network != nil {

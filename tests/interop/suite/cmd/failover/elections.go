@@ -75,7 +75,7 @@ func flap(ctx context.Context, c *cluster, leader int) error {
 func crashLoop(ctx context.Context, c *cluster, leader int) error {
 	follower := others(leader)[0]
 	for random := rand.New(rand.NewPCG(1, 0)); ctx.Err() == nil; {
-		c.members[follower].kill()
+		c.members[follower].Kill()
 		sleep(ctx, random.Float64())
 		if err := c.start(follower); err != nil {
 			return err
@@ -89,7 +89,7 @@ func crashLoop(ctx context.Context, c *cluster, leader int) error {
 // mean of 270 ms, so that one in forty is longer than the election timeout.
 func starve(ctx context.Context, c *cluster, leader int) error {
 	return parallel(size, func(offset int) error {
-		member := c.members[(leader+offset)%size].Process
+		member := c.members[(leader+offset)%size]
 		for random := rand.New(rand.NewPCG(1, uint64(offset))); ctx.Err() == nil; {
 			if err := member.Signal(syscall.SIGSTOP); err != nil {
 				return err
@@ -112,7 +112,7 @@ func starveLeader(ctx context.Context, c *cluster, _ int) error {
 		if err != nil {
 			return err
 		}
-		leader := c.members[v.leader].Process
+		leader := c.members[v.leader]
 		if err := leader.Signal(syscall.SIGSTOP); err != nil {
 			return err
 		}

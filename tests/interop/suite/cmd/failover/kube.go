@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -31,7 +32,7 @@ var ofKube = []string{kubePause, kubeFailures, kubeWrites}
 
 // apiServer is a running kube-apiserver.
 type apiServer struct {
-	*process
+	*starter.Process
 	url    string
 	client *http.Client
 }
@@ -53,7 +54,7 @@ func kube(knowsAll bool) func(server) (result, error) {
 		if err != nil {
 			return result{}, err
 		}
-		defer api.kill()
+		defer api.Kill()
 		l, err := api.startWriters()
 		defer l.stop()
 		if err != nil {
@@ -93,7 +94,7 @@ func killLeader(c *cluster, l *load, spareFirst bool) error {
 	if err := served(l.writers, time.Now()); err != nil {
 		return err
 	}
-	c.members[v.leader].kill()
+	c.members[v.leader].Kill()
 	if err := served(l.writers, time.Now()); err != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func startAPIServer(c *cluster, endpoints []string) (*apiServer, error) {
 		url:    fmt.Sprintf("https://127.0.0.1:%d", port),
 		client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}},
 	}
-	api.process, err = logged(c.log("kube-apiserver"), []string{
+	api.Process, err = logged(c.log("kube-apiserver"), []string{
 		program, "--etcd-servers=" + strings.Join(endpoints, ","), fmt.Sprint("--secure-port=", port), "--bind-address=127.0.0.1",
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--cert-dir=" + c.dir, "--token-auth-file=" + tokens, "--authorization-mode=RBAC", "--service-account-issuer=" + api.url,
@@ -129,13 +130,9 @@ func startAPIServer(c *cluster, endpoints []string) (*apiServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = until(func() error {
-		time.Sleep(100 * time.Millisecond)
-		return api.request(context.Background(), http.MethodGet, "/readyz", "")
-	})
-	if err != nil {
-		api.kill()
-		return nil, fmt.Errorf("kube-apiserver is not ready: %w\n%s", err, tail(c.log("kube-apiserver")))
+	if err := api.Await(context.Background(), time.Minute, starter.Serves(api.url+"/readyz", kubeToken)); err != nil {
+		api.Kill()
+		return nil, err
 	}
 	return api, nil
 }

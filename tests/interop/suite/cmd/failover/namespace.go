@@ -1,14 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"syscall"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // outerEnv names the network namespace in which the command was started.
@@ -61,71 +61,10 @@ func ip(enter []string, lines ...string) error {
 	return nil
 }
 
-// process is a child process that is killed when this program exits.
-type process struct {
-	*exec.Cmd
-	ended chan struct{}
-}
-
-// spawn starts a command on a dedicated thread, after prepare has run there. The child inherits that
-// thread's seccomp filter, and is killed when the thread ends.
-func spawn(cmd *exec.Cmd, prepare func() error) (*process, error) {
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	p, started := &process{cmd, make(chan struct{})}, make(chan error)
-	go func() {
-		defer close(p.ended)
-		// The thread is never unlocked, so that it is not reused.
-		runtime.LockOSThread()
-		var err error
-		if prepare != nil {
-			err = prepare()
-		}
-		if err == nil {
-			err = cmd.Start()
-		}
-		if started <- err; err == nil {
-			_ = cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
-		return nil, err
-	}
-	return p, nil
-}
-
-func (p *process) running() bool {
-	select {
-	case <-p.ended:
-		return false
-	default:
-		return true
-	}
-}
-
-func (p *process) kill() {
-	_ = p.Process.Kill()
-	<-p.ended
-}
-
-// logged starts a program whose output is appended to a file.
-func logged(log string, command []string, prepare func() error) (*process, error) {
-	file, err := os.OpenFile(log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return nil, err
-	}
+// logged starts a program whose output is appended to a file, after prepare has run on its thread.
+func logged(log string, command []string, prepare func() error) (*starter.Process, error) {
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Stdout, cmd.Stderr = file, file
 	// Variables such as ETCD_NAME would change the default flags.
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	p, err := spawn(cmd, prepare)
-	return p, errors.Join(err, file.Close())
-}
-
-// tail returns the end of a log.
-func tail(log string) string {
-	text, _ := os.ReadFile(log)
-	return string(text[max(0, len(text)-1500):])
+	return starter.Start(cmd, starter.Options{Log: log, Prepare: prepare})
 }

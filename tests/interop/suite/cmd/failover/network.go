@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // outside is the port of a [network] that the clients are connected to.
@@ -20,7 +22,7 @@ const outside = size
 type network struct {
 	number int
 	// hosts are processes that keep the members' namespaces open.
-	hosts   []*process
+	hosts   []*starter.Process
 	devices []*os.File
 
 	mu     sync.Mutex
@@ -63,7 +65,7 @@ func (n *network) address(port int) string {
 
 // enter returns the command that runs another one in a member's namespace.
 func (n *network) enter(member int) []string {
-	return []string{"nsenter", "-t", fmt.Sprint(n.hosts[member].Process.Pid), "-n", "--"}
+	return []string{"nsenter", "-t", fmt.Sprint(n.hosts[member].Pid()), "-n", "--"}
 }
 
 func (n *network) addPort(port int) error {
@@ -77,12 +79,12 @@ func (n *network) addPort(port int) error {
 	if port != outside {
 		cmd := exec.Command("sleep", "infinity")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-		host, err := spawn(cmd, nil)
+		host, err := starter.Start(cmd, starter.Options{})
 		if err != nil {
 			return err
 		}
 		n.hosts = append(n.hosts, host)
-		if err := ip(nil, fmt.Sprintf("link set %s netns %d", name, host.Process.Pid)); err != nil {
+		if err := ip(nil, fmt.Sprintf("link set %s netns %d", name, host.Pid())); err != nil {
 			return err
 		}
 		enter = n.enter(port)
@@ -165,6 +167,6 @@ func (n *network) close() {
 		_ = device.Close()
 	}
 	for _, host := range n.hosts {
-		host.kill()
+		host.Kill()
 	}
 }

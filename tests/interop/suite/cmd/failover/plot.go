@@ -23,7 +23,7 @@ func plotKill(s server) (r result, err error) {
 	_, err = repeat(s, equipment{}, 1, func(t *trial) (figures, error) {
 		time.Sleep(plotBefore * time.Second)
 		killed := time.Now()
-		t.members[t.leader].kill()
+		t.members[t.leader].Kill()
 		time.Sleep(plotAfter * time.Second)
 		slowest := make([]point, (plotBefore+plotAfter)*time.Second/plotStep)
 		for _, writer := range pick(t.writers, others(t.leader)...) {

@@ -60,7 +60,7 @@ var rows = []row{
 }
 
 func kill(t *trial) (figures, error) {
-	t.members[t.leader].kill()
+	t.members[t.leader].Kill()
 	return t.survivors(0)
 }
 
@@ -74,8 +74,8 @@ func worstKill(s server) (result, error) {
 
 func freeze(t *trial) (figures, error) {
 	leader := t.members[t.leader]
-	defer leader.kill()
-	if err := leader.Process.Signal(syscall.SIGSTOP); err != nil {
+	defer leader.Kill()
+	if err := leader.Signal(syscall.SIGSTOP); err != nil {
 		return nil, err
 	}
 	return t.survivors(0)
@@ -83,15 +83,13 @@ func freeze(t *trial) (figures, error) {
 
 func terminate(t *trial) (figures, error) {
 	leader := t.members[t.leader]
-	if err := leader.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := leader.Signal(syscall.SIGTERM); err != nil {
 		return nil, err
 	}
-	select {
-	case <-leader.ended:
-		return t.survivors(0)
-	case <-time.After(time.Minute):
-		return nil, errors.New("the leader does not stop")
+	if err := leader.WaitExit(time.Minute); err != nil {
+		return nil, err
 	}
+	return t.survivors(0)
 }
 
 func hang(t *trial) (figures, error) {

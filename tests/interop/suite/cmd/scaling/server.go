@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"mainstay.dev/tests/interop/starter"
 )
 
 const (
@@ -34,7 +34,7 @@ const (
 // server is `mainstay apiserver` with a data directory of its own.
 type server struct {
 	program, dir, url string
-	process           *exec.Cmd
+	process           *starter.Process
 	client            *http.Client
 	// These take effect at the next start.
 	audits bool
@@ -67,44 +67,33 @@ func newClient() *http.Client {
 
 func (s *server) restart() error {
 	s.stop()
-	process := exec.Command(s.program, "apiserver", "--secure-port=0", "--data-dir="+filepath.Join(s.dir, "data"),
+	cmd := exec.Command(s.program, "apiserver", "--secure-port=0", "--data-dir="+filepath.Join(s.dir, "data"),
 		"--token-auth-file="+filepath.Join(s.dir, "tokens"), "--disable-admission-plugins=ServiceAccount")
-	process.Args = append(process.Args, s.flags...)
+	cmd.Args = append(cmd.Args, s.flags...)
 	if s.audits {
-		process.Args = append(process.Args, "--audit-policy-file="+filepath.Join(s.dir, "policy"), "--audit-log-path="+filepath.Join(s.dir, "audit"))
+		cmd.Args = append(cmd.Args, "--audit-policy-file="+filepath.Join(s.dir, "policy"), "--audit-log-path="+filepath.Join(s.dir, "audit"))
 	}
-	// Ends the server if this program is killed.
-	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	output, err := process.StdoutPipe()
+	process, err := starter.Start(cmd, starter.Options{Log: filepath.Join(s.dir, "log")})
 	if err != nil {
 		return err
 	}
-	if err := process.Start(); err != nil {
-		return err
-	}
 	s.process = process
-	line, _ := bufio.NewReader(output).ReadString('\n')
-	_, address, ok := strings.Cut(strings.TrimSpace(line), "https://")
-	if !ok {
-		return errors.New("the server does not start")
-	}
+	address, err := process.AwaitAPI(context.Background(), 5*patience, token)
 	s.url = "https://" + address
-	return s.await("/readyz", "ok")
+	return err
 }
 
 func (s *server) stop() {
 	if s.process != nil {
-		_ = s.process.Process.Signal(syscall.SIGTERM)
-		_ = s.process.Wait()
+		s.process.End(syscall.SIGTERM)
 		s.process = nil
 	}
 }
 
 func (s *server) remove() {
 	if s.process != nil {
-		_ = s.process.Process.Kill()
+		s.process.Kill()
 	}
-	s.stop()
 	os.RemoveAll(s.dir)
 }
 
@@ -181,13 +170,11 @@ func fill(first, end int, create func(n int) error) error {
 
 // processor returns the CPU time of the server with all its threads, including threads that have exited.
 func (s *server) processor() time.Duration {
-	// This is the number that clock_getcpuclockid returns for a process.
-	clock := int32(^s.process.Process.Pid<<3 | 2)
-	var used unix.Timespec
-	if err := unix.ClockGettime(clock, &used); err != nil {
+	used, err := starter.CPUTime(s.process.Pid())
+	if err != nil {
 		panic(err)
 	}
-	return time.Duration(used.Nano())
+	return used
 }
 
 // settle waits until the server has no work left in the background.
@@ -204,23 +191,14 @@ func (s *server) settle() {
 
 // growth returns the peak increase in the server's resident memory during work, in bytes.
 func (s *server) growth(work func() error) (int64, error) {
-	dir := fmt.Sprintf("/proc/%d/", s.process.Process.Pid)
-	peak := func() (bytes int64, err error) {
-		status, err := os.ReadFile(dir + "status")
-		if err == nil {
-			_, rest, _ := strings.Cut(string(status), "VmHWM:")
-			_, err = fmt.Sscan(rest, &bytes)
-		}
-		return bytes << 10, err
-	}
-	// This sets the peak to the current size.
-	if err := os.WriteFile(dir+"clear_refs", []byte("5"), 0); err != nil {
+	pid := s.process.Pid()
+	if err := starter.ResetPeak(pid); err != nil {
 		return 0, err
 	}
-	before, err := peak()
+	before, err := starter.Peak(pid)
 	if err == nil {
 		err = work()
 	}
-	after, failure := peak()
-	return after - before, errors.Join(err, failure)
+	after, failure := starter.Peak(pid)
+	return int64(after - before), errors.Join(err, failure)
 }
