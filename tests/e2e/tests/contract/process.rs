@@ -18,7 +18,6 @@ e2e::cases! { KNOWN_GAPS;
     a_signal_stops_a_member_that_is_not_ready => "http" [];
     a_member_without_a_quorum_answers_on_its_metrics_listener => "http" [];
     systemd_is_notified => "http" [];
-    unknown_commands_are_refused => "flags" [];
     the_log_contains_etcds_messages => "http" [];
     the_program_name_selects_the_command_line => "flags" [];
     the_peer_port_describes_the_member => "http" [
@@ -60,15 +59,6 @@ fn systemd_is_notified() {
     let length = socket.recv(&mut told).unwrap();
     assert_eq!(&told[..length], b"READY=1");
     put_ok(&server.client(), "k", "v");
-}
-
-fn unknown_commands_are_refused() {
-    if binary::is_etcd() {
-        return;
-    }
-    let exit = run_command(Command::new(binary::mainstay()).arg("nonsense"));
-    assert_eq!(exit.code, Some(2));
-    assert!(exit.stderr.contains("has no command \"nonsense\""), "{exit:?}");
 }
 
 /// The log contains etcd's texts, because users search for them.

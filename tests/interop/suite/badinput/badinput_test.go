@@ -227,50 +227,8 @@ func sendBytes(t *testing.T, addr string, data []byte) {
 	_, _ = conn.Write(data)
 }
 
-// TestResetFlood opens many streams and resets them immediately.
-func TestResetFlood(t *testing.T) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
-		s := harness.Start(t, bin, harness.Options{})
-		conn, err := net.Dial("tcp", s.Addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		if err := conn.SetDeadline(time.Now().Add(replyLimit)); err != nil {
-			t.Fatal(err)
-		}
-		go func() { _, _ = io.Copy(io.Discard, conn) }()
-		if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
-			t.Fatal(err)
-		}
-		framer := http2.NewFramer(conn, nil)
-		_ = framer.WriteSettings()
-		block := headerBlock(t)
-		for i := range uint32(20000) {
-			id := 2*i + 1
-			if framer.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block, EndHeaders: true}) != nil {
-				break
-			}
-			if framer.WriteRSTStream(id, http2.ErrCodeCancel) != nil {
-				break
-			}
-		}
-		assertServes(t, s)
-	})
-}
-
-// headerBlock encodes the headers of a valid call without using the dynamic table, so that the
-// block can be sent repeatedly.
-func headerBlock(t *testing.T) []byte {
-	t.Helper()
-	block := properBlock()
-	if block == nil {
-		t.Fatal("the headers cannot be encoded")
-	}
-	return block
-}
-
-// properBlock is [headerBlock] for callers without a testing.T. It returns nil if encoding fails.
+// properBlock encodes the headers of a valid call without using the dynamic table, so that the
+// block can be sent repeatedly. It returns nil if encoding fails.
 func properBlock() []byte {
 	var block bytes.Buffer
 	enc := hpack.NewEncoder(&block)

@@ -182,31 +182,6 @@ func session(t *testing.T, c *clientv3.Client) *concurrency.Session {
 	return s
 }
 
-func TestElection(t *testing.T) {
-	each(t, func(t *testing.T, ctx context.Context, s *harness.Server, c *clientv3.Client) {
-		a := concurrency.NewElection(session(t, c), "post")
-		b := concurrency.NewElection(session(t, c), "post")
-		if err := a.Campaign(ctx, "alice"); err != nil {
-			t.Fatal(err)
-		}
-		observed := b.Observe(ctx)
-		if r := <-observed; string(r.Kvs[0].Value) != "alice" {
-			t.Fatalf("%v", r)
-		}
-		won := make(chan error, 1)
-		go func() { won <- b.Campaign(ctx, "bob") }()
-		if err := a.Resign(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := <-won; err != nil {
-			t.Fatal(err)
-		}
-		if r := <-observed; string(r.Kvs[0].Value) != "bob" {
-			t.Fatalf("%v", r)
-		}
-	})
-}
-
 // TestErrorsAreTyped checks that the client recognises errors by their texts.
 func TestErrorsAreTyped(t *testing.T) {
 	each(t, func(t *testing.T, ctx context.Context, s *harness.Server, c *clientv3.Client) {

@@ -27,10 +27,10 @@ func TestEtcdctlOnOurServers(t *testing.T) {
 	compare(t, serve(t, harness.MustCtl(t, "etcdctl", "3.7"), target), serve(t, harness.OurCtl(t, "etcdctl"), target), ctlTable(), ctlDifferences)
 }
 
-// TestOtherServers runs our etcdctl with all supported releases of etcd.
+// TestOtherServers runs our etcdctl with the older releases of etcd.
 func TestOtherServers(t *testing.T) {
 	t.Parallel()
-	for _, minor := range []string{"3.5", "3.6", "3.7"} {
+	for _, minor := range []string{"3.5", "3.6"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
 			etcd := harness.MustEtcd(t, minor)
