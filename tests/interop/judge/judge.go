@@ -61,8 +61,8 @@ func (j *judge) run(suite *cases.Suite) error {
 	return nil
 }
 
-// compareDocuments compares the OpenAPI documents, and prints at most `most` differences.
-func (j *judge) compareDocuments(t *tables.Tables, most int) error {
+// compareDocuments compares the OpenAPI documents, and prints at most `shownMax` differences.
+func (j *judge) compareDocuments(t *tables.Tables, shownMax int) error {
 	real, errReal := openapi.Read(j.theirs.Server, t)
 	ours, errOurs := openapi.Read(j.ours, t)
 	if err := errors.Join(errReal, errOurs); err != nil {
@@ -75,7 +75,7 @@ func (j *judge) compareDocuments(t *tables.Tables, most int) error {
 		}
 	}
 	differences := openapi.Differences(real, ours)
-	for _, difference := range differences[:min(len(differences), most)] {
+	for _, difference := range differences[:min(len(differences), shownMax)] {
 		fmt.Println(difference)
 	}
 	fmt.Printf("OpenAPI: %d differences in %d schemas and paths\n", len(differences), len(real))

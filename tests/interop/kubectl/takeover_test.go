@@ -67,9 +67,9 @@ func TestTakeover(t *testing.T) {
 	written := connect(t, dir).objects(t)
 	server.End(syscall.SIGTERM)
 
-	for turn, name := range []string{"theirs", "ours", "theirs again"} {
+	for round, name := range []string{"theirs", "ours", "theirs again"} {
 		t.Logf("%s on the store of the other", name)
-		if turn%2 == 0 {
+		if round%2 == 0 {
 			server = theirs(t, dir, real, port, flags...)
 		} else {
 			server, _ = ours(t, dir, port, flags...)
@@ -77,11 +77,11 @@ func TestTakeover(t *testing.T) {
 		now := connect(t, dir)
 		found := now.objects(t)
 		missing(t, name, written, found)
-		now.change(t, name, found, fmt.Sprint("turn-", turn))
+		now.change(t, name, found, fmt.Sprint("turn-", round))
 
 		// Addresses and ports that one server has allocated must not be allocated again by the other.
-		kubectl(fmt.Sprintf("-n shop create service nodeport next-%d --tcp=80", turn))
-		kubectl(fmt.Sprintf("-n shop create secret generic next-%d --from-literal=turn=%d", turn, turn))
+		kubectl(fmt.Sprintf("-n shop create service nodeport next-%d --tcp=80", round))
+		kubectl(fmt.Sprintf("-n shop create secret generic next-%d --from-literal=turn=%d", round, round))
 		services := kubectl(`get services -A -o jsonpath='{range .items[*]}{.spec.clusterIP}{"\n"}{range .spec.ports[*]}{.nodePort}{"\n"}{end}{end}'`)
 		given := slices.DeleteFunc(strings.Fields(services), func(word string) bool { return word == "None" })
 		slices.Sort(given)

@@ -62,11 +62,11 @@ func (s nodeScenario) slice(name string) object {
 	return named(name, object{"spec": object{"driver": "a.example.com", "nodeName": s.node(), "pool": object{"name": "p", "resourceSliceCount": 1}}})
 }
 
-// spec refers to up to `most` objects.
-func (s nodeScenario) spec(most int) object {
+// spec refers to up to `countMax` objects.
+func (s nodeScenario) spec(countMax int) object {
 	own, volumes := container("a"), list{}
 	spec := object{"nodeName": s.node(), "containers": list{own}}
-	for index := range s.IntN(most + 1) {
+	for index := range s.IntN(countMax + 1) {
 		name := s.other()
 		plain, keyed := object{"name": name}, object{"name": name, "key": "k"}
 		switch s.IntN(10) {

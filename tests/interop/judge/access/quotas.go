@@ -136,8 +136,8 @@ func quotaFamily(seed uint64, size int) family {
 
 func (d dice) quota(subject string) object {
 	hard, spec := object{}, object{}
-	limit := func(most int, values []string, names ...string) {
-		for _, name := range d.some(most, names...) {
+	limit := func(countMax int, values []string, names ...string) {
+		for _, name := range d.some(countMax, names...) {
 			hard[name] = d.word(values...)
 		}
 	}

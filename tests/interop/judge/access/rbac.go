@@ -122,8 +122,8 @@ func (s rbacScenario) orAll(words []string) []string {
 	return words
 }
 
-func (s rbacScenario) rules(isCluster bool, most int) object {
-	return object{"rules": repeat(1+s.IntN(most), func(int) any {
+func (s rbacScenario) rules(isCluster bool, countMax int) object {
+	return object{"rules": repeat(1+s.IntN(countMax), func(int) any {
 		if isCluster && s.oneIn(6) {
 			return object{"nonResourceURLs": s.some(2, "/logs", "/logs/*", "/logs*", "/logs/a", "*", "/debug**", "/debug", "/version"), "verbs": s.some(2, "get", "post", "head", "*")}
 		}

@@ -117,10 +117,10 @@ func (d dice) word(words ...string) string { return pick(d, words...) }
 
 func pick[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }
 
-// some returns between one and `most` different words.
-func (d dice) some(most int, words ...string) []string {
+// some returns between one and `countMax` different words.
+func (d dice) some(countMax int, words ...string) []string {
 	var chosen []string
-	for range 1 + d.IntN(most) {
+	for range 1 + d.IntN(countMax) {
 		if word := d.word(words...); !slices.Contains(chosen, word) {
 			chosen = append(chosen, word)
 		}

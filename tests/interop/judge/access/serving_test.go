@@ -28,7 +28,7 @@ func (s *server) expectCodes(codes map[string]int) {
 	}
 }
 
-func TestAServerThatStopsTellsLoadBalancers(t *testing.T) {
+func TestAServerThatStopsNotifiesLoadBalancers(t *testing.T) {
 	// The address is only advertised, never dialed.
 	flags := []string{"--shutdown-delay-duration=10m", "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=lease", "--kubernetes-service-node-port=30443"}
 	newBench(t).onBoth(t, flags, func(t *testing.T, s *server) {

@@ -271,8 +271,8 @@ func (s Selection) selects(phase, field, mistake string) bool {
 	return s.Phase.MatchString(phase) && s.Field.MatchString(field) && s.Mistake.MatchString(mistake)
 }
 
-func (s Selection) random(place ...any) *rand.Rand {
-	return rand.New(rand.NewPCG(mix(s.Seed), hash(fmt.Sprint(place...))))
+func (s Selection) random(labels ...any) *rand.Rand {
+	return rand.New(rand.NewPCG(mix(s.Seed), hash(fmt.Sprint(labels...))))
 }
 
 func pick[T any](random *rand.Rand, items []T) T { return items[random.IntN(len(items))] }

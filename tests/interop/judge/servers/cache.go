@@ -24,13 +24,13 @@ func (c Cached) Run(suite *cases.Suite) ([][]Reply, error) {
 	replies := make([][]Reply, len(suite.Cases))
 	setup := cases.Digest(suite.Setup)
 	var unknown []*cases.Case
-	var places []int
+	var indexes []int
 	var files []string
 	for i, one := range suite.Cases {
 		key := cases.Digest([]any{setup, one.Requests})
 		file := filepath.Join(c.Directory, key[:2], key[2:])
 		if text, err := os.ReadFile(file); c.Refresh || err != nil || tree.Decode(text, &replies[i]) != nil {
-			unknown, places, files = append(unknown, one), append(places, i), append(files, file)
+			unknown, indexes, files = append(unknown, one), append(indexes, i), append(files, file)
 		}
 	}
 	if unknown == nil {
@@ -52,7 +52,7 @@ func (c Cached) Run(suite *cases.Suite) ([][]Reply, error) {
 		return nil, err
 	}
 	for i, own := range fresh {
-		if replies[places[i]] = own; lasting(own) {
+		if replies[indexes[i]] = own; lasting(own) {
 			if err := os.MkdirAll(filepath.Dir(files[i]), 0o755); err != nil {
 				return nil, err
 			}

@@ -42,10 +42,10 @@ func TestARunningClusterChangesToMainstayAndBack(t *testing.T) {
 	const containers = "--output=jsonpath={.items[*].status.containerStatuses[*].containerID}"
 	before := c.kubectl("get", "pods", containers)
 
-	for turn, plane := range []node.ControlPlane{node.Ours(t), node.Real(t)} {
+	for round, plane := range []node.ControlPlane{node.Ours(t), node.Real(t)} {
 		c.replace("etcd", plane.Etcd)
 		c.replace("kube-apiserver", plane.APIServer)
-		c.use(18082 + 2*turn)
+		c.use(18082 + 2*round)
 		c.kubectl("create", "job", "new", "--namespace=kube-public", "--image="+node.Busybox, "--", "busybox", "true")
 		c.expect("Complete", "", "get", "job", "new", "--namespace=kube-public")
 		c.kubectl("delete", "job", "new", "--namespace=kube-public")

@@ -32,15 +32,15 @@ func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 	c.expectEndpoints(c.Hosts[:2]...)
 
 	// Each API server is killed once, so the leading scheduler loses its server at least once.
-	for turn, server := range c.Hosts[:2] {
-		c.runJob(fmt.Sprint("before-", turn))
+	for round, server := range c.Hosts[:2] {
+		c.runJob(fmt.Sprint("before-", round))
 		leader := c.leader()
 		c.kill(leader, "etcd")
 		c.kill(server, "kube-apiserver")
 		killed := time.Now()
-		c.runJob(fmt.Sprint("after-", turn))
+		c.runJob(fmt.Sprint("after-", round))
 		t.Logf("killed the leader on %s and the API server on %s: a new job was complete after %.0f s", leader.Name, server.Name, time.Since(killed).Seconds())
-		c.expectEndpoints(c.Hosts[1-turn])
+		c.expectEndpoints(c.Hosts[1-round])
 		if c.process(leader, "etcd")+c.process(server, "kube-apiserver") != "" {
 			t.Fatal("a killed program runs again")
 		}
@@ -115,10 +115,10 @@ func balance(t *testing.T, servers int) {
 		_, _ = io.Copy(to, from)
 		to.Close()
 	}
-	serve := func(client net.Conn, turn int) {
+	serve := func(client net.Conn, round int) {
 		defer client.Close()
 		for attempt := range servers {
-			if server, err := net.DialTimeout("tcp", node.AddressOf((turn+attempt)%servers)+":6443", time.Second); err == nil {
+			if server, err := net.DialTimeout("tcp", node.AddressOf((round+attempt)%servers)+":6443", time.Second); err == nil {
 				go relay(server, client)
 				relay(client, server)
 				return
@@ -127,12 +127,12 @@ func balance(t *testing.T, servers int) {
 	}
 	// This goroutine runs until the namespaces are destroyed.
 	go func() {
-		for turn := 0; ; turn++ {
+		for round := 0; ; round++ {
 			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			go serve(client, turn)
+			go serve(client, round)
 		}
 	}()
 }

@@ -32,7 +32,7 @@ func TestLosses(t *testing.T) {
 	cluster := harness.StartCluster(t, []string{"--backup-to", target, "--backup-schedule", "every 5m"}, ours, ours, ours)
 
 	var lock sync.Mutex
-	var told []acknowledged
+	var acks []acknowledged
 	ctx, stop := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -54,7 +54,7 @@ func TestLosses(t *testing.T) {
 					break
 				}
 				lock.Lock()
-				told = append(told, acknowledged{put.Header.Revision, time.Now()})
+				acks = append(acks, acknowledged{put.Header.Revision, time.Now()})
 				lock.Unlock()
 				time.Sleep(2 * time.Millisecond)
 			}
@@ -64,9 +64,9 @@ func TestLosses(t *testing.T) {
 	newest := func() acknowledged {
 		for {
 			lock.Lock()
-			if len(told) > 0 {
+			if len(acks) > 0 {
 				defer lock.Unlock()
-				return told[len(told)-1]
+				return acks[len(acks)-1]
 			}
 			lock.Unlock()
 			time.Sleep(10 * time.Millisecond)
@@ -101,13 +101,13 @@ func TestLosses(t *testing.T) {
 		}
 		last := found[len(found)-1].Last
 		lock.Lock()
-		for _, write := range told {
+		for _, write := range acks {
 			if write.revision > last {
 				worst = max(worst, ended.Sub(write.at))
 				break
 			}
 		}
-		told = nil
+		acks = nil
 		cluster.ReviveAll(ours, ours, ours)
 		lock.Unlock()
 		t.Logf("%d: the oldest lost write of all so far was %v old", loss, worst)

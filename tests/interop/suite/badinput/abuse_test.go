@@ -34,9 +34,9 @@ const (
 	// build on an idle machine (BADINPUT_QUIET). It is large enough that less than one percent of the
 	// calls are made before the server recognises an attack.
 	samples, quietSamples = 2000, 10000
-	// patience limits the time for these calls, because each may wait for a CPU on a busy machine. With
+	// samplingTimeout limits the time for these calls, because each may wait for a CPU on a busy machine. With
 	// fewer than `enough` samples, the 99th percentile has no meaning.
-	patience, enough = 20 * time.Second, 200
+	samplingTimeout, enough = 20 * time.Second, 200
 	// On an idle machine, calls may take twice as long as without an attack, plus `spared`, which
 	// covers the variation between runs. On all other machines, the limit is `busy`.
 	spared, busy = 5 * time.Millisecond, time.Second
@@ -102,12 +102,12 @@ func TestMain(m *testing.M) {
 
 // attackUntilEnd repeats an attack, and returns the number of connections that it used.
 func attackUntilEnd(ctx context.Context, addr string, attack attack, begun chan<- struct{}) int {
-	rounds, told := 0, false
+	rounds, hasBegun := 0, false
 	for ; ctx.Err() == nil; rounds++ {
 		if conn, err := net.Dial("tcp", addr); err == nil {
-			if !told {
+			if !hasBegun {
 				begun <- struct{}{}
-				told = true
+				hasBegun = true
 			}
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 			attack(ctx, conn)
@@ -301,7 +301,7 @@ func latency(t *testing.T, s *harness.Server) time.Duration {
 	}
 	times := make([]time.Duration, 0, count)
 	first := time.Now()
-	for len(times) < count && (len(times) < enough || time.Since(first) < patience) {
+	for len(times) < count && (len(times) < enough || time.Since(first) < samplingTimeout) {
 		begun := time.Now()
 		if _, err := c.KV.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil {
 			t.Fatalf("after %d calls: %v", len(times), err)

@@ -105,7 +105,7 @@ func badCalls() []badCall {
 		{"20000 groups", call{body: message(groups(20000))}, statusOnly},
 		{"txn of 20000 levels", call{headers: path("/etcdserverpb.KV/Txn"), body: message(nestedDeeper(20000))}, staysWell},
 		// Upstream never answers a call without a message.
-		{"no message", call{patience: time.Second}, staysWell},
+		{"no message", call{timeout: time.Second}, staysWell},
 		{"half a message", call{body: message(get)[:4]}, statusOnly},
 		{"message cut short", call{body: message(get)[:6]}, statusOnly},
 		{"two messages in a unary call", call{body: append(message(get), message(get)...)}, statusOnly},
@@ -131,7 +131,7 @@ func badCalls() []badCall {
 		{"long header", call{headers: map[string]string{"x-long": strings.Repeat("x", 64<<10)}, body: message(get)}, staysWell},
 		{"watch with garbage", call{headers: path("/etcdserverpb.Watch/Watch"), body: message([]byte{0xff, 0xff})}, statusOnly},
 		{"keepalive with garbage", call{headers: path("/etcdserverpb.Lease/LeaseKeepAlive"), body: message([]byte{0xff, 0xff})}, statusOnly},
-		{"keepalive without requests", call{headers: path("/etcdserverpb.Lease/LeaseKeepAlive"), patience: time.Second}, staysWell},
+		{"keepalive without requests", call{headers: path("/etcdserverpb.Lease/LeaseKeepAlive"), timeout: time.Second}, staysWell},
 		{"snapshot with garbage", call{headers: path("/etcdserverpb.Maintenance/Snapshot"), body: message([]byte{0x0f})}, statusOnly},
 	}
 }

@@ -27,8 +27,8 @@ type call struct {
 	headers map[string]string
 	// body is sent in DATA frames. The last one ends the stream.
 	body []byte
-	// patience is the maximum time to wait for the reply. Zero means replyLimit.
-	patience time.Duration
+	// timeout is the maximum time to wait for the reply. Zero means replyLimit.
+	timeout time.Duration
 }
 
 // answer is the response on the stream.
@@ -63,7 +63,7 @@ func do(addr string, c call) (answer, error) {
 		return answer{}, err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(cmp.Or(c.patience, replyLimit))); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(cmp.Or(c.timeout, replyLimit))); err != nil {
 		return answer{}, err
 	}
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {

@@ -36,7 +36,7 @@ var (
 // refused.
 func TestChurn(t *testing.T) {
 	t.Parallel() // It mostly waits until members are considered healthy.
-	const fewest, most = 3, 5
+	const votersMin, votersMax = 3, 5
 	t.Logf("-churnseed %d -changes %d", *churnFlag, *changesFlag)
 	rng := rand.New(rand.NewPCG(*churnFlag, 0))
 	g := startWithin(t, limit+time.Duration(*changesFlag)*20*time.Second, []string{"--snapshot-count=200", "--snapshot-catchup-entries=50"}, kinds(t, "ett")...)
@@ -47,7 +47,7 @@ func TestChurn(t *testing.T) {
 		voters := len(g.Running())
 		bin := kinds(t, string("et"[rng.IntN(2)]))[0]
 		switch what := rng.IntN(3); {
-		case voters <= fewest || voters < most && what > 0:
+		case voters <= votersMin || voters < votersMax && what > 0:
 			learner := rng.IntN(3) > 0
 			server, id := g.Join(g.ctx, bin, learner)
 			if learner {

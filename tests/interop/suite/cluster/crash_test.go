@@ -25,12 +25,12 @@ func TestKillTheLeader(t *testing.T) {
 	for _, timeout := range timeouts {
 		harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
 			times := killLeaders(t, bin, timeout, *killsFlag)
-			p50, p95, most := quantile(times, 0.5), quantile(times, 0.95), quantile(times, 1)
-			t.Logf("%s, election timeout %s, %d kills: first acknowledged write after p50 %s, p95 %s, max %s", bin.Label, timeout, len(times), p50, p95, most)
+			p50, p95, slowest := quantile(times, 0.5), quantile(times, 0.95), quantile(times, 1)
+			t.Logf("%s, election timeout %s, %d kills: first acknowledged write after p50 %s, p95 %s, max %s", bin.Label, timeout, len(times), p50, p95, slowest)
 			if len(times) < judged || !bin.IsMainstay() {
 				return
 			}
-			if p50 > timeout*17/10 || p95 > timeout*22/10 || most > timeout*5 {
+			if p50 > timeout*17/10 || p95 > timeout*22/10 || slowest > timeout*5 {
 				t.Errorf("more than 1.7, 2.2 and 5 election timeouts")
 			}
 		})

@@ -99,9 +99,9 @@ func (l *load) write(ctx context.Context, t testing.TB, id int, login harness.Lo
 	}()
 	value := make([]byte, 256)
 	rng := rand.New(rand.NewPCG(seed, uint64(id)))
-	for n, turn := 0, id; ctx.Err() == nil; n++ {
+	for n, target := 0, id; ctx.Err() == nil; n++ {
 		l.mu.Lock()
-		addr := l.addrs[turn%len(l.addrs)]
+		addr := l.addrs[target%len(l.addrs)]
 		l.mu.Unlock()
 		c := clients[addr]
 		if c == nil {
@@ -120,7 +120,7 @@ func (l *load) write(ctx context.Context, t testing.TB, id int, login harness.Lo
 		r, err := c.KV.Put(within, &pb.PutRequest{Key: []byte(key), Value: value})
 		cancel()
 		if err != nil {
-			turn++
+			target++
 			// Members that are down refuse connections immediately, so this pause prevents
 			// thousands of attempts a second.
 			select {

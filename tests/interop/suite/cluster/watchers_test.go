@@ -73,8 +73,8 @@ func TestWatchersAndLeases(t *testing.T) {
 			g.leasesEnded(w, granted)
 			g.agree()
 			for i, s := range g.Members {
-				now, most := s.Memory()
-				t.Logf("member %d, %s, holds %d MiB and held %d at most", i, s.Bin.Label, now, most)
+				now, peak := s.Memory()
+				t.Logf("member %d, %s, holds %d MiB and held %d at most", i, s.Bin.Label, now, peak)
 			}
 		})
 	}

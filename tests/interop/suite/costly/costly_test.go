@@ -219,8 +219,8 @@ func (r *run) send(requests []Request, watches []*pb.WatchCreateRequest) {
 			if !member.Running() {
 				r.t.Fatalf("%s: a member has ended: %v", request.Name, member.ExitError())
 			}
-			_, most := member.Memory()
-			peak = max(peak, most)
+			_, memberPeak := member.Memory()
+			peak = max(peak, memberPeak)
 		}
 		r.t.Logf("%-42s %6.2f s  read %5.1f ms  renewal %5.1f ms  peak %4d MiB  %s", request.Name, took.Seconds(),
 			waits.Read.Seconds()*1e3, waits.Renewal.Seconds()*1e3, peak, ours.summary())

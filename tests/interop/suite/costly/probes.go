@@ -118,16 +118,16 @@ func probe(ctx context.Context, client *harness.Client, lease int64, work func()
 }
 
 // longest repeats a call until done is closed, and returns the longest time that it took.
-func longest(call func() error, done <-chan struct{}) (most time.Duration, err error) {
+func longest(call func() error, done <-chan struct{}) (slowest time.Duration, err error) {
 	for {
 		begun := time.Now()
 		if err := call(); err != nil {
-			return most, err
+			return slowest, err
 		}
-		most = max(most, time.Since(begun))
+		slowest = max(slowest, time.Since(begun))
 		select {
 		case <-done:
-			return most, nil
+			return slowest, nil
 		case <-time.After(probePause):
 		}
 	}

@@ -51,10 +51,10 @@ func (b *balance) towardsRarest(counts map[string]int) int {
 	rare := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(f string) bool { return counts[f] >= b.least })
 	slices.SortStableFunc(rare, func(x, y string) int { return cmp.Compare(counts[x], counts[y]) })
 	for _, feature := range rare {
-		best, most := -1, 0.0
+		best, shareMax := -1, 0.0
 		for i, brought := range b.brought {
-			if share := float64(brought[feature]) / float64(max(1, b.drawn[i])); share > most {
-				best, most = i, share
+			if share := float64(brought[feature]) / float64(max(1, b.drawn[i])); share > shareMax {
+				best, shareMax = i, share
 			}
 		}
 		if best >= 0 {

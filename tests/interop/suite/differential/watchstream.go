@@ -44,8 +44,8 @@ type watcherLog struct {
 	events []*mvccpb.Event
 	// last is the newest received revision. Later replies must not have a lower one.
 	last int64
-	// told is the revision of the last progress reply since the watcher was created.
-	told int64
+	// progressRevision is the revision of the last progress reply since the watcher was created.
+	progressRevision int64
 	// notify is true if the watcher may receive progress notifications.
 	notify bool
 	// parts is true while a fragmented reply is incomplete.
@@ -105,7 +105,7 @@ func (w *watchStream) sort(r *pb.WatchResponse) {
 		}
 		w.progress = append(w.progress, r.Header.GetRevision())
 		for _, log := range w.logs {
-			log.told = r.Header.GetRevision()
+			log.progressRevision = r.Header.GetRevision()
 		}
 	default:
 		w.eventReply(r)
@@ -165,8 +165,8 @@ func (w *watchStream) eventReply(r *pb.WatchResponse) {
 		if rev > r.Header.GetRevision() {
 			w.breaks("watcher %d got revision %d under header revision %d", r.WatchId, rev, r.Header.GetRevision())
 		}
-		if rev <= log.told {
-			w.breaks("watcher %d got revision %d after progress said %d", r.WatchId, rev, log.told)
+		if rev <= log.progressRevision {
+			w.breaks("watcher %d got revision %d after progress said %d", r.WatchId, rev, log.progressRevision)
 		}
 		log.last = rev
 	}
@@ -175,7 +175,7 @@ func (w *watchStream) eventReply(r *pb.WatchResponse) {
 			w.breaks("watcher %d got a reply without events: %s", r.WatchId, show(r))
 		}
 		// A progress notification means that all events up to its revision were sent.
-		log.told = max(log.told, r.Header.GetRevision())
+		log.progressRevision = max(log.progressRevision, r.Header.GetRevision())
 	}
 	log.parts = r.Fragment
 	log.events = append(log.events, r.Events...)

@@ -33,10 +33,10 @@ func TestMixedCluster(t *testing.T) {
 	var writer sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	writer.Go(func() {
-		for turn, done := 0, true; !done || ctx.Err() == nil; turn++ {
+		for round, done := 0, true; !done || ctx.Err() == nil; round++ {
 			key, value := pair(int(written.Load()))
 			call, cancel := context.WithTimeout(t.Context(), time.Second)
-			_, err := clients[turn%len(clients)].KV.Put(call, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
+			_, err := clients[round%len(clients)].KV.Put(call, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
 			cancel()
 			if done = err == nil || t.Context().Err() != nil; done {
 				written.Add(1)

@@ -65,11 +65,11 @@ func run(t *testing.T, interpreter, language, dir, script, variable string) {
 			"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), variable + packages, "PYTHONDONTWRITEBYTECODE=1",
 			"PORT=" + port, "CA=" + certs.CAFile, "CERT=" + certs.CertFile, "KEY=" + certs.KeyFile,
 		}
-		var told lastLines
-		cmd.Stderr = &told
+		var stderr lastLines
+		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		if err != nil || string(out) != wanted {
-			t.Fatalf("%v\n%s%s", err, out, told)
+			t.Fatalf("%v\n%s%s", err, out, stderr)
 		}
 	})
 }

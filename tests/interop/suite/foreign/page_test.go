@@ -59,22 +59,22 @@ func TestPage(t *testing.T) {
 			dir := t.TempDir()
 			file := filepath.Join(dir, language.file)
 			write(t, file, strings.ReplaceAll(block(t, string(page), language.name), "2379", port))
-			patience := limit
+			timeout := limit
 			if language.name == "rust" {
-				file, patience = manifest(t, dir, root, block(t, string(page), "toml")), buildLimit
+				file, timeout = manifest(t, dir, root, block(t, string(page), "toml")), buildLimit
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			cmd := exec.CommandContext(ctx, language.command[0], append(language.command[1:], file)...)
 			cmd.Dir, cmd.Env = dir, append(os.Environ(), language.env...)
 			if language.dir != "" {
 				cmd.Dir = language.dir
 			}
-			var told lastLines
-			cmd.Stderr = &told
+			var stderr lastLines
+			cmd.Stderr = &stderr
 			out, err := cmd.Output()
 			if err != nil || !strings.Contains(string(out), "hello") {
-				t.Fatalf("%v\n%s%s", err, out, told)
+				t.Fatalf("%v\n%s%s", err, out, stderr)
 			}
 		})
 	}

@@ -84,16 +84,16 @@ func checkKeys(ops []Op) []faulty {
 // longest finds the longest partial linearization, and returns the start time of its last answered
 // call.
 func longest(info porcupine.LinearizationInfo) time.Duration {
-	var most []porcupine.Operation
+	var best []porcupine.Operation
 	for _, partition := range info.PartialLinearizationsOperations() {
 		for _, order := range partition {
-			if len(order) > len(most) {
-				most = order
+			if len(order) > len(best) {
+				best = order
 			}
 		}
 	}
 	var last time.Duration
-	for _, op := range most {
+	for _, op := range best {
 		if op := op.Input.(Op); op.Known {
 			last = max(last, op.Call)
 		}

@@ -52,7 +52,7 @@ func kills(t *testing.T, bins []harness.Binary) {
 	began := time.Now()
 	round := 0
 	for ; round < *killsFlag || time.Since(began) < *durationFlag; round++ {
-		r.Turn()
+		r.NextRound()
 		answered(t, r, answersBetween)
 		killMinority(t, c, r, rng, bins)
 		if (round+1)%allEvery == 0 {

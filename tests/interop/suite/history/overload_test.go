@@ -44,7 +44,7 @@ func TestOverload(t *testing.T) {
 		t.Fatal(err)
 	}
 	for round := range *overloadsFlag {
-		r.Turn()
+		r.NextRound()
 		overload(t, r, c.Members[round%3], round)
 		victim := (round + 2) % 3
 		c.Members[victim].Kill()

@@ -61,8 +61,8 @@ type Recorder struct {
 
 	mu  sync.Mutex
 	ops []Op
-	// turn is the number of the current set of keys.
-	turn int
+	// round is the number of the current set of keys.
+	round int
 	// probes is the number of additional callers.
 	probes int
 	// acked is the number of answered calls. The channel grown is closed and replaced after each one.
@@ -121,22 +121,22 @@ func (r *Recorder) dial(member, id int, seed uint64) (*caller, error) {
 // Now returns the time since the start of the recording.
 func (r *Recorder) Now() time.Duration { return time.Since(r.began) }
 
-// Turn makes the clients use new keys. This limits the number of calls on each key, and thus the time
+// NextRound makes the clients use new keys. This limits the number of calls on each key, and thus the time
 // that the check takes.
-func (r *Recorder) Turn() {
+func (r *Recorder) NextRound() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.turn++
+	r.round++
 }
 
 // key returns a random key of the current set.
 func (r *Recorder) key(rng *rand.Rand) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return keyName(r.turn, rng.IntN(keysAtOnce))
+	return keyName(r.round, rng.IntN(keysAtOnce))
 }
 
-func keyName(turn, n int) string { return fmt.Sprintf("history/%d/%d", turn, n) }
+func keyName(round, n int) string { return fmt.Sprintf("history/%d/%d", round, n) }
 
 // add records a call.
 func (r *Recorder) add(op Op) {
@@ -240,11 +240,11 @@ func (r *Recorder) Read(ctx context.Context, member int) error {
 	}
 	defer w.api.Close()
 	r.mu.Lock()
-	turns := r.turn + 1
+	rounds := r.round + 1
 	r.mu.Unlock()
-	for turn := range turns {
+	for round := range rounds {
 		for n := range keysAtOnce {
-			if err := w.insist(ctx, Get, keyName(turn, n), longCallWait); err != nil {
+			if err := w.insist(ctx, Get, keyName(round, n), longCallWait); err != nil {
 				return err
 			}
 		}
@@ -307,7 +307,7 @@ func (r *Recorder) Check(ctx context.Context, t testing.TB) {
 		}
 	}
 	t.Logf("%d calls on %d keys: %d answered, among them %d writes; %d writes are refused, and of %d the outcome is unknown; %d leases have expired",
-		len(r.ops), keysAtOnce*(r.turn+1), r.acked, wrote, refused, unknown, r.leasesEnded)
+		len(r.ops), keysAtOnce*(r.round+1), r.acked, wrote, refused, unknown, r.leasesEnded)
 	for _, err := range r.earlyLeases {
 		t.Error(err)
 	}

@@ -73,16 +73,16 @@ func TestProgressUnderLoad(t *testing.T) {
 				}
 			}
 		}()
-		told, seen, last := int64(0), 0, map[int64]int64{}
+		notified, seen, last := int64(0), 0, map[int64]int64{}
 		for seen < writes*2/3 {
 			r := a.next(w)
 			if r.WatchId == -1 {
-				told = max(told, r.Header.Revision)
+				notified = max(notified, r.Header.Revision)
 				continue
 			}
 			for _, e := range r.Events {
-				if e.Kv.ModRevision <= told || e.Kv.ModRevision <= last[r.WatchId] {
-					a.Fatalf("watcher %d: revision %d after %d, and progress at %d", r.WatchId, e.Kv.ModRevision, last[r.WatchId], told)
+				if e.Kv.ModRevision <= notified || e.Kv.ModRevision <= last[r.WatchId] {
+					a.Fatalf("watcher %d: revision %d after %d, and progress at %d", r.WatchId, e.Kv.ModRevision, last[r.WatchId], notified)
 				}
 				last[r.WatchId] = e.Kv.ModRevision
 				seen++
@@ -95,7 +95,7 @@ func TestProgressUnderLoad(t *testing.T) {
 				a.Fatalf("progress at %d", end)
 			}
 		}
-		if told == 0 {
+		if notified == 0 {
 			a.Fatal("no progress during the load")
 		}
 	})

@@ -22,9 +22,9 @@ const (
 	// pause is the real time between two scrapes. The monitor's clock advances by 30 seconds per
 	// scrape.
 	pause = 300 * time.Millisecond
-	// patience is the maximum time until the queries have the expected results, about six times what
+	// timeout is the maximum time until the queries have the expected results, about six times what
 	// they usually need.
-	patience = 40 * time.Second
+	timeout = 40 * time.Second
 	// callWait is the timeout of each call that the workload makes.
 	callWait = 2 * time.Second
 )
@@ -67,14 +67,14 @@ func (w watched) until(complaints func() []string) {
 	w.t.Helper()
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
+	for end := time.Now().Add(timeout); ; <-tick.C {
 		w.scrape(w.targets)
 		left := complaints()
 		if len(left) == 0 {
 			return
 		}
 		if time.Now().After(end) {
-			w.t.Fatalf("after %s, targets that do not answer: %v\n%s", patience, w.down, strings.Join(left, "\n"))
+			w.t.Fatalf("after %s, targets that do not answer: %v\n%s", timeout, w.down, strings.Join(left, "\n"))
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"mainstay.dev/tests/interop/suite/history"
 )
 
-// flapMost is the longest time that a flapping link stays up or down.
-const flapMost = 500 * time.Millisecond
+// flapMax is the longest time that a flapping link stays up or down.
+const flapMax = 500 * time.Millisecond
 
 // TestPartitions tests clusters with all kinds of partitions.
 func TestPartitions(t *testing.T) {
@@ -66,7 +66,7 @@ func (x *trial) flap(t *testing.T, n *network, p parts) {
 	for since := x.Now(); x.Now()-since < 2**holdFlag; {
 		for _, dropped := range [][]link{p.dropped, nil} {
 			n.drop(dropped...)
-			x.lasts(t, x.Now()+time.Duration(x.rng.Int64N(int64(flapMost))))
+			x.lasts(t, x.Now()+time.Duration(x.rng.Int64N(int64(flapMax))))
 		}
 	}
 }

@@ -147,7 +147,7 @@ func (x *trial) runFault(t *testing.T, round int, name string, fault func(t *tes
 		name = fmt.Sprintf("%s-%d", name, round)
 	}
 	t.Run(name, func(t *testing.T) {
-		x.Turn()
+		x.NextRound()
 		t.Logf("from %.3f", x.Now().Seconds())
 		fault(t)
 		t.Logf("to %.3f", x.Now().Seconds())

@@ -13,8 +13,8 @@ import (
 
 var pausesFlag = flag.String("pauses", "100ms,400ms,2s", "how long members are paused, each time")
 
-// apartMost is the maximum time between the wake-ups of two paused members.
-const apartMost = 300 * time.Millisecond
+// apartMax is the maximum time between the wake-ups of two paused members.
+const apartMax = 300 * time.Millisecond
 
 // weathers contains the tested disturbances of connections between members. The election timeout is
 // 500 ms.
@@ -154,7 +154,7 @@ func (x *trial) pauseAll(t *testing.T) {
 	x.lasts(t, x.Now()+*holdFlag)
 	for _, m := range members {
 		x.proceed(t, []int{m})
-		x.lasts(t, x.Now()+time.Duration(x.rng.Int64N(int64(apartMost))))
+		x.lasts(t, x.Now()+time.Duration(x.rng.Int64N(int64(apartMax))))
 	}
 	x.recovers(t)
 }

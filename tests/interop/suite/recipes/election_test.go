@@ -43,7 +43,7 @@ func TestSuccession(t *testing.T) {
 				w.leads(name, "second")
 				w.check(second.resign())
 				w.inLine(name, 0)
-				w.tell("%s, then %s", a, b)
+				w.record("%s, then %s", a, b)
 			}
 		}
 	})
@@ -61,7 +61,7 @@ func TestObservers(t *testing.T) {
 			t.Helper()
 			for _, k := range kinds {
 				got := await(w, seen[k], "leader for the observer by "+string(k))
-				w.tell("%s sees %s", k, got)
+				w.record("%s sees %s", k, got)
 				if got != value {
 					t.Fatalf("%s sees %q, not %q", k, got, value)
 				}
@@ -113,7 +113,7 @@ func TestLostPosts(t *testing.T) {
 		}
 		for i, c := range next {
 			w.wins(c)
-			w.tell("%s, then %s: %v", lost[i].kind, c.kind, w.proclaim(lost[i].leader(), "still here"))
+			w.record("%s, then %s: %v", lost[i].kind, c.kind, w.proclaim(lost[i].leader(), "still here"))
 			w.check(c.resign())
 		}
 	})
@@ -131,7 +131,7 @@ func TestWithdrawal(t *testing.T) {
 			w.inLine(name, 2)
 			w.watchers(1)
 			w.check(second.cancel())
-			w.tell("%s: %s", k, status.Code(await(w, second.won, "end of the campaign")))
+			w.record("%s: %s", k, status.Code(await(w, second.won, "end of the campaign")))
 			w.inLine(name, 1)
 			w.leads(name, "first")
 			w.check(first.resign())
@@ -145,19 +145,19 @@ func TestElectionReplies(t *testing.T) {
 		name, lease := []byte("replies"), w.lease(longTTL)
 		run := func(lease int64, value string) *v3electionpb.LeaderKey {
 			r, err := w.stub.Election.Campaign(w.ctx, &v3electionpb.CampaignRequest{Name: name, Lease: lease, Value: []byte(value)})
-			w.tell("campaign %d %s: %v at %d, %v", lease, value, r.GetLeader(), r.GetHeader().GetRevision(), err)
+			w.record("campaign %d %s: %v at %d, %v", lease, value, r.GetLeader(), r.GetHeader().GetRevision(), err)
 			return r.GetLeader()
 		}
 		ask := func(name string) {
 			r, err := w.stub.Election.Leader(w.ctx, &v3electionpb.LeaderRequest{Name: []byte(name)})
-			w.tell("leader of %s: %v at %d, %v", name, r.GetKv(), r.GetHeader().GetRevision(), err)
+			w.record("leader of %s: %v at %d, %v", name, r.GetKv(), r.GetHeader().GetRevision(), err)
 		}
 		say := func(what string, leader *v3electionpb.LeaderKey) {
-			w.tell("proclaim %s: %v", what, w.proclaim(leader, what))
+			w.record("proclaim %s: %v", what, w.proclaim(leader, what))
 		}
 		leave := func(what string, leader *v3electionpb.LeaderKey) {
 			r, err := w.stub.Election.Resign(w.ctx, &v3electionpb.ResignRequest{Leader: leader})
-			w.tell("resign %s: %d, %v", what, r.GetHeader().GetRevision(), err)
+			w.record("resign %s: %d, %v", what, r.GetHeader().GetRevision(), err)
 		}
 		ask("nobody")
 		run(999, "unknown lease")

@@ -33,14 +33,14 @@ func TestExclusion(t *testing.T) {
 				}
 				w.check(second.release())
 				w.inLine(name, 0)
-				w.tell("%s before %s", a, b)
+				w.record("%s before %s", a, b)
 			}
 		}
 	})
 }
 
-// TestTurns checks that waiting clients get the lock in the order of their requests.
-func TestTurns(t *testing.T) {
+// TestOrder checks that waiting clients get the lock in the order of their requests.
+func TestOrder(t *testing.T) {
 	compare(t, func(w *world) {
 		var lockers []*locker
 		for i := range 3 * len(kinds) {
@@ -55,7 +55,7 @@ func TestTurns(t *testing.T) {
 			for _, later := range lockers[i+1:] {
 				still(w, later.got, "two hold the lock")
 			}
-			w.tell("%d: %s", i, l.kind)
+			w.record("%d: %s", i, l.kind)
 			w.check(l.release())
 		}
 		w.inLine("turns", 0)
@@ -72,7 +72,7 @@ func TestCrowd(t *testing.T) {
 			lockers = append(lockers, w.lock(kinds[i%len(kinds)], "crowd"))
 		}
 		var mu sync.Mutex
-		var turns []int64
+		var revisions []int64
 		errs := make(chan error, len(lockers))
 		for _, l := range lockers {
 			go func() {
@@ -86,7 +86,7 @@ func TestCrowd(t *testing.T) {
 						return fmt.Errorf("%s holds %q: %v, %w", l.kind, r.key, own, err)
 					}
 					mu.Lock()
-					turns = append(turns, own.Kvs[0].CreateRevision)
+					revisions = append(revisions, own.Kvs[0].CreateRevision)
 					mu.Unlock()
 					counted, err := w.lib.Get(w.ctx, "count")
 					if err != nil {
@@ -108,12 +108,12 @@ func TestCrowd(t *testing.T) {
 		for range lockers {
 			w.check(await(w, errs, "turn"))
 		}
-		if !slices.IsSorted(turns) {
-			t.Fatalf("turns by create revision: %v", turns)
+		if !slices.IsSorted(revisions) {
+			t.Fatalf("turns by create revision: %v", revisions)
 		}
 		counted, err := w.lib.Get(w.ctx, "count")
 		w.check(err)
-		w.tell("%s turns", counted.Kvs[0].Value)
+		w.record("%s turns", counted.Kvs[0].Value)
 		if got := string(counted.Kvs[0].Value); got != strconv.Itoa(len(lockers)) {
 			t.Fatalf("%s turns were counted, not %d", got, len(lockers))
 		}
@@ -137,7 +137,7 @@ func TestGivingUp(t *testing.T) {
 			w.watchers(2)
 			w.check(second.cancel())
 			r := await(w, second.got, "end of the wait")
-			w.tell("%s: %s", k, status.Code(r.err))
+			w.record("%s: %s", k, status.Code(r.err))
 			if left := w.inLine(name, 2); left[0] != before[0] || left[1] == before[1] {
 				t.Fatalf("%s is gone: %q of %q", k, left, before)
 			}
@@ -165,7 +165,7 @@ func TestLostLeases(t *testing.T) {
 		for i, l := range waiting {
 			w.must(l)
 			w.check(l.release())
-			w.tell("%s after %s", l.kind, kinds[i/len(kinds)])
+			w.record("%s after %s", l.kind, kinds[i/len(kinds)])
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestLostWhileWaiting(t *testing.T) {
 			w.inLine(name, 1)
 			w.check(first.release())
 			r := await(w, second.got, "end of the wait")
-			w.tell("%s: %v", k, r.err)
+			w.record("%s: %v", k, r.err)
 			if r.err == nil {
 				t.Fatalf("%s holds %q without a lease", k, r.key)
 			}
@@ -200,9 +200,9 @@ func TestSameLease(t *testing.T) {
 		for range 2 {
 			r, err := w.stub.Lock.Lock(w.ctx, &v3lockpb.LockRequest{Name: []byte("same"), Lease: lease})
 			w.check(err)
-			w.tell("%s at %d", r.Key, r.Header.Revision)
+			w.record("%s at %d", r.Key, r.Header.Revision)
 		}
-		w.tell("%q", w.keys("same"))
+		w.record("%q", w.keys("same"))
 	})
 }
 
@@ -213,11 +213,11 @@ func TestLockErrors(t *testing.T) {
 			{Name: []byte("l"), Lease: 999}, {Name: []byte("l"), Lease: -1}, {Lease: 999}, {Name: long, Lease: w.lease(longTTL)},
 		} {
 			_, err := w.stub.Lock.Lock(w.ctx, r)
-			w.tell("lock %.9q %d: %v", r.Name, r.Lease, err)
+			w.record("lock %.9q %d: %v", r.Name, r.Lease, err)
 		}
 		for _, key := range []string{"", "absent"} {
 			_, err := w.stub.Lock.Unlock(w.ctx, &v3lockpb.UnlockRequest{Key: []byte(key)})
-			w.tell("unlock %q: %v", key, err)
+			w.record("unlock %q: %v", key, err)
 		}
 	})
 }

@@ -30,12 +30,12 @@ type world struct {
 	t   *testing.T
 	ctx context.Context
 	// stub calls the services, lib is etcd's client, and ctl contains the paths of etcdctl by kind.
-	stub   *harness.Client
-	lib    *clientv3.Client
-	ctl    map[kind]string
-	addr   string
-	leases int64
-	told   []string
+	stub    *harness.Client
+	lib     *clientv3.Client
+	ctl     map[kind]string
+	addr    string
+	leases  int64
+	records []string
 }
 
 // compare runs a scenario with both servers and compares the records.
@@ -52,16 +52,16 @@ func compare(t *testing.T, scenario func(w *world)) {
 		t.Cleanup(func() { _ = lib.Close() })
 		w := &world{t: t, ctx: harness.Context(t, limit), stub: s.Client(t), lib: lib, ctl: ctl, addr: s.Addr, leases: 0x100}
 		scenario(w)
-		accounts = append(accounts, w.told)
+		accounts = append(accounts, w.records)
 	})
 	if len(accounts) == 2 && !slices.Equal(accounts[0], accounts[1]) {
 		t.Fatalf("upstream:\n%s\ntarget:\n%s", strings.Join(accounts[0], "\n"), strings.Join(accounts[1], "\n"))
 	}
 }
 
-// tell adds a line to the record.
-func (w *world) tell(format string, args ...any) {
-	w.told = append(w.told, fmt.Sprintf(format, args...))
+// record adds a line to the record.
+func (w *world) record(format string, args ...any) {
+	w.records = append(w.records, fmt.Sprintf(format, args...))
 }
 
 // check fails the test if there is an error.

@@ -187,10 +187,10 @@ func compare(t *testing.T, m made, up, us tools, listed map[string]string) {
 
 // short shortens long outputs.
 func short(r result) result {
-	const most = 1500
+	const bytesMax = 1500
 	for _, text := range []*string{&r.stdout, &r.stderr} {
-		if len(*text) > most {
-			*text = (*text)[:most] + fmt.Sprintf("... (%d bytes)\n", len(*text))
+		if len(*text) > bytesMax {
+			*text = (*text)[:bytesMax] + fmt.Sprintf("... (%d bytes)\n", len(*text))
 		}
 	}
 	return r

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	place = "/api/v1/namespaces/default/pods"
+	podsPath = "/api/v1/namespaces/default/pods"
 	// workers is the number of clients that create pods at the same time.
 	workers = 32
 	// together is the number of watches on each connection.
@@ -134,7 +134,7 @@ func (r *running) create(client *http.Client, took figures) error {
 					failed <- nil
 					return
 				}
-				if _, err := done(r.ask(context.Background(), client, "POST", place, inProtobuf, inProtobuf, bodies[n])); err != nil {
+				if _, err := done(r.ask(context.Background(), client, "POST", podsPath, inProtobuf, inProtobuf, bodies[n])); err != nil {
 					failed <- err
 					return
 				}
@@ -158,7 +158,7 @@ func (r *running) list(client *http.Client, format string, names [2]string, took
 	before := r.processor()
 	for range *lists {
 		begun := time.Now()
-		size, err := done(r.ask(context.Background(), client, "GET", place, format, inJSON, nil))
+		size, err := done(r.ask(context.Background(), client, "GET", podsPath, format, inJSON, nil))
 		if err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ func (r *running) list(client *http.Client, format string, names [2]string, took
 
 // revision returns the newest resource version.
 func (r *running) revision(client *http.Client) (string, error) {
-	body, err := r.ask(context.Background(), client, "GET", place+"?limit=1", inJSON, inJSON, nil)
+	body, err := r.ask(context.Background(), client, "GET", podsPath+"?limit=1", inJSON, inJSON, nil)
 	if err != nil {
 		return "", err
 	}
@@ -205,7 +205,7 @@ func (r *running) watch(client *http.Client, took figures) error {
 			shared = &http.Client{Transport: transport()}
 			defer shared.CloseIdleConnections()
 		}
-		path := place + "?watch=true&timeoutSeconds=600&resourceVersion=" + revision
+		path := podsPath + "?watch=true&timeoutSeconds=600&resourceVersion=" + revision
 		open.Add(1)
 		go func(client *http.Client) {
 			body, err := r.ask(ctx, client, "GET", path, inJSON, inJSON, nil)
@@ -225,7 +225,7 @@ func (r *running) watch(client *http.Client, took figures) error {
 		<-next.C
 		change := fmt.Appendf(nil, `{"metadata":{"annotations":{"change":"%d"}}}`, n)
 		sent[n].Store(time.Now().UnixNano())
-		path := place + "/" + name(n%*pods)
+		path := podsPath + "/" + name(n%*pods)
 		if _, err := done(r.ask(ctx, client, "PATCH", path, inProtobuf, "application/merge-patch+json", change)); err != nil {
 			return err
 		}
@@ -236,7 +236,7 @@ func (r *running) watch(client *http.Client, took figures) error {
 			if err != nil {
 				return err
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			return errors.New("some watches miss events")
 		}
 	}

@@ -126,15 +126,15 @@ func median(all []float64) float64 {
 // factor by which Mainstay must be better than kube-apiserver.
 type row struct {
 	name         string
-	most         [2]float64
+	limits       [2]float64
 	ahead        float64
 	moreIsBetter bool
 }
 
 var rows = []row{
-	{name: "start to ready, ms", most: [2]float64{150, 300}, ahead: 10},
+	{name: "start to ready, ms", limits: [2]float64{150, 300}, ahead: 10},
 	{name: "processor time until ready, ms"},
-	{name: "memory after the start, MB", most: [2]float64{60, 0}, ahead: 1},
+	{name: "memory after the start, MB", limits: [2]float64{60, 0}, ahead: 1},
 	{name: "creations a second", ahead: 1, moreIsBetter: true},
 	{name: "processor time of a creation, µs"},
 	{name: "list of all pods in protobuf, ms", ahead: 1},
@@ -173,10 +173,10 @@ func show(title string, rows []row, systems []system, all []figures) (missed boo
 func (r row) judge(all []figures, lastIsReal bool) (target string, reached bool) {
 	reached = true
 	var parts []string
-	for i, most := range r.most {
-		if most > 0 {
-			parts = append(parts, "≤ "+short(most))
-			reached = reached && all[i][r.name] <= most
+	for i, limit := range r.limits {
+		if limit > 0 {
+			parts = append(parts, "≤ "+short(limit))
+			reached = reached && all[i][r.name] <= limit
 		}
 	}
 	if r.ahead > 0 && lastIsReal {

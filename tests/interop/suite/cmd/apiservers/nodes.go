@@ -33,16 +33,16 @@ var clusterRows = []row{
 	{name: "steady: CPU, % of a processor", ahead: 4},
 	{name: "steady: memory, MB", ahead: 5},
 	{name: "steady: writes a second"},
-	{name: "steady: p99 of writes, ms", most: [2]float64{1000}},
-	{name: "steady: p99 of gets, ms", most: [2]float64{1000}},
-	{name: "steady: failed calls, %", most: [2]float64{0.1}},
-	{name: "steady: p99 from a pod's creation until it runs, ms", most: [2]float64{5000}},
+	{name: "steady: p99 of writes, ms", limits: [2]float64{1000}},
+	{name: "steady: p99 of gets, ms", limits: [2]float64{1000}},
+	{name: "steady: failed calls, %", limits: [2]float64{0.1}},
+	{name: "steady: p99 from a pod's creation until it runs, ms", limits: [2]float64{5000}},
 	{name: "restart: from the kill until ready, s"},
 	{name: "restart: memory, MB"},
-	{name: "restart: p99 of writes, ms", most: [2]float64{1000}},
-	{name: "restart: p99 of gets, ms", most: [2]float64{1000}},
+	{name: "restart: p99 of writes, ms", limits: [2]float64{1000}},
+	{name: "restart: p99 of gets, ms", limits: [2]float64{1000}},
 	{name: "restart: p99 of both with the handshake, ms"},
-	{name: "restart: failed calls, %", most: [2]float64{0.1}},
+	{name: "restart: failed calls, %", limits: [2]float64{0.1}},
 	{name: "restart: watches that resume"},
 	{name: "restart: lists"},
 	{name: "restart: pods that do not run at the end"},
@@ -121,7 +121,7 @@ func (r *running) startScheduler() (*running, error) {
 
 // settle waits until all informers have their objects, and the scheduler keeps up.
 func settle(cluster *fakenodes.Cluster) error {
-	for begun := time.Now(); time.Since(begun) < 2*patience; {
+	for begun := time.Now(); time.Since(begun) < 2*timeout; {
 		time.Sleep(fakenodes.LeaseInterval)
 		if seen := cluster.TakePeriod(); seen.Lists == 0 && cluster.Pending() <= *churn && len(seen.Starts) > 0 {
 			return nil

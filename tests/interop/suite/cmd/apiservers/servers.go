@@ -18,8 +18,8 @@ import (
 const (
 	token          = "a-token"
 	schedulerToken = "token-of-scheduler"
-	// patience is the maximum duration of a start.
-	patience = 5 * time.Minute
+	// timeout is the maximum duration of a start.
+	timeout = 5 * time.Minute
 )
 
 // system is either one program with a built-in store, or an API server with a separate store.
@@ -124,7 +124,7 @@ func (r *running) restart() error {
 
 // wait polls a page of the newest process until the response is successful.
 func (r *running) wait(url string) error {
-	return r.processes[len(r.processes)-1].Await(context.Background(), patience, starter.Serves(url, ""))
+	return r.processes[len(r.processes)-1].Await(context.Background(), timeout, starter.Serves(url, ""))
 }
 
 // stop gives the programs a few seconds to exit gracefully. An instrumented build writes its profile

@@ -161,7 +161,7 @@ func follow(client *clientv3.Client, prefix string, watchers int, seen *delays) 
 		},
 	}
 	shared := cache.NewSharedIndexInformer(lister, &pair{}, 0, cache.Indexers{})
-	var told []cache.InformerSynced
+	var synced []cache.InformerSynced
 	for range watchers {
 		handler := cache.ResourceEventHandlerFuncs{
 			UpdateFunc: func(_, now any) { seen.add(now.(*pair).value) },
@@ -170,11 +170,11 @@ func follow(client *clientv3.Client, prefix string, watchers int, seen *delays) 
 		if err != nil {
 			return err
 		}
-		told = append(told, registered.HasSynced)
+		synced = append(synced, registered.HasSynced)
 	}
 	go shared.Run(context.Background().Done())
 	// Each handler first receives the existing objects, and then the changes.
-	if !cache.WaitForCacheSync(context.Background().Done(), told...) {
+	if !cache.WaitForCacheSync(context.Background().Done(), synced...) {
 		return errors.New("it does not come to the end of the list")
 	}
 	return nil

@@ -97,7 +97,7 @@ func compare(address, bench string) error {
 		// On a busy machine, fewer changes are written than planned.
 		{"processor time for each event", func(r reader) float64 { return r.median().processor / r.median().events }},
 		{"delay beyond a plain watch, p50", func(r reader) float64 { return beyond(r, figures.half) }},
-		{"delay beyond a plain watch, p99", func(r reader) float64 { return beyond(r, figures.most) }},
+		{"delay beyond a plain watch, p99", func(r reader) float64 { return beyond(r, figures.tail) }},
 	} {
 		fmt.Printf("%5.2f  %s\n", part.of(ours)/part.of(theirs), part.name)
 	}
@@ -116,7 +116,7 @@ type reader struct {
 type figures struct{ memory, processor, p50, p99, events float64 }
 
 func (f figures) half() float64 { return f.p50 }
-func (f figures) most() float64 { return f.p99 }
+func (f figures) tail() float64 { return f.p99 }
 
 func (f figures) String() string {
 	return fmt.Sprintf("%15.0f MiB %15.1f %% %8.0f us %8.0f us %10.0f", f.memory, f.processor, f.p50, f.p99, f.events)
@@ -135,7 +135,7 @@ func (r reader) median() figures {
 	return figures{
 		middle(func(f figures) float64 { return f.memory }),
 		middle(func(f figures) float64 { return f.processor }),
-		middle(figures.half), middle(figures.most),
+		middle(figures.half), middle(figures.tail),
 		middle(func(f figures) float64 { return f.events }),
 	}
 }
@@ -186,14 +186,14 @@ func measure(client *clientv3.Client, command []string) (figures, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	written := make(chan error, 1)
 	go func() { written <- write(ctx, client) }()
-	told := lines.Scan()
+	hasLine := lines.Scan()
 	after, _ := starter.CPUTime(cmd.Process.Pid)
 	memory, _ := starter.Resident(cmd.Process.Pid)
 	stop()
 	if err := <-written; err != nil {
 		return took, err
 	}
-	if _, err := fmt.Sscan(lines.Text(), &took.events, &took.p50, &took.p99); !told || err != nil {
+	if _, err := fmt.Sscan(lines.Text(), &took.events, &took.p50, &took.p99); !hasLine || err != nil {
 		return took, fmt.Errorf("it says %q", lines.Text())
 	}
 	took.memory = float64(memory>>20 - keys*size>>20)

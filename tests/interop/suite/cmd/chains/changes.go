@@ -119,8 +119,8 @@ func constraints(g *generator, c *certificate) {
 		check(err)
 		return element(tagAddress, n.IP, n.Mask)
 	}
-	subtrees := func(tag byte, most int) []byte {
-		bases := some(g, most, text(tagHost, "example"), text(tagHost, "a.example"), text(tagHost, ".a.example"),
+	subtrees := func(tag byte, countMax int) []byte {
+		bases := some(g, countMax, text(tagHost, "example"), text(tagHost, "a.example"), text(tagHost, ".a.example"),
 			text(tagHost, "A.Example"), text(tagHost, "db.a.example"), text(tagHost, "b.a.example"), text(tagHost, "b.example"),
 			network("192.0.2.0/24"), network("198.51.100.0/24"), network("0.0.0.0/0"), network("2001:db8::/32"), network("::/0"))
 		if g.IntN(5) == 0 {

@@ -23,9 +23,9 @@ type generator struct {
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
 
-// some returns up to most of the choices.
-func some[T any](g *generator, most int, choices ...T) (chosen []T) {
-	for _, index := range g.Perm(len(choices))[:g.IntN(most+1)] {
+// some returns up to countMax of the choices.
+func some[T any](g *generator, countMax int, choices ...T) (chosen []T) {
+	for _, index := range g.Perm(len(choices))[:g.IntN(countMax+1)] {
 		chosen = append(chosen, choices[index])
 	}
 	return chosen

@@ -29,7 +29,7 @@ const (
 	prefix     = "/registry/everyday/"
 	keys       = 2000
 	valueBytes = 4096
-	patience   = 30 * time.Second
+	timeout    = 30 * time.Second
 	// Members do one-time work in their first seconds: TLS handshakes for the probes of other members, and
 	// Mainstay's allocation of its disk reserve.
 	warmUp = 10 * time.Second
@@ -91,7 +91,7 @@ func key(number int) string {
 }
 
 func (l *load) connect(endpoint, certs string) {
-	config := clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: patience}
+	config := clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: timeout}
 	if certs != "" {
 		var err error
 		config.TLS, err = transport.TLSInfo{
@@ -143,7 +143,7 @@ func (l *load) watch(client *clientv3.Client) {
 
 // write sends the same transaction as kube-apiserver.
 func (l *load) write(client *clientv3.Client, old object) object {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	reply, err := client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(old.key), "=", old.revision)).
 		Then(clientv3.OpPut(old.key, l.value)).Else(clientv3.OpGet(old.key)).Commit()
@@ -160,7 +160,7 @@ func (l *load) update(client *clientv3.Client) {
 }
 
 func (l *load) get(client *clientv3.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	reply, err := client.Get(ctx, key(rand.IntN(keys)))
 	check(err)
@@ -208,7 +208,7 @@ func (l *load) repeat(rate float64, length time.Duration, call func(*clientv3.Cl
 
 func (l *load) awaitEvents() {
 	expected := l.updates.Load() * int64(len(l.clients))
-	for end := time.Now().Add(patience); l.events.Load() != expected; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(timeout); l.events.Load() != expected; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			check(fmt.Errorf("the watchers got %d events of %d", l.events.Load(), expected))
 		}

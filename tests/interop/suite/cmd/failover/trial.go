@@ -51,12 +51,12 @@ func repeat(s server, with equipment, count int, fault func(*trial) (figures, er
 	if err != nil {
 		return nil, err
 	}
-	var turn sync.Mutex
+	var permit sync.Mutex
 	measured := make([]figures, count)
 	return measured, parallel(len(all), func(i int) (err error) {
 		for run := i; run < count && err == nil; run += len(all) {
-			turn.Lock()
-			measured[run], err = runTrial(all[i], sync.OnceFunc(turn.Unlock), fault)
+			permit.Lock()
+			measured[run], err = runTrial(all[i], sync.OnceFunc(permit.Unlock), fault)
 		}
 		return err
 	})

@@ -21,8 +21,8 @@ import (
 
 const (
 	token = "a-token"
-	// patience is the longest wait for anything that the server does by itself.
-	patience = time.Minute
+	// timeout is the longest wait for anything that the server does by itself.
+	timeout = time.Minute
 	// writers is the number of clients that fill the store.
 	writers = 64
 	inJSON  = "application/json"
@@ -78,7 +78,7 @@ func (s *server) restart() error {
 		return err
 	}
 	s.process = process
-	address, err := process.AwaitAPI(context.Background(), 5*patience, token)
+	address, err := process.AwaitAPI(context.Background(), 5*timeout, token)
 	s.url = "https://" + address
 	return err
 }
@@ -138,7 +138,7 @@ func (s *server) do(method, path, body string) error {
 
 // await polls a path until its body contains a text.
 func (s *server) await(path, text string) (err error) {
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(10 * time.Millisecond) {
+	for begun := time.Now(); time.Since(begun) < timeout; time.Sleep(10 * time.Millisecond) {
 		var body strings.Builder
 		if _, err = s.send(request{method: "GET", path: path}, &body); strings.Contains(body.String(), text) {
 			return nil
@@ -180,7 +180,7 @@ func (s *server) processor() time.Duration {
 // settle waits until the server has no work left in the background.
 func (s *server) settle() {
 	const interval = 300 * time.Millisecond
-	for begun := time.Now(); time.Since(begun) < patience; {
+	for begun := time.Now(); time.Since(begun) < timeout; {
 		before := s.processor()
 		time.Sleep(interval)
 		if s.processor()-before < interval/20 {

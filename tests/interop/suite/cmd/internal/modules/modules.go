@@ -14,12 +14,12 @@ import (
 // Unpack copies a module such as example.org/m@v1.2.3 from the module cache, where tests may not
 // write, to a new directory. prepare may change the copy.
 func Unpack(module, to string, prepare func(dir string) error) error {
-	told, err := Output(".", "go", "mod", "download", "-json", module)
+	output, err := Output(".", "go", "mod", "download", "-json", module)
 	if err != nil {
 		return err
 	}
 	var found struct{ Dir string }
-	if err := json.Unmarshal([]byte(told), &found); err != nil {
+	if err := json.Unmarshal([]byte(output), &found); err != nil {
 		return err
 	}
 	// The directory is renamed when it is complete.
