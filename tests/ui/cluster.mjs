@@ -29,12 +29,12 @@ export const freePort = async () => (await freePorts(1))[0];
 const base64 = (bytes) => Buffer.from(bytes).toString('base64');
 
 /** Repeats `ask` until it returns a true value, which it returns. */
-export async function until(what, ask, patience = START_MS) {
-  const end = Date.now() + patience;
+export async function until(what, ask, timeout = START_MS) {
+  const end = Date.now() + timeout;
   for (;;) {
     const answer = await Promise.resolve().then(ask).catch(() => false);
     if (answer) return answer;
-    if (Date.now() > end) throw new Error(`${what}: not within ${patience} ms`);
+    if (Date.now() > end) throw new Error(`${what}: not within ${timeout} ms`);
     await new Promise((done) => { setTimeout(done, 25); });
   }
 }

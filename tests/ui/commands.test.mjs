@@ -70,10 +70,10 @@ async function end(child) {
 }
 
 /** On a busy machine, a healthy member may take long to answer. */
-const PATIENCE = ['--timeout', '60s'];
+const TIMEOUT_FLAGS = ['--timeout', '60s'];
 
 test('fleet names each fault, and nothing else', async () => {
-  const { code, stdout } = await run('fleet', 'clusters.yaml', '-o', 'json', ...PATIENCE);
+  const { code, stdout } = await run('fleet', 'clusters.yaml', '-o', 'json', ...TIMEOUT_FLAGS);
   assert.equal(code, 3);
   const found = Object.fromEntries(JSON.parse(stdout).map(({ name, health, troubles }) => [name, [health, ...troubles.map(({ what }) => what)]]));
   assert.deepEqual(found, {
@@ -82,12 +82,12 @@ test('fleet names each fault, and nothing else', async () => {
     full: ['red', 'the database is full: writes are refused'],
     stale: ['amber', 'the newest backup is too old'],
   });
-  const { stdout: text } = await run('fleet', 'clusters.yaml', ...PATIENCE);
+  const { stdout: text } = await run('fleet', 'clusters.yaml', ...TIMEOUT_FLAGS);
   assert.match(text, /1 red, 2 amber, 1 green\n$/);
 });
 
 test('fleet shows them on a page', async () => {
-  const serving = execFile(program, ['fleet', 'clusters.yaml', '--listen', '127.0.0.1:0', ...PATIENCE], { cwd: folder });
+  const serving = execFile(program, ['fleet', 'clusters.yaml', '--listen', '127.0.0.1:0', ...TIMEOUT_FLAGS], { cwd: folder });
   let browser;
   try {
     const [url] = (await said(serving, '/discovery')).match(/http:\/\/\S+/);
@@ -122,7 +122,7 @@ test('what commands show fits a terminal of 80 columns', async () => {
   const endpoints = `--endpoints ${cluster.members[0].url}`;
   for (const command of [`status ${endpoints}`, `top --once --interval 6s ${endpoints}`, `doctor ${endpoints}`, 'fleet clusters.yaml']) {
     const text = await new Promise((done) => {
-      const shell = `stty cols 80 rows 40; ${program} ${command} ${PATIENCE.join(' ')}`;
+      const shell = `stty cols 80 rows 40; ${program} ${command} ${TIMEOUT_FLAGS.join(' ')}`;
       execFile('script', ['--quiet', '--command', shell, '/dev/null'], { cwd: folder }, (_error, stdout) => done(stdout));
     });
     const lines = text.replace(/\x1b\[[0-9;?]*[a-zA-Z]/g, '').split(/\r?\n/);
@@ -132,7 +132,7 @@ test('what commands show fits a terminal of 80 columns', async () => {
 });
 
 test('q ends top', async () => {
-  const shell = `${program} top --interval 1s --endpoints ${clusters.well.members[0].url} ${PATIENCE.join(' ')}`;
+  const shell = `${program} top --interval 1s --endpoints ${clusters.well.members[0].url} ${TIMEOUT_FLAGS.join(' ')}`;
   const top = execFile('script', ['--quiet', '--return', '--command', shell, '/dev/null'], { timeout: 60_000 });
   // The first frame is drawn once the keyboard is read.
   top.stdout.once('data', () => top.stdin.write('q'));
@@ -143,7 +143,7 @@ test('the archive of debug has no value and no key', async () => {
   const { well } = clusters;
   for (let at = 0; at < 200; at += 1) await well.put(`vault/passphrase/${at}`, 'correct-horse-battery');
   await writeFile(join(folder, 'member.log'), '{"level":"warn","msg":"slow","request":"put:<key:\\"vault/passphrase/1\\">"}\n');
-  const { code, stderr } = await run('debug', 'debug.tar.gz', '--log', 'member.log', '--endpoints', well.members[0].url, ...PATIENCE);
+  const { code, stderr } = await run('debug', 'debug.tar.gz', '--log', 'member.log', '--endpoints', well.members[0].url, ...TIMEOUT_FLAGS);
   assert.equal(code, 0, stderr);
   const archive = gunzipSync(await readFile(join(folder, 'debug.tar.gz'))).toString('latin1');
   for (const name of ['status.json', 'doctor.json', 'metrics/', 'top/', 'log.jsonl']) assert.ok(archive.includes(name), name);
@@ -190,9 +190,9 @@ test('OpenSSL and NSS import the PKCS#12 file of a user, only with its password'
 test('where client certificates are demanded, the page demands them, and they name the user', async () => {
   const demo = execFile(program, ['demo', '--nodes', '1', '--load', '1'], { env: { ...process.env, TMPDIR: folder } });
   try {
-    const told = await said(demo, 'Ctrl-C');
-    assert.match(told, /see them at http:\/\/127\.0\.0\.1:\d+\/ui\//);
-    const settings = Object.fromEntries([...told.matchAll(/export (\w+)=(\S+)/g)].map(([, name, value]) => [name, value]));
+    const output = await said(demo, 'Ctrl-C');
+    assert.match(output, /see them at http:\/\/127\.0\.0\.1:\d+\/ui\//);
+    const settings = Object.fromEntries([...output.matchAll(/export (\w+)=(\S+)/g)].map(([, name, value]) => [name, value]));
     const [ca, cert, key] = await Promise.all(['CACERT', 'CERT', 'KEY'].map((name) => readFile(settings[`ETCDCTL_${name}`])));
     const ask = (path, identity, body) => new Promise((done) => {
       const headers = { 'x-mainstay-page': '1' };

@@ -25,12 +25,12 @@ const TICKS = 100;
 const pause = (millis) => new Promise((done) => { setTimeout(done, millis); });
 
 const demo = execFile(program, ['demo', '--nodes', '1', '--load', String(PUTS_A_SECOND)]);
-let told = '';
-demo.stdout.on('data', (text) => { told += text; });
+let output = '';
+demo.stdout.on('data', (text) => { output += text; });
 const browser = await launch();
 try {
-  while (!told.includes('Ctrl-C')) await pause(50);
-  const [url] = told.match(/http:\/\/127\.0\.0\.1:\d+\/ui\//);
+  while (!output.includes('Ctrl-C')) await pause(50);
+  const [url] = output.match(/http:\/\/127\.0\.0\.1:\d+\/ui\//);
   const member = (await readFile(`/proc/${demo.pid}/task/${demo.pid}/children`, 'utf8')).trim();
 
   /** Processor seconds and puts of the member since its start. */

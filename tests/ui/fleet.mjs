@@ -20,7 +20,7 @@ const SINGLES = 45;
 const AT_ONCE = 4;
 /** More entries than a member may be behind. */
 const ENTRIES = 5600;
-const PATIENCE = ['--timeout', '60s'];
+const TIMEOUT_FLAGS = ['--timeout', '60s'];
 
 const interop = new URL('../interop/', import.meta.url).pathname;
 const etcd = (version) => ({ command: [join(interop, 'bin', `etcd-${version}`)] });
@@ -150,7 +150,7 @@ try {
   };
   await writeFile(join(folder, 'clusters.yaml'), JSON.stringify(file));
   const asked = Date.now();
-  const { stdout } = await run(program, ['fleet', 'clusters.yaml', '-o', 'json', ...PATIENCE], { cwd: folder, maxBuffer: 1 << 24 })
+  const { stdout } = await run(program, ['fleet', 'clusters.yaml', '-o', 'json', ...TIMEOUT_FLAGS], { cwd: folder, maxBuffer: 1 << 24 })
     .catch((error) => { if (error.code === 3) return error; throw error; });
   console.log(`${seconds()}: fleet took ${Date.now() - asked} ms`);
   const reports = JSON.parse(stdout);

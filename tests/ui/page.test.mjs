@@ -196,7 +196,7 @@ test('a watch resumes where it was when the page was hidden', async () => {
   await done(page);
 });
 
-test('space is told in bytes', async () => {
+test('space is shown in bytes', async () => {
   const page = await open('space');
   // One value has 1 MiB, which is more than all others together.
   const heaviest = page.locator('.bars li').first();
@@ -210,7 +210,7 @@ test('space is told in bytes', async () => {
   await done(page);
 });
 
-test('backups are told where the member keeps some', async () => {
+test('backups are shown where the member keeps some', async () => {
   const page = await open('');
   await page.getByRole('link', { name: 'Backups' }).click();
   await page.getByRole('heading', { name: 'The backup can be restored up to now' }).waitFor();
@@ -297,7 +297,7 @@ test('the loss of the leader is reported', async (t) => {
   await cluster.kill(leader);
   await page.waitForFunction(() => window.toldAt);
   const took = await page.evaluate(() => window.toldAt) - killedAt;
-  t.diagnostic(`told after ${took} ms`);
+  t.diagnostic(`shown after ${took} ms`);
   assert.ok(took < TELLS_WITHIN, `${took} ms`);
   await page.getByRole('row', { name: new RegExp(`^${leader.name} .*Down for \\d+ (s|min), since .* UTC`) }).waitFor();
   await page.getByRole('heading', { name: `${leader.name} does not answer`, exact: true }).waitFor();

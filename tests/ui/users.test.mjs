@@ -95,7 +95,7 @@ test('a logout takes the keys away', async () => {
   await done(page);
 });
 
-test('a user without permissions is told so', async () => {
+test('a user without permissions is notified', async () => {
   const page = await enter('keys', 'ben');
   await page.getByText('You may read no keys').waitFor();
   await done(page);
