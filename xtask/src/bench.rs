@@ -86,7 +86,8 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
         |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
     let root = root()?;
     let mainstay = format!("{} server", dist::build(&root)?.display());
-    let (tools, out) = (Tools::build(&root)?, target(&root).join("bench"));
+    let tools = Tools::build(&root)?;
+    let out = target(&root).join("bench");
     done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(root.join(SUITE)))?;
     for (name, words) in PARTS.into_iter().filter(|(name, _)| is_wanted(name)) {
         let figures = if let Some(options) = words.strip_prefix("compare ") {
@@ -128,7 +129,8 @@ fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
 /// Returns an error if a build or a measurement fails.
 pub(crate) fn failover(flags: &[String]) -> Result<bool> {
     let root = root()?;
-    let (mainstay, suite) = (dist::build(&root)?, root.join(SUITE));
+    let mainstay = dist::build(&root)?;
+    let suite = root.join(SUITE);
     done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(&suite))?;
     let rows = if env::var_os("KUBE_APISERVER").is_some() {
         "all"
@@ -155,7 +157,8 @@ mod tests {
     #[test]
     fn the_page_is_short_and_shows_the_stored_figures() {
         let read = |name| fs::read_to_string(root().unwrap().join(name)).unwrap();
-        let (page, figures) = (read(PAGE), serde_json::from_str(&read(FIGURES)).unwrap());
+        let page = read(PAGE);
+        let figures = serde_json::from_str(&read(FIGURES)).unwrap();
         for (name, table) in tables::all(&figures) {
             assert!(page.contains(&format!("{}\n{table}\n{}", tables::begin(name), tables::END)), "{table}");
             assert!(!table.contains("NaN"), "a figure is missing: {table}");

@@ -169,9 +169,11 @@ pub(crate) fn build_with(root: &Path, guidance: Guidance) -> Result<PathBuf> {
 
 fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
     let Release { version, .. } = release;
-    let (mut written, mut images) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut images = Vec::new();
     for files in all {
-        let (arch, image) = (files.arch, Image::new(release, files)?);
+        let arch = files.arch;
+        let image = Image::new(release, files)?;
         written.extend([
             (format!("mainstay-{version}-linux-{arch}.tar.gz"), archive::tarball(release, files)?),
             (format!("mainstay_{version}_{arch}.deb"), deb::mainstay(release, files)?),

@@ -101,7 +101,9 @@ fn targets(program: &Path) -> Result<Vec<Target>> {
     ensure!(output.status.success(), "the targets cannot be listed");
     let read = |line: &str| {
         let mut columns = line.splitn(3, '\t').map(str::to_owned);
-        let (name, len_max, what) = (columns.next()?, columns.next()?, columns.next()?);
+        let name = columns.next()?;
+        let len_max = columns.next()?;
+        let what = columns.next()?;
         Some(Target { name, len_max, what })
     };
     String::from_utf8(output.stdout)?
@@ -112,7 +114,8 @@ fn targets(program: &Path) -> Result<Vec<Target>> {
 
 fn fuzz(root: &Path, program: &Path, target: &Target, seconds: u32) -> Result<Figures> {
     let dir = root.join("target/fuzz").join(&target.name);
-    let (corpus, findings) = (dir.join("corpus"), dir.join("findings"));
+    let corpus = dir.join("corpus");
+    let findings = dir.join("findings");
     fs::create_dir_all(&corpus)?;
     fs::create_dir_all(&findings)?;
     let seeded = Command::new(program)

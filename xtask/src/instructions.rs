@@ -38,7 +38,8 @@ struct Stored {
 /// allowed difference, or do not apply.
 pub(crate) fn run(write: bool) -> Result<bool> {
     let root = crate::root()?;
-    let (program, compiler) = (build(&root)?, compiler()?);
+    let program = build(&root)?;
+    let compiler = compiler()?;
     let path = root.join(STORED);
     let stored = match Stored::read(&path) {
         Err(error) if !write => return Err(error),
@@ -110,7 +111,8 @@ fn works(program: &Path) -> Result<Vec<Work>> {
     let output = Command::new(program).output().with_context(|| program.display().to_string())?;
     let read = |line: &str| {
         let mut columns = line.splitn(4, '\t').map(str::to_owned);
-        let (name, count) = (columns.next()?, columns.next()?.parse().ok()?);
+        let name = columns.next()?;
+        let count = columns.next()?.parse().ok()?;
         Some(Work { name, count, counted: columns.next()?, each: columns.next()? })
     };
     let list = String::from_utf8(output.stdout)?;

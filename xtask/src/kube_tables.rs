@@ -80,7 +80,8 @@ fn download(root: &Path) -> Result<(String, Vec<(String, PathBuf)>)> {
         .context("running go, which downloads Kubernetes' modules")?;
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "go mod download failed:\n{said}");
-    let (mut version, mut modules) = (String::new(), Vec::new());
+    let mut version = String::new();
+    let mut modules = Vec::new();
     for module in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
         let module = module?;
         if module["Path"] == KUBERNETES {

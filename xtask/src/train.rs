@@ -31,7 +31,8 @@ pub(crate) fn run() -> Result<bool> {
     // The counts are written at exit. A member exits normally only as PID 1; otherwise the signal terminates it.
     let binary = dist::build_with(&root, Guidance::Record)?;
     let server = format!("unshare --map-root-user --pid --fork {} server", binary.display());
-    let (tools, counts) = (Tools::build(&root)?, target(&root).join("training"));
+    let tools = Tools::build(&root)?;
+    let counts = target(&root).join("training");
     if counts.exists() {
         fs::remove_dir_all(&counts)?;
     }
@@ -44,7 +45,8 @@ pub(crate) fn run() -> Result<bool> {
         done(bench.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
         merge.arg(format!("--weighted-input={weight},{}", folder.display()));
     }
-    let (folder, mut nodes) = (counts.join("nodes"), Command::new("go"));
+    let folder = counts.join("nodes");
+    let mut nodes = Command::new("go");
     done(&mut Command::new(root.join("tests/interop/kubeadm/install")))?;
     nodes
         .args(["run", "./cmd/apiservers"])

@@ -117,7 +117,9 @@ impl Backup {
                 let _ = stopped.await;
             };
             // The backup's own threads also report events, so the callback must carry this member's scope.
-            let (hears, scope, logged) = (Arc::clone(&known), Scope::current(), Logged::default());
+            let hears = Arc::clone(&known);
+            let scope = Scope::current();
+            let logged = Logged::default();
             let report = move |event| scope::within(scope.clone(), || hear(&hears, &logged, event));
             let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));
             let error = ended.err().map(|error| error.to_string());

@@ -221,7 +221,8 @@ fn begin_or_replace(
     let mut first = Some(plan);
     let mut plan_of =
         |node| anyhow::Ok(Plan { node, ..first.take().map_or_else(|| plan::plan(settings), Ok)? });
-    let (mut may_found, mut was_lost) = (false, false);
+    let mut may_found = false;
+    let mut was_lost = false;
     loop {
         if lost.is_none() && !replace::is_unfinished(&node)? {
             let may_found_now = std::mem::take(&mut may_found);

@@ -94,7 +94,8 @@ fn spawn(
 
 impl Maintainer {
     async fn run(&self) {
-        let (mut defragmenter, mut waiting) = (Defragmenter::default(), Waiting::default());
+        let mut defragmenter = Defragmenter::default();
+        let mut waiting = Waiting::default();
         let mut compactor = Compactor::default();
         loop {
             tokio::time::sleep(INTERVAL).await;
@@ -168,7 +169,8 @@ impl Maintainer {
         }
         // Alarms for ids that are not members stay active, because they do not depend on any database size.
         for id in alarmed.iter().filter(|id| members.iter().any(|member| member.id == id.0)) {
-            let (action, alarm) = (AlarmAction::Deactivate.into(), AlarmType::Nospace.into());
+            let action = AlarmAction::Deactivate.into();
+            let alarm = AlarmType::Nospace.into();
             let reply = self
                 .port
                 .alarm(Caller::internal(), pb::AlarmRequest { action, member_id: id.0, alarm })

@@ -73,8 +73,10 @@ impl Member {
             config = config.alone_at(&ports[0], &ports[1]);
         }
         let (command_line, mut settings) = config.load()?;
-        let (shared, stop) = (Arc::<Shared>::default(), Stop::default());
-        let (mut owner, stops) = (Owner(Arc::clone(&shared)), stop.clone());
+        let shared = Arc::<Shared>::default();
+        let stop = Stop::default();
+        let mut owner = Owner(Arc::clone(&shared));
+        let stops = stop.clone();
         let life = move || {
             starting::log_notices(&std::mem::take(&mut settings.notices));
             let ended = Prepared::new(settings, command_line).and_then(|mut prepared| {

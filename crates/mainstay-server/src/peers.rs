@@ -142,7 +142,8 @@ pub(crate) fn start(
     let sockets = Arc::new(sockets.try_clone()?);
     let ways = Arc::new(OnceLock::new());
     let slot = Arc::clone(&ways);
-    let (urls, snap_dir) = (config.advertise_peer_urls.clone(), config.snap_dir());
+    let urls = config.advertise_peer_urls.clone();
+    let snap_dir = config.snap_dir();
     let dial_timeout = config.tick * config.election_ticks + DIAL_SLACK;
     let receiving = Arc::clone(&disk);
     config.donors = Some(Arc::new(peer::RepairSource {

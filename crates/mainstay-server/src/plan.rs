@@ -58,7 +58,8 @@ pub(crate) fn plan(settings: &Settings) -> Result<Plan> {
 /// Checks the certificate in `--client-cert-file` at startup. etcd does too, because its gateway connects with that
 /// certificate. Mainstay only uses the certificate to replace a member.
 fn check_own_certificate(settings: &Settings) -> Result<()> {
-    let (tls, listeners) = (&settings.client_tls, &settings.listeners);
+    let tls = &settings.client_tls;
+    let listeners = &settings.listeners;
     let mut listens = listeners.client.iter().chain(&listeners.client_http).chain(&listeners.metrics);
     let secure = listens.any(|url| url.scheme().is_tls());
     if let Some((cert, key)) = tls.client_cert.as_ref().zip(tls.client_key.as_ref()).filter(|_| secure) {
@@ -298,7 +299,8 @@ fn network_threads() -> usize {
 
 fn tls(tls: &config::Tls, settings: &Settings) -> Option<rpc::Tls> {
     let policy = &settings.tls_policy;
-    let (cert, key) = (tls.cert.clone()?, tls.key.clone()?);
+    let cert = tls.cert.clone()?;
+    let key = tls.key.clone()?;
     let version = |version: TlsVersion| match version {
         TlsVersion::Tls12 => rpc::TlsVersion::Tls12,
         TlsVersion::Tls13 => rpc::TlsVersion::Tls13,

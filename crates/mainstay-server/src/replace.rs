@@ -171,7 +171,8 @@ impl Promotion {
         if !replaced && !added {
             return Ok(None);
         }
-        let (others, config) = (Others::new(config, settings)?, config.clone());
+        let others = Others::new(config, settings)?;
+        let config = config.clone();
         let (goes_on, over) = channel();
         let body = move || {
             while over.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {

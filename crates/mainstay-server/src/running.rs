@@ -69,7 +69,8 @@ impl Running {
             rpc::Listen { listeners: listeners.collect::<Result<_, _>>()?, ..rpc::Listen::default() };
         let network = Network { listen, ui, ..plan::network_defaults() };
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
-        let (command_line, storage) = (config::command_line(), Storage::clear());
+        let command_line = config::command_line();
+        let storage = Storage::clear();
         let setup = Setup { command_line, storage, backup: None, embedded: Embedded::default() };
         Running::from_plan(plan, &setup, stop)
     }

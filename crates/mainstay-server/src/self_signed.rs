@@ -60,7 +60,8 @@ fn make_for(tls: &mut Tls, whom: &str, dir: &Path, urls: &[&Url], years: u32) ->
     if years == 0 {
         bail!("selfSignedCertValidity is invalid,it should be greater than 0");
     }
-    let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
+    let cert = dir.join("cert.pem");
+    let key = dir.join("key.pem");
     if !(cert.exists() && key.exists()) {
         let hosts: Vec<&str> = urls.iter().map(|url| url.host()).collect();
         write_pair(dir, &cert, &key, &hosts, years)
@@ -125,10 +126,12 @@ mod tests {
     fn a_certificate_is_created_once_and_reused() {
         let dir = tempfile::tempdir().expect("a directory");
         let (data, place) = (dir.path().join("data"), dir.path().join("data/fixtures/client"));
-        let (one, two) = (url("https://127.0.0.1:2379"), url("https://a.example:2379"));
+        let one = url("https://127.0.0.1:2379");
+        let two = url("https://a.example:2379");
         let mut tls = Tls { auto: true, ..Tls::default() };
         make_for(&mut tls, "client", &place, &[&one, &two], 1).expect("a certificate");
-        let (cert, key) = (tls.cert.clone().expect("a certificate"), tls.key.clone().expect("a key"));
+        let cert = tls.cert.clone().expect("a certificate");
+        let key = tls.key.clone().expect("a key");
         for (path, mode) in [(&data, 0o700), (&key, 0o600)] {
             let found = fs::metadata(path).expect("it is there").permissions().mode();
             assert_eq!(found & 0o777, mode, "others must not read {}", path.display());

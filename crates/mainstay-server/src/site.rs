@@ -50,7 +50,8 @@ pub(crate) fn start(
     zones: ui::Zones,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
-    let (summary, backups) = (handle.summary(), setup.backup.clone());
+    let summary = handle.summary();
+    let backups = setup.backup.clone();
     let doctor = Box::new(move |seen: &[Seen]| {
         checks::findings(seen, &summary, &summary.learners(), backup_answer(seen).as_ref())
     });

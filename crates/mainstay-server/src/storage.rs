@@ -61,7 +61,8 @@ impl Storage {
             })
         });
         let source = source.transpose().map_err(anyhow::Error::msg)?.map(Arc::new);
-        let (mut wait, mut logged) = (PAUSE_MIN, None::<Instant>);
+        let mut wait = PAUSE_MIN;
+        let mut logged = None::<Instant>;
         let disk = loop {
             let wrapper = source.clone().map(|source| KeySource::new(source));
             match node::open_disk(config, Arc::new(RealDisk), wrapper, encryption::now()) {

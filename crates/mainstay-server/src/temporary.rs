@@ -28,7 +28,8 @@ mod tests {
     #[test]
     fn a_directory_that_was_left_is_no_obstacle() {
         let parent = tempfile::tempdir().unwrap();
-        let (left, new) = (new_dir(parent.path(), "x").unwrap(), new_dir(parent.path(), "x").unwrap());
+        let left = new_dir(parent.path(), "x").unwrap();
+        let new = new_dir(parent.path(), "x").unwrap();
         assert_ne!(left, new);
         assert!(left.is_dir() && new.is_dir());
     }

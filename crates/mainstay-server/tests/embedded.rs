@@ -89,7 +89,8 @@ async fn data_survives_a_stop_and_a_drop() {
 
 #[tokio::test]
 async fn members_share_no_data_metrics_or_log() {
-    let (dir, logs) = (tempfile::tempdir().unwrap(), [Lines::default(), Lines::default()]);
+    let dir = tempfile::tempdir().unwrap();
+    let logs = [Lines::default(), Lines::default()];
     let start = |number: usize, name| {
         Member::start(logs[number].of(Config::new(dir.path().join(name)).flag("name", name))).unwrap()
     };
@@ -131,7 +132,8 @@ async fn no_thread_counts_in_the_metrics_of_the_process() {
 async fn a_killed_leader_hands_nothing_over_and_loses_nothing() {
     let logs: [Lines; 3] = Default::default();
     let mut cluster = TestCluster::start_with(3, |number, config| logs[number].of(config)).unwrap();
-    let (endpoints, first) = (cluster.endpoints(), cluster.leader().unwrap());
+    let endpoints = cluster.endpoints();
+    let first = cluster.leader().unwrap();
     put(&endpoints[first], "before", "1").await;
     cluster.kill(first).unwrap();
     assert_eq!(request(&endpoints[first], "/version").unwrap_err().kind(), ErrorKind::ConnectionRefused);
@@ -164,7 +166,8 @@ fn a_stopped_leader_hands_over() {
 #[tokio::test]
 async fn a_paused_leader_accepts_connections_and_answers_only_when_it_resumes() {
     let mut cluster = TestCluster::start(3).unwrap();
-    let (endpoints, first) = (cluster.endpoints(), cluster.leader().unwrap());
+    let endpoints = cluster.endpoints();
+    let first = cluster.leader().unwrap();
     cluster.pause(first);
     let waiting = request(&endpoints[first], "/version").unwrap();
     let second = cluster.leader().unwrap();
@@ -181,7 +184,8 @@ async fn a_paused_leader_accepts_connections_and_answers_only_when_it_resumes() 
 
 #[tokio::test]
 async fn a_member_with_tls_hands_out_a_client_with_tls() {
-    let (dir, mut cluster) = (tempfile::tempdir().unwrap(), TestCluster::start(1).unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = TestCluster::start(1).unwrap();
     // The port of a member that is down stays reserved.
     let url = cluster.endpoints()[0].replace("http:", "https:");
     cluster.kill(0).unwrap();

@@ -82,7 +82,8 @@ fn say(line: impl Display) -> io::Result<()> {
 fn one(stay: bool) -> Result<ExitCode> {
     let dir = Scratch::new()?;
     let addresses = free_addresses(2)?;
-    let (client, peer) = (&addresses[0], &addresses[1]);
+    let client = &addresses[0];
+    let peer = &addresses[1];
     let client_url = format!("http://{client}");
     let node = node::Config {
         initial_cluster: format!("demo=http://{peer}"),

@@ -27,8 +27,11 @@ pub(crate) struct StopSignal {
 impl StopSignal {
     pub(crate) fn catch() -> Result<StopSignal> {
         let mut signals = Signals::new([SIGINT, SIGTERM]).context("signals cannot be caught")?;
-        let (stop, came, handle) = (Stop::default(), Arc::new(OnceLock::new()), signals.handle());
-        let (stops, comes) = (stop.clone(), Arc::clone(&came));
+        let stop = Stop::default();
+        let came = Arc::new(OnceLock::new());
+        let handle = signals.handle();
+        let stops = stop.clone();
+        let comes = Arc::clone(&came);
         let waiter = thread::Builder::new().name("signals".into()).spawn(move || {
             if let Some(signal) = signals.forever().next() {
                 let name = if signal == SIGINT { "interrupt" } else { "terminated" };

@@ -250,7 +250,9 @@ fn put_message(peer: &mut Peer, kind: u8, number: u64, data: &[u8]) {
 
 fn next_message(wire: &mut Wire) -> Option<(u8, u64, Bytes)> {
     let mut head = wire.input.get(..HEAD_BYTES)?;
-    let (kind, number, len) = (head.get_u8(), head.get_u64(), head.get_u32() as usize);
+    let kind = head.get_u8();
+    let number = head.get_u64();
+    let len = head.get_u32() as usize;
     wire.input.get(..HEAD_BYTES + len)?;
     Some((kind, number, wire.input.split_to(HEAD_BYTES + len).freeze().slice(HEAD_BYTES..)))
 }

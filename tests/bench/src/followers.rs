@@ -56,7 +56,8 @@ pub(crate) fn run(endpoint: &str, prefix: &str, watchers: u64, seconds: u64) -> 
         let now = cache.any();
         let delays = Arc::new(Mutex::new(Delays([0; STEPS])));
         for _ in 0..watchers {
-            let (mut follower, delays) = (cache.follow(now.revision()), Arc::clone(&delays));
+            let mut follower = cache.follow(now.revision());
+            let delays = Arc::clone(&delays);
             tokio::spawn(async move {
                 while let Ok(changes) = follower.next().await {
                     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -82,7 +82,8 @@ fn keys(server: &str, plan: &Plan) -> Result<Table> {
         let idle = cluster.resident_bytes()?;
         let fill = cost(&cluster, Load { requests: keys, keys: 0, ..load })?;
         let held = cluster.resident_bytes()?.saturating_sub(idle);
-        let (put, get) = (cost(&cluster, load)?, cost(&cluster, Load { kind: Kind::Get, ..load })?);
+        let put = cost(&cluster, load)?;
+        let get = cost(&cluster, Load { kind: Kind::Get, ..load })?;
         cluster.restart()?;
         table.row(keys, vec![fill, put, get, held as f64 / keys as f64, cluster.start_secs]);
         cluster.stop()?;
@@ -137,7 +138,8 @@ fn members(server: &str, plan: &Plan) -> Result<Table> {
         let mut cluster = start(server, scratch.path(), members)?;
         let load = Load { requests: plan.requests, keys: KEYS_MIN, ..Load::new(Kind::Put) };
         load::run(&cluster.targets, &Load { requests: KEYS_MIN, keys: 0, ..load })?;
-        let (put, get) = (cost(&cluster, load)?, cost(&cluster, Load { kind: Kind::Get, ..load })?);
+        let put = cost(&cluster, load)?;
+        let get = cost(&cluster, Load { kind: Kind::Get, ..load })?;
         cluster.restart()?;
         table.row(members as u64, vec![put, put / members as f64, get, cluster.start_secs]);
         cluster.stop()?;

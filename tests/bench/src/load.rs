@@ -247,7 +247,8 @@ pub(crate) async fn drive_while(targets: &[Target], load: Load, busy: &dyn Fn() 
 
 /// Keeps a fixed number of requests in flight.
 async fn closed(clients: &[Client], load: Load, progress: &Rc<Progress>) -> Result<()> {
-    let (mut workers, start) = (Vec::new(), Instant::now());
+    let mut workers = Vec::new();
+    let start = Instant::now();
     for (number, client) in clients.iter().cycle().take(clients.len() * load.in_flight).enumerate() {
         let mut worker = Worker::new(client.clone(), load, number as u64);
         let progress = Rc::clone(progress);

@@ -171,7 +171,8 @@ impl Cluster {
     /// folio.
     pub(crate) fn written_bytes(&self) -> Result<u64> {
         let device = fs::metadata(&self.dir)?.dev();
-        let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+        let major = rustix::fs::major(device);
+        let minor = rustix::fs::minor(device);
         let Ok(text) = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")) else {
             return Ok(0);
         };

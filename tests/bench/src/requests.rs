@@ -142,7 +142,9 @@ impl Worker {
 
     /// Reads all pages of a list at one revision.
     async fn pages(&self) -> Result<()> {
-        let (mut from, mut revision, mut read) = (Bytes::from_static(PREFIX_KEY.as_bytes()), 0, 0);
+        let mut from = Bytes::from_static(PREFIX_KEY.as_bytes());
+        let mut revision = 0;
+        let mut read = 0;
         loop {
             let range = RangeRequest { key: from, limit: PAGE, revision, ..all() };
             let mut body = self.client.begin(RANGE, &range.encode_to_vec(), true).await?;

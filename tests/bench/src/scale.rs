@@ -65,7 +65,8 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     println!("{} keys of {} B: {:.0} keys/s", plan.keys, plan.value_bytes, filled.rate());
     let many = latency(&cluster, plan, plan.keys)?;
     let slower = many.p99.as_secs_f64() / few.p99.as_secs_f64();
-    let (held, peak) = (cluster.resident_bytes()?, cluster.resident_peak()?);
+    let held = cluster.resident_bytes()?;
+    let peak = cluster.resident_peak()?;
     println!(
         "put p99 {:.2} ms at {}/s, {slower:.2} times as much, worst {:.2} ms; worst sync of the disk alone {:.2} ms",
         millis(many.p99),

@@ -108,7 +108,9 @@ async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
     cluster.reset_peak()?;
     let (ready, opened) = channel();
     let crowd = {
-        let (address, plan, test) = (address.clone(), *plan, Arc::clone(&test));
+        let address = address.clone();
+        let plan = *plan;
+        let test = Arc::clone(&test);
         thread::spawn(move || crowd::run(&address, &plan, first, &test, &ready))
     };
     // If the thread exits without signalling that the watchers are open, it has failed. Its own error is then
@@ -136,7 +138,8 @@ async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
     );
     let cpu = cluster.cpu_secs()?;
     let put_p99 = write(&writer, plan, &times).await?;
-    let (messages, events) = (test.messages.load(Relaxed), test.events.load(Relaxed));
+    let messages = test.messages.load(Relaxed);
+    let events = test.events.load(Relaxed);
     let cpu = cluster.cpu_secs()? - cpu;
     let above = cluster.resident_peak()?.saturating_sub(idle);
     for task in fast {
@@ -191,13 +194,16 @@ async fn write(writer: &Client, plan: &Plan, times: &Rc<Times>) -> Result<Durati
             sleep_until(due.into()).await;
         }
         let sent = due - test.begun;
-        let (writer, test, plan) = (writer.clone(), Arc::clone(test), *plan);
+        let writer = writer.clone();
+        let test = Arc::clone(test);
+        let plan = *plan;
         puts.push(tokio::task::spawn_local(async move {
             let revision = put(&writer, &plan, n, sent).await?;
             Ok((revision, due - begun, test.begun.elapsed() - sent))
         }));
     }
-    let (mut last, mut answers) = (0, Vec::new());
+    let mut last = 0;
+    let mut answers = Vec::new();
     for put in puts {
         let (revision, due, took) = put.await??;
         last = last.max(revision);

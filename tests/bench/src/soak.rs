@@ -99,7 +99,8 @@ impl Objects {
     async fn fill(self: &Rc<Self>, client: &Client) -> Result<()> {
         let mut writers = JoinSet::new();
         for first in 0..FILLING {
-            let (objects, client) = (Rc::clone(self), client.clone());
+            let objects = Rc::clone(self);
+            let client = client.clone();
             writers.spawn_local(async move {
                 for number in (first..objects.revisions.len() as u64).step_by(FILLING as usize) {
                     objects.write(&client, number).await?.context("an object exists already")?;
@@ -149,7 +150,9 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
 /// Saves a snapshot on the member's disk, a moment after the load has begun. Returns how long that took.
 async fn back_up(target: &Target, path: &Path) -> Result<Duration> {
     sleep(TIMEOUT).await;
-    let (begun, mut file, mut unsynced) = (Instant::now(), File::create(path)?, 0);
+    let begun = Instant::now();
+    let mut file = File::create(path)?;
+    let mut unsynced = 0;
     let save = |bytes: &[u8]| {
         unsynced += bytes.len();
         if unsynced > UNSYNCED_MAX {
@@ -178,11 +181,15 @@ async fn drive(
         clients.push(cluster.targets[0].connect().await?);
     }
     let minutes = Rc::new(RefCell::new(vec![Minute::default(); plan.minutes as usize]));
-    let (newest, mut compactable) = (Rc::new(Cell::new(0)), 1);
-    let (mut alarm, mut calls, begun) = (Alarm::new()?, JoinSet::<Result<()>>::new(), Instant::now());
+    let newest = Rc::new(Cell::new(0));
+    let mut compactable = 1;
+    let mut alarm = Alarm::new()?;
+    let mut calls = JoinSet::<Result<()>>::new();
+    let begun = Instant::now();
     let ticks = plan.minutes * 60_000;
     for tick in 0..ticks {
-        let (due, minute) = (begun + Duration::from_millis(tick), (tick / 60_000) as usize);
+        let due = begun + Duration::from_millis(tick);
+        let minute = (tick / 60_000) as usize;
         alarm.wait_until(due).await?;
         while let Some(ended) = calls.try_join_next() {
             ended??;
@@ -190,8 +197,10 @@ async fn drive(
         let client = &clients[tick as usize % WATCHERS];
         let of_leases = (0..LEASE_UPDATES).map(|number| (leases, tick * LEASE_UPDATES + number));
         for (objects, number) in of_leases.chain([(pods, tick * POD_STEP)]) {
-            let (objects, client) = (Rc::clone(objects), client.clone());
-            let (minutes, newest) = (Rc::clone(&minutes), Rc::clone(&newest));
+            let objects = Rc::clone(objects);
+            let client = client.clone();
+            let minutes = Rc::clone(&minutes);
+            let newest = Rc::clone(&newest);
             calls.spawn_local(async move {
                 let revision = loop {
                     match objects.write(&client, number).await {
@@ -216,7 +225,8 @@ async fn drive(
         }
         // Like kube-apiserver, which compacts up to the revision that was current at its last compaction.
         if tick % (plan.compaction_secs * 1000) == 1000 {
-            let (client, revision) = (client.clone(), std::mem::replace(&mut compactable, newest.get()));
+            let client = client.clone();
+            let revision = std::mem::replace(&mut compactable, newest.get());
             let compact = CompactionRequest { revision, physical: false }.encode_to_vec();
             calls.spawn_local(async move {
                 Ok(client.call("/etcdserverpb.KV/Compact", &compact).await.map(drop)?)

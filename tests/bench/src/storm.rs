@@ -53,7 +53,8 @@ async fn beside(address: &str) -> Result<()> {
     let mut guessers = Vec::new();
     for n in 0..GUESSERS {
         let client = Target::plain(address).connect().await?;
-        let (stop, tried) = (Rc::clone(&stop), Rc::clone(&tried));
+        let stop = Rc::clone(&stop);
+        let tried = Rc::clone(&tried);
         guessers.push(tokio::task::spawn_local(async move {
             for guess in 0_u64.. {
                 if stop.get() {
@@ -118,7 +119,8 @@ async fn callers(address: &str, token: &str) -> Result<Times> {
             let range = RangeRequest { key: key.clone().into(), ..RangeRequest::default() }.encode_to_vec();
             let put = PutRequest { key: key.into(), value: vec![b'v'; 256].into(), ..PutRequest::default() };
             let put = put.encode_to_vec();
-            let (mut gets, mut puts) = (Vec::new(), Vec::new());
+            let mut gets = Vec::new();
+            let mut puts = Vec::new();
             for _ in 0..CALLS {
                 let begun = Instant::now();
                 client.call("/etcdserverpb.KV/Range", &range).await?;
@@ -130,7 +132,8 @@ async fn callers(address: &str, token: &str) -> Result<Times> {
             Ok::<_, anyhow::Error>((gets, puts))
         }));
     }
-    let (mut gets, mut puts) = (Vec::new(), Vec::new());
+    let mut gets = Vec::new();
+    let mut puts = Vec::new();
     for task in tasks {
         let (more_gets, more_puts) = task.await??;
         gets.extend(more_gets);

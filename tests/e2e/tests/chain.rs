@@ -87,7 +87,8 @@ async fn run(mut random: Random, time: Duration) {
     // The checks at the end wait as long as necessary.
     let client = writing.timeout(2 * e2e::TIMEOUT);
 
-    let (delays, over) = (Arc::new(Delays::default()), Arc::new(AtomicBool::new(false)));
+    let delays = Arc::new(Delays::default());
+    let over = Arc::new(AtomicBool::new(false));
     let audit = Audit::begin(&client).await;
     let (stop, _) = watch::channel(false);
     let mut controllers = Vec::new();

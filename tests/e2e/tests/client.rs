@@ -45,7 +45,8 @@ fn run(test: impl Future<Output = ()>) {
 /// Enables authentication. Returns the settings with root's login.
 async fn with_users(address: &str) -> Settings {
     let client = open(address).await;
-    let (root, password) = ("root".to_owned(), "p".to_owned());
+    let root = "root".to_owned();
+    let password = "p".to_owned();
     let user =
         pb::AuthUserAddRequest { name: root.clone(), password: password.clone(), ..Default::default() };
     client.user_add(user).await.unwrap();
@@ -111,7 +112,8 @@ fn sockets_in_the_file_system_are_endpoints() {
 fn reads_are_repeated_and_writes_are_not() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (open(relay.address()).await, open(&address).await);
+        let client = open(relay.address()).await;
+        let direct = open(&address).await;
         client.put(put("a", "1")).await.unwrap();
 
         // The server executes the request, but its reply is lost with the connection.
@@ -134,7 +136,8 @@ fn reads_are_repeated_and_writes_are_not() {
 fn watches_resume_where_they_stopped() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (open(relay.address()).await, open(&address).await);
+        let client = open(relay.address()).await;
+        let direct = open(&address).await;
         let mut watches = Watches::new(&client, true);
         let range = |prefix: &str| pb::WatchCreateRequest {
             key: prefix.to_owned().into(),
@@ -176,13 +179,15 @@ fn watches_resume_where_they_stopped() {
 fn a_quiet_watch_survives_a_compaction() {
     with_server(&["--watch-progress-notify-interval=100ms"], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (open(relay.address()).await, open(&address).await);
+        let client = open(relay.address()).await;
+        let direct = open(&address).await;
         let mut watches = Watches::new(&client, true);
         let of = |key: &'static str, progress_notify: bool| {
             let key = key.into();
             pb::WatchCreateRequest { key, progress_notify, ..Default::default() }
         };
-        let (quiet, other) = (watches.add(of("a", false)).await, watches.add(of("b", true)).await);
+        let quiet = watches.add(of("a", false)).await;
+        let other = watches.add(of("b", true)).await;
         // Both watches exist before the first write.
         assert_eq!(watches.next().await.unwrap().watches, [other]);
         let mut revision = 0;
@@ -213,8 +218,8 @@ fn a_quiet_watch_survives_a_compaction() {
 fn locks_are_granted_in_order() {
     with_server(&[], async |address| {
         let client = open(&address).await;
-        let (first, second) =
-            (Session::open(&client, 60).await.unwrap(), Session::open(&client, 60).await.unwrap());
+        let first = Session::open(&client, 60).await.unwrap();
+        let second = Session::open(&client, 60).await.unwrap();
         let held = Mutex::lock(&first, "m").await.unwrap();
         assert_eq!(held.key(), format!("m/{:x}", first.lease()).as_bytes());
         let mut waiting = Box::pin(Mutex::lock(&second, "m"));
@@ -242,7 +247,8 @@ fn locks_are_granted_in_order() {
 fn leaders_are_elected_in_order_and_observed() {
     with_server(&[], async |address| {
         let client = open(&address).await;
-        let (a, b) = (Session::open(&client, 60).await.unwrap(), Session::open(&client, 60).await.unwrap());
+        let a = Session::open(&client, 60).await.unwrap();
+        let b = Session::open(&client, 60).await.unwrap();
         let mut observer = Observer::new(&client, "e");
         let value = |reply: pb::RangeResponse| String::from_utf8(reply.kvs[0].value.to_vec()).unwrap();
         let leader = Election::campaign(&a, "e", "a").await.unwrap();
@@ -301,7 +307,8 @@ fn an_observer_survives_a_compaction() {
 fn a_session_reports_the_loss_of_its_lease() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (open(relay.address()).await, open(&address).await);
+        let client = open(relay.address()).await;
+        let direct = open(&address).await;
         let session = Session::open(&client, 1).await.unwrap();
         let id = session.lease();
         // The lease survives broken connections, for longer than its TTL.
@@ -324,7 +331,8 @@ fn a_session_reports_the_loss_of_its_lease() {
 fn tokens_are_renewed() {
     with_server(&["--bcrypt-cost=4"], async |address| {
         let login = with_users(&address).await;
-        let (one, two) = (Client::open(&login).await.unwrap(), Client::open(&login).await.unwrap());
+        let one = Client::open(&login).await.unwrap();
+        let two = Client::open(&login).await.unwrap();
         one.put(put("a", "1")).await.unwrap();
         end_tokens(&two, &address).await;
         one.put(put("a", "2")).await.unwrap();

@@ -47,7 +47,8 @@ fn write_out(disk: &SimDisk) -> TempDir {
     let dir = TempDir::new().unwrap();
     for path in disk.files() {
         let Ok(below) = path.strip_prefix("/data") else { continue };
-        let (target, bytes) = (dir.path().join(below), disk.contents(&path).unwrap());
+        let target = dir.path().join(below);
+        let bytes = disk.contents(&path).unwrap();
         fs::create_dir_all(target.parent().unwrap()).unwrap();
         let file = File::create(target).unwrap();
         file.set_len(bytes.len() as u64).unwrap();

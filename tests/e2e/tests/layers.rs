@@ -208,7 +208,8 @@ fn is_test(file: &Path) -> bool {
 fn modules_used(text: &str, starts: &[&str]) -> BTreeSet<String> {
     let mut used = BTreeSet::new();
     for rest in starts.iter().flat_map(|start| text.split(start).skip(1)) {
-        let (mut depth, mut begins) = (0, true);
+        let mut depth = 0;
+        let mut begins = true;
         for word in rest.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_') {
             let name = word.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '_');
             if begins && !name.is_empty() {

@@ -41,7 +41,8 @@ fn cluster() -> Cluster {
 fn a_log_that_reappears_is_used() {
     let mut cluster = cluster();
     let (leader, others) = cluster.leader();
-    let (lost, id) = (others[0], cluster.id(others[0]));
+    let lost = others[0];
+    let id = cluster.id(others[0]);
     put(&cluster.members[leader].client(), "key-before");
     others.iter().for_each(|&member| cluster.members[member].kill());
     let wal = cluster.members[lost].data().join("member/wal");

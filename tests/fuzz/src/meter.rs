@@ -76,7 +76,8 @@ pub fn peak() -> usize {
 
 /// Runs `work`, such as the preparation of data, without measuring it. Memory that stays allocated does not count.
 pub fn unmeasured<T>(work: impl FnOnce() -> T) -> T {
-    let (before, measured) = (LIVE.get(), ASIDE.replace(true));
+    let before = LIVE.get();
+    let measured = ASIDE.replace(true);
     let made = work();
     ASIDE.set(measured);
     let kept = LIVE.get() - before;

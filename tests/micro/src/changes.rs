@@ -60,7 +60,8 @@ fn put_entry(number: u64) -> Bytes {
 }
 
 pub(crate) fn put() -> Run {
-    let (mut machine, mut number) = (Machine::new(), 0);
+    let mut machine = Machine::new();
+    let mut number = 0;
     let entries: Vec<Bytes> = (0..KEYS).map(put_entry).collect();
     Box::new(move |count| {
         for _ in 0..count {
@@ -113,7 +114,8 @@ pub(crate) fn event() -> Run {
         let range = KeyRange::single(Bytes::copy_from_slice(change.key()));
         hub.request(StreamId(id), Request::Create(Create { range, ..Create::default() }), Ok(()));
     }
-    let (mut revision, mut effects) = (change.revision, Vec::new());
+    let mut revision = change.revision;
+    let mut effects = Vec::new();
     hub.take_effects(&mut effects);
     (0..WATCHERS).for_each(|id| hub.sent(StreamId(id), 1));
     Box::new(move |count| {

@@ -49,7 +49,8 @@ fn put_row(db: &mut Db, number: u64, value: &Bytes) {
 }
 
 pub(crate) fn db_put() -> Run {
-    let (mut db, mut number) = (db(), 0);
+    let mut db = db();
+    let mut number = 0;
     let value = Bytes::from(vec![b'v'; ENTRY_BYTES]);
     Box::new(move |count| {
         for _ in 0..count {
@@ -63,7 +64,8 @@ pub(crate) fn db_get() -> Run {
     let mut db = db();
     let value = Bytes::from(vec![b'v'; ENTRY_BYTES]);
     (1..=ROWS).for_each(|number| put_row(&mut db, number, &value));
-    let (snapshot, mut asked) = (db.snapshot(), 0);
+    let snapshot = db.snapshot();
+    let mut asked = 0;
     Box::new(move |count| {
         for _ in 0..count {
             asked += 1;

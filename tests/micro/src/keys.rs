@@ -29,7 +29,8 @@ fn put_key(store: &mut Store, number: u64) {
 }
 
 pub(crate) fn put() -> Run {
-    let (mut store, mut number) = (store(), 0);
+    let mut store = store();
+    let mut number = 0;
     Box::new(move |count| {
         for _ in 0..count {
             number += 1;
@@ -45,7 +46,8 @@ fn filled() -> Store {
 }
 
 pub(crate) fn list() -> Run {
-    let (store, mut number) = (filled(), 0);
+    let store = filled();
+    let mut number = 0;
     Box::new(move |count| {
         for _ in 0..count {
             number += 1;
@@ -59,7 +61,8 @@ pub(crate) fn list() -> Run {
 }
 
 pub(crate) fn count() -> Run {
-    let (store, mut number) = (filled(), 0);
+    let store = filled();
+    let mut number = 0;
     Box::new(move |count| {
         for _ in 0..count {
             number += 1;

@@ -102,7 +102,8 @@ impl Member {
 
     /// Runs a call that the core answers in several steps.
     fn finish<T>(&mut self, call: impl Future<Output = T>) -> T {
-        let (mut call, mut context) = (pin!(call), Context::from_waker(Waker::noop()));
+        let mut call = pin!(call);
+        let mut context = Context::from_waker(Waker::noop());
         loop {
             if let Poll::Ready(result) = call.as_mut().poll(&mut context) {
                 return result;
@@ -126,7 +127,8 @@ impl Member {
 }
 
 pub(crate) fn put() -> Run {
-    let (mut member, mut number) = (Member::start(), 0);
+    let mut member = Member::start();
+    let mut number = 0;
     member.put(KEYS, &mut number);
     Box::new(move |count| member.put(count, &mut number))
 }
@@ -143,7 +145,8 @@ pub(crate) fn limited_put() -> Run {
 
 /// Writes a limit for each key below `prefix`. Checks that `in_force` of them count the puts.
 fn put_beside(prefix: &str, in_force: u64) -> Run {
-    let (mut member, mut number) = (Member::start(), 0);
+    let mut member = Member::start();
+    let mut number = 0;
     member.serve(KEYS, |port| {
         number += 1;
         let key = [prefix.as_bytes(), &key(number % KEYS)].concat().into();
@@ -159,7 +162,8 @@ fn put_beside(prefix: &str, in_force: u64) -> Run {
 }
 
 pub(crate) fn get() -> Run {
-    let (mut member, mut number) = (Member::start(), 0);
+    let mut member = Member::start();
+    let mut number = 0;
     member.put(KEYS, &mut number);
     Box::new(move |count| {
         member.serve(count, |port| {

@@ -104,7 +104,8 @@ impl File for Content {
         let count = buf.len().min(bytes.len.saturating_sub(at));
         let mut done = 0;
         while done < count {
-            let (chunk, from) = ((at + done) / CHUNK, (at + done) % CHUNK);
+            let chunk = (at + done) / CHUNK;
+            let from = (at + done) % CHUNK;
             let part = (CHUNK - from).min(count - done);
             buf[done..done + part].copy_from_slice(&bytes.chunks[chunk][from..from + part]);
             done += part;
@@ -118,7 +119,8 @@ impl File for Content {
         bytes.grow(at + buf.len());
         let mut done = 0;
         while done < buf.len() {
-            let (chunk, from) = ((at + done) / CHUNK, (at + done) % CHUNK);
+            let chunk = (at + done) / CHUNK;
+            let from = (at + done) % CHUNK;
             let part = (CHUNK - from).min(buf.len() - done);
             bytes.chunks[chunk][from..from + part].copy_from_slice(&buf[done..done + part]);
             done += part;

@@ -98,7 +98,8 @@ impl World {
     /// restored state.
     pub(crate) fn backup(&mut self) {
         self.heap.plan(self.now + STEP, Event::Backup);
-        let (settling, now) = (self.settling, self.now);
+        let settling = self.settling;
+        let now = self.now;
         let Some(backups) = &mut self.backups else { return };
         if settling {
             backups.bucket.calm(true);
@@ -150,7 +151,8 @@ impl World {
     }
 
     pub(crate) fn backup_told(&mut self, ask: &Ask, outcome: &Outcome) {
-        let (time, now) = (self.backup_time(), self.now);
+        let time = self.backup_time();
+        let now = self.now;
         let Some(backups) = &mut self.backups else { return };
         let Some(keeper) = &mut backups.keeper else {
             backups.starting = false;

@@ -215,7 +215,8 @@ impl World {
         if remembered.seen() < wants.revision {
             return Ok(());
         }
-        let (state, known) = (remembered.newest(), cached.known);
+        let state = remembered.newest();
+        let known = cached.known;
         cached.wants = None;
         self.count("latest state");
         if state.revision().0 < known {
@@ -230,7 +231,8 @@ impl World {
     /// A cached state must equal the store's state at the same revision.
     fn check_state(&self, watcher: usize, state: &Snapshot) -> Checked {
         let (key, range_end) = self.range_of(watcher);
-        let (model, at) = (&self.history.model, state.revision());
+        let model = &self.history.model;
+        let at = state.revision();
         if at.0 > model.revision {
             return violation(format!("a cache is at revision {at}, which is not there yet"));
         }

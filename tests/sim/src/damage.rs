@@ -127,7 +127,8 @@ impl World {
         let damages = match kind {
             FaultKind::ZeroedSector => vec![change(sector, &|read| read.fill(0))],
             FaultKind::SwappedSectors => {
-                let (one, two) = (bytes(sector), bytes(other));
+                let one = bytes(sector);
+                let two = bytes(other);
                 vec![change(sector, &|read| *read = two.clone()), change(other, &|read| *read = one.clone())]
             }
             _ => vec![change(sector, &|read| read[(bit / 8) as usize] ^= 1 << (bit % 8))],

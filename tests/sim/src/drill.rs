@@ -54,7 +54,8 @@ impl World {
         let Some(leader) = self.leader().filter(|_| is_plain && is_whole && options.members >= 3) else {
             return Ok(());
         };
-        let (tick, timeout) = (options.tick.as_nanos() as u64, options.election_timeout());
+        let tick = options.tick.as_nanos() as u64;
+        let timeout = options.election_timeout();
         let hop = options.delay + options.disk_delay;
         // After earlier pauses, members tolerate a longer silence.
         let was_calm = options.faults.is_empty()
@@ -135,7 +136,8 @@ impl World {
                 }
             }
             FalseEvidence => {
-                let (term, misled) = (self.raft.newest_term_led(), *self.chance.pick(&others));
+                let term = self.raft.newest_term_led();
+                let misled = *self.chance.pick(&others);
                 self.report_refusal(misled, leader, self.now);
                 self.run_until(self.now + 3 * timeout)?;
                 if self.raft.newest_term_led() != term {

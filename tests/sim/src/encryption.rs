@@ -325,7 +325,8 @@ fn has_one_key(
 ) -> Result<u32, Box<dyn std::error::Error>> {
     let disk = node::open_disk(&machine.config, Arc::new(disk), Some(source), 0)?;
     let keys = cipher::keys_of(&*disk).ok_or("no keys")?;
-    let (current, path) = (keys.current(), machine.config.snap_dir().join("db"));
+    let current = keys.current();
+    let path = machine.config.snap_dir().join("db");
     let mut used = Vec::new();
     wal::scan(&*disk, &machine.config.wal_dir(), None, |located| {
         if let wal::Record::Key(name) = located.record {

@@ -266,7 +266,8 @@ impl Load {
             let end = first + self.random.between(1, 300);
             return (format!("key-{first:06}").into(), format!("key-{end:06}").into());
         }
-        let (one, other) = (self.key(), self.key());
+        let one = self.key();
+        let other = self.key();
         match self.random.below(4) {
             0 => (one, Bytes::new()),
             1 => (one, Bytes::from_static(b"\0")),
@@ -297,7 +298,9 @@ impl Load {
     }
 
     fn put(&mut self, lease: i64) -> pb::PutRequest {
-        let (key, value, prev_kv) = (self.key(), self.value(), self.random.one_in(3));
+        let key = self.key();
+        let value = self.value();
+        let prev_kv = self.random.one_in(3);
         pb::PutRequest { key, value, lease, prev_kv, ..pb::PutRequest::default() }
     }
 

@@ -81,7 +81,8 @@ impl World {
             // Releases the lock in one of two ways, or does nothing.
             0 if locker.holds => {
                 self.locks.released(locker.lock, locker.token);
-                let (key, lease) = (locker.key(), locker.lease);
+                let key = locker.key();
+                let lease = locker.lease;
                 let by_lease = random.one_in(2);
                 *locker = Locker { lock: locker.lock, ..Locker::default() };
                 if by_lease {

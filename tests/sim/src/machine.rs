@@ -246,7 +246,8 @@ impl Machine {
             config.work_limits.sorted_bytes = *random.pick(&[500, 5_000, 50_000]);
         }
         self.endpoint = Endpoint::new(self.mixed);
-        let (endpoint, disk) = (self.endpoint.clone(), Arc::clone(&self.opened));
+        let endpoint = self.endpoint.clone();
+        let disk = Arc::clone(&self.opened);
         let database = config.snap_dir().join("db");
         let may_set_aside = self.may_fail && self.disk.files().contains(&database);
         let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)));

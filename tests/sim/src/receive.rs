@@ -8,7 +8,8 @@ use vfs::{Disk, OpenMode};
 /// Stores what a leader sent for `index`.
 pub(crate) fn receive(disk: &Arc<dyn Disk>, index: u64, content: &[u8]) -> io::Result<()> {
     let dir = Path::new("/data/member/snap");
-    let (part, whole) = (dir.join("tmp1"), dir.join(format!("{index:016x}.snap.db")));
+    let part = dir.join("tmp1");
+    let whole = dir.join(format!("{index:016x}.snap.db"));
     let stored = || {
         disk.open(&part, OpenMode::Create)?.set_len(0)?;
         let file = cipher::open(&**disk, &part, OpenMode::ReadWrite)?;

@@ -80,7 +80,8 @@ impl World {
             life.map(|life| (machine.id, waiting(life), life.stepped.queue_lengths(), life.stepped.figures()))
         });
         let owed = self.watchers.iter().map(|watcher| watcher.watched.owed(&self.history.model));
-        let (figures, owed) = (figures.collect::<Vec<_>>(), owed.collect::<Vec<_>>());
+        let figures = figures.collect::<Vec<_>>();
+        let owed = owed.collect::<Vec<_>>();
         format!("{figures:?}, owed {owed:?}, alarms {:?}", self.history.model.alarms.now())
     }
 

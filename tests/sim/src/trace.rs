@@ -46,7 +46,8 @@ pub(crate) fn digest(bytes: &[u8]) -> u64 {
     let mut lanes = [1, 2, 3, 4].map(|lane| ODD.rotate_left(lane * 13) ^ bytes.len() as u64);
     let mut blocks = bytes.chunks_exact(32);
     blocks.by_ref().for_each(|block| mix(&mut lanes, block));
-    let (mut last, rest) = ([0; 32], blocks.remainder());
+    let mut last = [0; 32];
+    let rest = blocks.remainder();
     last[..rest.len()].copy_from_slice(rest);
     mix(&mut lanes, &last);
     let hash = lanes.iter().fold(0u64, |hash, lane| (hash ^ lane).wrapping_mul(ODD).rotate_left(31));

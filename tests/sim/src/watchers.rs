@@ -121,7 +121,8 @@ impl World {
         let Some(life) = &mut self.machines[machine_index].life else { return };
         let waker = life.waker();
         let mut context = Context::from_waker(&waker);
-        let (mut frames, mut broken) = (Vec::new(), Vec::new());
+        let mut frames = Vec::new();
+        let mut broken = Vec::new();
         for stream in &mut life.streams {
             if self.watchers[stream.watcher].slow != slow && !self.settling {
                 continue;
@@ -204,7 +205,8 @@ impl World {
         }
         let Some(machine_index) = at.take() else { return };
         let model = &self.history.model;
-        let (low, high) = (model.compacted.max(1) as u64, model.revision as u64 + 5);
+        let low = model.compacted.max(1) as u64;
+        let high = model.revision as u64 + 5;
         let behind = (low + 1).min(high);
         watched.next = match self.load.random.below(6) {
             0 | 1 => low,

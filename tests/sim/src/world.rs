@@ -269,7 +269,8 @@ impl World {
     /// Schedules the next events of a machine.
     pub(crate) fn touch(&mut self, machine_index: usize) {
         let machine = &mut self.machines[machine_index];
-        let (paused, stalled) = (machine.paused_until, machine.stalled_until);
+        let paused = machine.paused_until;
+        let stalled = machine.stalled_until;
         let slow = if self.now < machine.slow_disk.1 { machine.slow_disk.0 } else { 0 };
         let due = match &machine.life {
             None => return,

@@ -8,7 +8,9 @@ use sim::{FaultKind, Options, run_with};
 #[test]
 fn disks_get_full_and_free_again() {
     let wanted = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 1_000 } else { 20 };
-    let (mut freed, mut refused, mut written) = (0, 0, 0);
+    let mut freed = 0;
+    let mut refused = 0;
+    let mut written = 0;
     for seed in 1..1_000 {
         // There are no other faults, so a member that stops does so for lack of space.
         let options = Options {

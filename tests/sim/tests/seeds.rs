@@ -16,7 +16,8 @@ fn a_seed_determines_the_whole_run() {
     let duration = Duration::from_secs(30);
     let mut traces = BTreeSet::new();
     for seed in 0..SEEDS_TWICE {
-        let (first, second) = (passed(seed, duration), passed(seed, duration));
+        let first = passed(seed, duration);
+        let second = passed(seed, duration);
         assert_eq!(first, second, "seed {seed} does not replay");
         assert!(first.events > 1000, "seed {seed} is dull: {first:?}");
         traces.insert(first.trace);

@@ -74,8 +74,9 @@ fn comparison(figures: &Value) -> String {
         let row = row.unwrap_or(&Value::Null);
         // The floor (bare processes without a store) keeps no data, so its memory use is meaningless.
         let floor = row["floor"]["median"].as_f64().filter(|_| !name.starts_with("resident"));
-        let (ours, theirs, ratio) =
-            (spread(&row["mainstay"]), spread(&row["etcd"]), short(number(&row["ratio"])));
+        let ours = spread(&row["mainstay"]);
+        let theirs = spread(&row["etcd"]);
+        let ratio = short(number(&row["ratio"]));
         lines.push(format!(
             "| {label} | {ours} | {theirs} | {ratio} | {} |",
             floor.map(short).unwrap_or_default()
@@ -94,8 +95,8 @@ fn threads(requests: &Value) -> String {
         let times = ["core", "net-0", "log", "backend"]
             .map(|name| request["microseconds"][name].as_f64().unwrap_or(0.0));
         let [core, network, log, backend] = times;
-        let (name, ceiling) =
-            (request["request"].as_str().unwrap_or_default(), short(1e6 / core.max(log).max(backend)));
+        let name = request["request"].as_str().unwrap_or_default();
+        let ceiling = short(1e6 / core.max(log).max(backend));
         lines.push(format!("| {name} | {core:.1} | {network:.1} | {log:.1} | {backend:.1} | {ceiling} |"));
     }
     lines.join("\n")

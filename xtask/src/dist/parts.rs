@@ -68,7 +68,8 @@ fn is_linked(dependency: &Value) -> bool {
 }
 
 fn component(package: &Value) -> Value {
-    let (name, version) = (&package["name"], &package["version"]);
+    let name = &package["name"];
+    let version = &package["version"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let id = format!("{}@{}", text(name), text(version));
     let mut component = json!({"type": "library", "bom-ref": id, "name": name, "version": version});
@@ -91,7 +92,8 @@ mod tests {
     #[test]
     fn only_crates_of_a_registry_have_a_package_url() {
         let of = |source: Value| component(&json!({"name": "config", "version": "0.1.0", "source": source}));
-        let (theirs, ours) = (of(json!("registry+index")), of(Value::Null));
+        let theirs = of(json!("registry+index"));
+        let ours = of(Value::Null);
         assert_eq!(theirs["purl"], "pkg:cargo/config@0.1.0");
         assert!(!ours.to_string().contains("pkg:") && ours["bom-ref"] != theirs["bom-ref"], "{ours}");
     }

@@ -100,7 +100,8 @@ fn a_purge_leaves_the_data_of_another_etcd() {
         .replace("/var/lib/etcd", "ROOT/data");
     assert!(!script.contains(" /"), "it names other places: {script}");
     let root = tempfile::tempdir().unwrap();
-    let (programs, data) = (root.path().join("bin"), root.path().join("data"));
+    let programs = root.path().join("bin");
+    let data = root.path().join("data");
     fs::create_dir(&programs).unwrap();
     std::os::unix::fs::symlink("/bin/rm", programs.join("rm")).unwrap();
     fs::create_dir(&data).unwrap();
@@ -197,7 +198,8 @@ fn each_architecture_has_its_files_and_they_are_equal_each_time() {
         };
         make(&release(), &all, out.path()).unwrap().into_iter().map(named).collect::<BTreeMap<_, _>>()
     };
-    let (one, both) = (made(&[Arch::Amd64]), made(&Arch::ALL));
+    let one = made(&[Arch::Amd64]);
+    let both = made(&Arch::ALL);
     assert!(both == made(&Arch::ALL));
     let (old, added): (Vec<_>, Vec<_>) = both.keys().partition(|name| one.contains_key(*name));
     let of_amd64 =

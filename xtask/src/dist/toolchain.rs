@@ -29,7 +29,8 @@ impl Toolchain {
         }
         let mut cross_compiler = None;
         if arch != Arch::of_host()? {
-            let (system, variable) = (target.replace("-unknown", ""), linker_variable(arch));
+            let system = target.replace("-unknown", "");
+            let variable = linker_variable(arch);
             let compiler = env::var_os(&variable).unwrap_or_else(|| format!("{system}-gcc").into());
             if !has_static_libc(&compiler) {
                 missing.push(format!(

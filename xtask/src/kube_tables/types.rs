@@ -142,7 +142,8 @@ impl Types {
         let tag = |name: &str| field.tag(name).unwrap_or_default();
         let json: Vec<&str> = tag("json").split(',').collect();
         let mut protobuf = tag("protobuf").split(',');
-        let (wire, number) = (protobuf.next().unwrap_or_default(), protobuf.next().unwrap_or_default());
+        let wire = protobuf.next().unwrap_or_default();
+        let number = protobuf.next().unwrap_or_default();
         let omitted = if json[1..].iter().any(|option| option.starts_with("omit")) { "o" } else { "" };
         let name = if json[0].is_empty() { INLINE } else { json[0] };
         let mut cells =

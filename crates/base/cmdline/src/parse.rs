@@ -359,7 +359,8 @@ fn read_letters<'a>(
         let Some(entry) = flags.find_short(letter) else {
             return Err(Problem::UnknownLetter(letter, letters.to_owned()));
         };
-        let (flag, shown) = (entry.flag, format!("{} in -{letters}", quote_letter(letter)));
+        let flag = entry.flag;
+        let shown = format!("{} in -{letters}", quote_letter(letter));
         let value = match rest.strip_prefix('=') {
             Some(value) if !value.is_empty() => {
                 letters = "";

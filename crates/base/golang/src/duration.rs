@@ -67,7 +67,8 @@ fn split_digits(text: &str) -> (&str, &str) {
 /// The fraction of `unit` given by the digits after the decimal point. Uses floats like Go, whose result can
 /// differ from the exact value by a nanosecond.
 fn part_of(unit: u64, digits: &str) -> u64 {
-    let (mut numerator, mut denominator) = (0_u64, 1.0);
+    let mut numerator = 0_u64;
+    let mut denominator = 1.0;
     for digit in digits.bytes() {
         let longer = numerator.checked_mul(10).and_then(|tens| tens.checked_add(u64::from(digit - b'0')));
         let Some(longer) = longer.filter(|longer| *longer <= SIZE_MAX) else { break };
@@ -119,7 +120,8 @@ pub fn format(nanos: i64) -> String {
         };
         return format!("{sign}{}{unit}", decimal(size, scale));
     }
-    let (minutes, rest) = (size / 60_000_000_000, size % 60_000_000_000);
+    let minutes = size / 60_000_000_000;
+    let rest = size % 60_000_000_000;
     let seconds = decimal(rest, 1_000_000_000);
     match (minutes / 60, minutes % 60) {
         (0, 0) => format!("{sign}{seconds}s"),
@@ -130,7 +132,8 @@ pub fn format(nanos: i64) -> String {
 
 /// `value / scale` without trailing zeros. `scale` must be a power of ten.
 fn decimal(value: u64, scale: u64) -> String {
-    let (whole, rest) = (value / scale, value % scale);
+    let whole = value / scale;
+    let rest = value % scale;
     if rest == 0 {
         return whole.to_string();
     }

@@ -59,7 +59,8 @@ impl From<EntryOperation<'_>> for Operation {
     fn from(operation: EntryOperation<'_>) -> Operation {
         match operation {
             EntryOperation::Put(Put { key, value, lease, prev_kv, ignore_value, ignore_lease }) => {
-                let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                let key = Bytes::copy_from_slice(key);
+                let value = Bytes::copy_from_slice(value);
                 PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease }.into()
             }
             EntryOperation::Other(operation) => *operation,
@@ -138,7 +139,8 @@ fn bytes_field(mut message: &[u8], number: u32) -> Option<&[u8]> {
 /// transaction that is long enough to be nested too deeply.
 fn usual(entry: &Bytes) -> Option<EntryContent<'_>> {
     let mut content = EntryContent::default();
-    let (mut old_id, mut has_header) = (0, false);
+    let mut old_id = 0;
+    let mut has_header = false;
     let mut rest = &entry[..];
     while !rest.is_empty() {
         match Field::take(&mut rest)? {
@@ -206,7 +208,8 @@ impl<'a> Field<'a> {
     #[inline]
     pub(crate) fn take(rest: &mut &'a [u8]) -> Option<Field<'a>> {
         let key = take_varint(rest)?;
-        let (number, wire) = (u32::try_from(key >> 3).ok()?, (key & 7) as u8);
+        let number = u32::try_from(key >> 3).ok()?;
+        let wire = (key & 7) as u8;
         let value = take_varint(rest)?;
         match wire {
             VARINT => Some(Field::Number(number, value)),
@@ -253,7 +256,8 @@ fn take_long_varint(rest: &mut &[u8]) -> Option<u64> {
         *rest = after;
         return Some(join_sevens(*first) | last << 56);
     }
-    let (mut value, mut shift) = (0, 0);
+    let mut value = 0;
+    let mut shift = 0;
     for (index, &byte) in rest.iter().enumerate() {
         value |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {

@@ -78,7 +78,8 @@ impl Outline<'_> {
 
     /// The values of the selected fields by number, and whether some were omitted.
     fn chosen<'m>(&self, schema: &'static Schema, message: &'m [u8]) -> (Chosen<'m>, bool) {
-        let (mut found, mut cut) = (Chosen::new(), false);
+        let mut found = Chosen::new();
+        let mut cut = false;
         let mut at = 0;
         while at < message.len() {
             let Ok(key) = Key::read(message, &mut at) else { break };

@@ -36,7 +36,9 @@ impl Fields {
     /// another order, or in fewer bytes.
     fn of(message: &[u8]) -> Option<Fields> {
         let mut fields = Fields::default();
-        let (mut rest, mut last, mut len) = (message, 0, 0);
+        let mut rest = message;
+        let mut last = 0;
+        let mut len = 0;
         while !rest.is_empty() {
             let field = Field::take(&mut rest)?;
             let number = match field {
@@ -158,24 +160,26 @@ mod tests {
     ];
 
     proptest! {
-        /// However a client encodes a put, the log entry is the same as for the decoded message.
-        #[test]
-        fn entries_are_those_of_the_decoded_message(mut parts in prop::collection::vec(0..PARTS.len(), 0..7), sorted in any::<bool>()) {
-            if sorted {
-                parts.sort_unstable();
-                parts.dedup();
-            }
-            let message = Bytes::from(parts.iter().map(|part| PARTS[*part]).collect::<Vec<_>>().concat());
-            let (put, decoded) = (EncodedPut::new(message.clone()), decode::<PutRequest>(message));
-            prop_assert_eq!(put.as_ref().err(), decoded.as_ref().err());
-            if let (Ok(put), Ok(decoded)) = (put, decoded) {
-                prop_assert_eq!((put.key(), put.value(), put.lease()), (&decoded.key[..], &decoded.value[..], decoded.lease));
-                prop_assert_eq!((put.ignore_value(), put.ignore_lease()), (decoded.ignore_value, decoded.ignore_lease));
-                let (mut entry, mut expected) = (BytesMut::new(), BytesMut::new());
-                put.write_entry(&mut entry);
-                Operation::from(decoded).encode(&mut expected);
-                prop_assert_eq!((&entry, entry.len()), (&expected, put.entry_len()));
+            /// However a client encodes a put, the log entry is the same as for the decoded message.
+            #[test]
+            fn entries_are_those_of_the_decoded_message(mut parts in prop::collection::vec(0..PARTS.len(), 0..7), sorted in any::<bool>()) {
+                if sorted {
+                    parts.sort_unstable();
+                    parts.dedup();
+                }
+                let message = Bytes::from(parts.iter().map(|part| PARTS[*part]).collect::<Vec<_>>().concat());
+    let put = EncodedPut::new(message.clone());
+    let decoded = decode::<PutRequest>(message);
+                prop_assert_eq!(put.as_ref().err(), decoded.as_ref().err());
+                if let (Ok(put), Ok(decoded)) = (put, decoded) {
+                    prop_assert_eq!((put.key(), put.value(), put.lease()), (&decoded.key[..], &decoded.value[..], decoded.lease));
+                    prop_assert_eq!((put.ignore_value(), put.ignore_lease()), (decoded.ignore_value, decoded.ignore_lease));
+    let mut entry = BytesMut::new();
+    let mut expected = BytesMut::new();
+                    put.write_entry(&mut entry);
+                    Operation::from(decoded).encode(&mut expected);
+                    prop_assert_eq!((&entry, entry.len()), (&expected, put.entry_len()));
+                }
             }
         }
-    }
 }

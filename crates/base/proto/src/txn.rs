@@ -93,7 +93,8 @@ impl Name for TxnRequest {
 /// The transaction in a message; `None` if the message is not valid, or contains anything other than comparisons, puts,
 /// deletions and ranges.
 fn usual(buffer: &Bytes) -> Option<TxnRequest> {
-    let (mut txn, mut rest) = (TxnRequest::default(), &buffer[..]);
+    let mut txn = TxnRequest::default();
+    let mut rest = &buffer[..];
     while !rest.is_empty() {
         match Field::take(&mut rest)? {
             Field::Bytes(COMPARE, compare) => txn.compare.push(usual_compare(buffer, compare)?),
@@ -130,7 +131,8 @@ fn usual_op(buffer: &Bytes, mut op: &[u8]) -> Option<RequestOp> {
         Field::Bytes(1, range) => Request::RequestRange(range::usual(buffer, range)?),
         Field::Bytes(2, put) => {
             let Put { key, value, lease, prev_kv, ignore_value, ignore_lease } = usual_put(put)?;
-            let (key, value) = (buffer.slice_ref(key), buffer.slice_ref(value));
+            let key = buffer.slice_ref(key);
+            let value = buffer.slice_ref(value);
             Request::RequestPut(PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease })
         }
         Field::Bytes(3, deletion) => Request::RequestDeleteRange(usual_deletion(buffer, deletion)?),

@@ -20,7 +20,8 @@ const ELEMENT_BYTES: usize = {
         size_of::<mvccpb::KeyValue>(),
         size_of::<mvccpb::Event>(),
     ];
-    let (mut max, mut index) = (0, 0);
+    let mut max = 0;
+    let mut index = 0;
     while index < sizes.len() {
         if sizes[index] > max {
             max = sizes[index];
@@ -65,7 +66,8 @@ fn flat_txn_messages(mut rest: &[u8]) -> Option<usize> {
 }
 
 fn weigh(schema: &Schema, bytes: &[u8], depth: usize) -> usize {
-    let (mut at, mut weight) = (0, 0);
+    let mut at = 0;
+    let mut weight = 0;
     while at < bytes.len() && depth > 0 {
         let Ok(key) = Key::read(bytes, &mut at) else { break };
         let Ok(start) = value_start(bytes, &mut at, &key) else { break };

@@ -23,7 +23,8 @@ fn generated_code_is_current() {
     let update = env::var_os("UPDATE_PROTO").is_some();
     for file in fs::read_dir(written.path()).unwrap() {
         let file = file.unwrap();
-        let (new, place) = (fs::read_to_string(file.path()).unwrap(), stored.join(file.file_name()));
+        let new = fs::read_to_string(file.path()).unwrap();
+        let place = stored.join(file.file_name());
         if update {
             fs::write(&place, &new).unwrap();
         }

@@ -85,7 +85,8 @@ impl Logger {
         }
         let dropped = self.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
-            let (place, fields) = (caller(file!(), line!()), [("count", dropped.into())]);
+            let place = caller(file!(), line!());
+            let fields = [("count", dropped.into())];
             if !self.take(self.text(Level::Warn, &place, "dropped log lines", &fields)) {
                 self.dropped.fetch_add(dropped, Ordering::Relaxed);
             }

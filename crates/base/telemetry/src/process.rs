@@ -18,7 +18,8 @@ pub(crate) fn rendered() -> Vec<(&'static str, String)> {
             parts.push((name, text));
         }
     };
-    let (totals, network) = (os::usage::totals(), os::usage::network_bytes());
+    let totals = os::usage::totals();
+    let network = os::usage::network_bytes();
     add("process_cpu_seconds_total", "counter", "CPU time.", totals.map(|t| t.cpu_seconds));
     add("process_max_fds", "gauge", "Limit of open file descriptors.", Some(limit(Resource::Nofile)));
     add("process_network_receive_bytes_total", "counter", "Network bytes received.", network.map(|n| n.0));

@@ -95,7 +95,8 @@ mod tests {
         let lines = Arc::new(Mutex::new(Vec::new()));
         let kept = Arc::clone(&lines);
         let sink: Sink = Arc::new(move |line| kept.lock().unwrap().push(line.to_owned()));
-        let (one, other) = (Scope::new(Some((Level::Warn, sink))), Scope::new(None));
+        let one = Scope::new(Some((Level::Warn, sink)));
+        let other = Scope::new(None);
         let work = || {
             metrics().mvcc_put_total.inc();
             log!(Info, "below the level");

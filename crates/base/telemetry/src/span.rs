@@ -111,7 +111,8 @@ impl Tracer {
         if self.bound == 0 {
             return None;
         }
-        let (first, last) = (number(), number());
+        let first = number();
+        let last = number();
         let mut trace = [0; 16];
         trace[..8].copy_from_slice(&first);
         trace[8..].copy_from_slice(&last);

@@ -73,7 +73,8 @@ impl Purpose {
 
 impl ExtendedKeyUsageValidator for Purpose {
     fn validate(&self, purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), Error> {
-        let (own, any) = (KeyPurposeId::new(self.id()), KeyPurposeId::new(ANY_USAGE));
+        let own = KeyPurposeId::new(self.id());
+        let any = KeyPurposeId::new(ANY_USAGE);
         let mut present = Vec::new();
         for purpose in purposes {
             let purpose = purpose?;

@@ -72,7 +72,8 @@ fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
             return Err("the text is all on one line: BEGIN and END need their own lines".to_owned());
         }
         let end = format!("-----END {label}-----");
-        let (mut encoded, mut encrypted) = (String::new(), false);
+        let mut encoded = String::new();
+        let mut encrypted = false;
         loop {
             match lines.next() {
                 None => return Err(format!("there is no {end:?}")),

@@ -71,7 +71,8 @@ mod tests {
     fn encoding_keeps_order_and_round_trips() {
         let revisions = [(1, 0), (1, 1), (1, 256), (2, 0), (255, 3), (256, 0), (i64::MAX, i64::MAX)];
         for pair in revisions.windows(2) {
-            let (a, b) = (Revision::new(pair[0].0, pair[0].1), Revision::new(pair[1].0, pair[1].1));
+            let a = Revision::new(pair[0].0, pair[0].1);
+            let b = Revision::new(pair[1].0, pair[1].1);
             assert!(a.encode() < b.encode(), "{a} {b}");
             assert!(a.encode()[..] < a.encode_tombstone()[..] && a.encode_tombstone()[..] < b.encode()[..]);
             assert_eq!(Revision::decode(&a.encode()), Some((a, false)));

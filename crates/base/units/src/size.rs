@@ -43,7 +43,8 @@ pub fn parse_percent(text: &str) -> Result<u64, String> {
 
 /// A size for people, such as `4.2 MB`.
 pub fn format_size(bytes: u64) -> String {
-    let (mut number, mut unit) = (bytes as f64, "");
+    let mut number = bytes as f64;
+    let mut unit = "";
     for letter in LETTERS {
         if number >= 999.5 {
             number /= 1000.0;

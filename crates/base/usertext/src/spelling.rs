@@ -18,14 +18,18 @@ pub fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&
 /// Number of letters that must be inserted, removed or replaced to change one word into the other, or `None` if that
 /// is more than `max`. Giving up early keeps this cheap, because most names are very different from the word.
 fn typing_errors(a: &str, b: &str, max: usize) -> Option<usize> {
-    let (mut a, mut b) = (a.chars(), b.chars());
+    let mut a = a.chars();
+    let mut b = b.chars();
     loop {
-        let (whole_a, whole_b) = (a.as_str(), b.as_str());
+        let whole_a = a.as_str();
+        let whole_b = b.as_str();
         match (a.next(), b.next()) {
             (None, None) => return Some(0),
             (x, y) if x == y => {}
             _ => {
-                let (max, a, b) = (max.checked_sub(1)?, a.as_str(), b.as_str());
+                let max = max.checked_sub(1)?;
+                let a = a.as_str();
+                let b = b.as_str();
                 let edits = [(a, b), (whole_a, b), (a, whole_b)];
                 return Some(1 + edits.into_iter().filter_map(|(a, b)| typing_errors(a, b, max)).min()?);
             }

@@ -217,7 +217,9 @@ mod tests {
 
     #[test]
     fn a_replaced_file_has_old_or_new_contents() {
-        let (path, old, new) = (Path::new("/d/note"), b"old".as_slice(), b"the new one".as_slice());
+        let path = Path::new("/d/note");
+        let old = b"old".as_slice();
+        let new = b"the new one".as_slice();
         for stop in 0.. {
             let disk = SimDisk::new();
             replace_file(&disk, path, old).unwrap();

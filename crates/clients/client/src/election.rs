@@ -24,7 +24,8 @@ impl Election {
         name: impl AsRef<[u8]>,
         proposal: impl AsRef<[u8]>,
     ) -> Result<Election, Error> {
-        let (name, proposal) = (name.as_ref().to_vec(), proposal.as_ref().to_vec());
+        let name = name.as_ref().to_vec();
+        let proposal = proposal.as_ref().to_vec();
         Ok(Election(Standing::join(&session.typed, name, proposal, "election: not leader").await?))
     }
 
@@ -132,7 +133,8 @@ impl Observer {
             ..Default::default()
         };
         let reply = self.client.range(first).await?;
-        let (mut header, mut kv) = (reply.header, reply.kvs.into_iter().next());
+        let mut header = reply.header;
+        let mut kv = reply.kvs.into_iter().next();
         if kv.is_none() {
             let mut watches = Watches::new(&self.client, false);
             let create = pb::WatchCreateRequest {

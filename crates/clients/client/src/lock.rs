@@ -18,7 +18,8 @@ impl Mutex {
     /// # Errors
     /// As for a call; `Lost` when our key disappears while we wait.
     pub async fn lock(session: &Session, name: impl AsRef<[u8]>) -> Result<Mutex, Error> {
-        let (name, lost) = (name.as_ref().to_vec(), "mutex: session is expired");
+        let name = name.as_ref().to_vec();
+        let lost = "mutex: session is expired";
         let standing = Standing::join(&session.typed, name, Value::default(), lost).await?;
         match standing.wait().await {
             Ok(revision) => Ok(Mutex { standing, revision: revision.0 }),

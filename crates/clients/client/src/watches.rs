@@ -34,7 +34,8 @@ pub struct WatchReply {
 impl Watches {
     /// Creates an empty set. With `require_leader`, a member without a leader ends the watches.
     pub fn new(client: &Client, require_leader: bool) -> Watches {
-        let (creates, together) = (Vec::new(), Together::default());
+        let creates = Vec::new();
+        let together = Together::default();
         Watches { client: client.clone(), require_leader, creates, together, exchange: None }
     }
 

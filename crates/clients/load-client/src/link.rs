@@ -291,7 +291,8 @@ impl Reader {
         if let Some((_, status)) = self.known.iter().find(|(known, _)| known == block) {
             return Ok(status.clone());
         }
-        let (mut code, mut text) = (None, String::new());
+        let mut code = None;
+        let mut text = String::new();
         let string = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let before = self.decoder.changes();
         let read = self.decoder.read(block, |field| match &field.name[..] {
@@ -389,7 +390,9 @@ impl Reader {
 /// Transfers data between a connection and its socket until one of them ends.
 pub(super) async fn drive(link: Rc<RefCell<Link>>, mut socket: impl AsyncRead + AsyncWrite + Unpin) {
     let mut reader = Reader { input: Input::default(), decoder: Decoder::default(), known: Vec::new() };
-    let (mut buffer, mut out, mut written) = (vec![0; BUFFER], Vec::new(), 0);
+    let mut buffer = vec![0; BUFFER];
+    let mut out = Vec::new();
+    let mut written = 0;
     std::future::poll_fn(|cx| {
         let done = poll_socket(&link, &mut socket, &mut reader, &mut buffer, &mut out, &mut written, cx);
         if let Poll::Ready(why) = &done {

@@ -109,7 +109,8 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         cache: &Cache,
         read: impl Fn(&Snapshot) -> Result<T, E> + Send + 'static,
     ) -> Result<Configuration<T>, Refused> {
-        let (keys, read) = (cache.any(), reader(read));
+        let keys = cache.any();
+        let read = reader(read);
         let value = read(&keys)?;
         Ok(Configuration::follow(
             cache,
@@ -126,7 +127,8 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         default: T,
         read: impl Fn(&Snapshot) -> Result<T, E> + Send + 'static,
     ) -> Configuration<T> {
-        let (keys, read) = (cache.any(), reader(read));
+        let keys = cache.any();
+        let read = reader(read);
         let (value, refused) = match read(&keys) {
             Ok(value) => (value, None),
             Err(refused) => (default, Some(refused)),

@@ -183,8 +183,11 @@ impl Engine {
         retry_limits: RetryLimits,
         notes: &mut Notes,
     ) -> Result<Opened, Failed> {
-        let (pool, begun) = (&self.pool, Instant::now());
-        let (mut pause, mut logged_in, mut tally) = (Pause::default(), false, Tally::default());
+        let pool = &self.pool;
+        let begun = Instant::now();
+        let mut pause = Pause::default();
+        let mut logged_in = false;
+        let mut tally = Tally::default();
         loop {
             let mut left = pool.all();
             let mut last = Failure::NotSent("there are no endpoints".to_owned());
@@ -354,7 +357,8 @@ impl Engine {
             }
             let request = wire::Authenticate { name: login.name.clone(), password: login.password.clone() };
             let sent = Sent::Frames(framed(&request));
-            let (method, mut notes) = (Method::new(LOG_IN, Class::Read), Notes::default());
+            let method = Method::new(LOG_IN, Class::Read);
+            let mut notes = Notes::default();
             let opened = self.ask_members(method, sent, self.retry_limits, &mut notes);
             let token = match opened.await {
                 Ok(opened) => {

@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn ranges_end_where_their_keys_end() {
-        let (none, app) = (Bytes::new(), Bytes::from("app/"));
+        let none = Bytes::new();
+        let app = Bytes::from("app/");
         for (keys, plain, in_app) in [
             (Keys::from_key("a"), ("a", "\0"), ("app/a", "app0")),
             (Keys::prefix("a"), ("a", "b"), ("app/a", "app/b")),

@@ -168,7 +168,8 @@ impl Drop for Revoker {
     fn drop(&mut self) {
         // If the runtime has shut down, nothing is sent, and the lease expires.
         if !self.kept.load(Ordering::Relaxed) {
-            let (client, id) = (self.client.clone(), self.id);
+            let client = self.client.clone();
+            let id = self.id;
             self.runtime.spawn(async move { revoke(&client, id).await });
         }
     }

@@ -201,7 +201,8 @@ impl Client {
             _ => Class::Repeatable,
         };
         let answered = self.open::<wire::TxnResponse>(Method::new(crate::txn::PATH, class), &request).await?;
-        let (reply, in_doubt) = (answered.first, answered.in_doubt);
+        let reply = answered.first;
+        let in_doubt = answered.in_doubt;
         if reply.succeeded {
             return Ok(Tried::Written(revision(reply.header)));
         }

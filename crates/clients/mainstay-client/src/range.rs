@@ -167,7 +167,8 @@ impl Range {
             }
             Err(error) => return Err(self.client.explain(error, keys).await),
         };
-        let (reply, namespace) = (answered.first, self.client.namespace.len());
+        let reply = answered.first;
+        let namespace = self.client.namespace.len();
         self.pages.came(reply.kvs.len(), answered.bytes);
         if self.revision.0 == 0 {
             self.revision = revision(reply.header);

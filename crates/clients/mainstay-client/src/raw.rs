@@ -184,7 +184,8 @@ impl Client {
     /// # Errors
     /// As for any write.
     pub async fn session(&self, ttl: Duration) -> Result<crate::Session, crate::Error> {
-        let (inner, namespace) = (Arc::clone(&self.engine), Bytes::new());
+        let inner = Arc::clone(&self.engine);
+        let namespace = Bytes::new();
         let session = crate::Client { inner, namespace, timeout: self.limit }.session(ttl).await?;
         session.keep_lease();
         Ok(session)
@@ -299,7 +300,8 @@ impl Client {
     }
 
     async fn open(&self, method: Method<'_>, request: Bytes) -> Result<(Option<Bytes>, Exchange), Refusal> {
-        let (engine, sent) = (&self.engine, Sent::Frames(request));
+        let engine = &self.engine;
+        let sent = Sent::Frames(request);
         let opened = engine.open(method, sent, engine.retry_limits, self.limit).await?;
         Ok((opened.first, opened.exchange))
     }
@@ -325,7 +327,8 @@ impl Client {
     /// # Errors
     /// Returns the message of Go's library, which users know.
     fn check_size(&self, request: &Bytes) -> Result<(), Refusal> {
-        let (bytes, max) = (request.len().saturating_sub(PREFIX), self.request_bytes_max);
+        let bytes = request.len().saturating_sub(PREFIX);
+        let max = self.request_bytes_max;
         if bytes <= max {
             return Ok(());
         }

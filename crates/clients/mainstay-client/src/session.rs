@@ -57,7 +57,8 @@ impl Client {
         let lease = self.lease(ttl).await?;
         let (sender, lost) = watch::channel(false);
         let renewal = Renewal::new(Duration::ZERO, lease.ttl());
-        let (client, id) = (self.clone(), lease.id());
+        let client = self.clone();
+        let id = lease.id();
         let task = tokio::spawn(async move {
             keep_alive(&client, id, renewal, begun).await;
             // An error means that the session was already dropped.

@@ -214,7 +214,9 @@ impl Op {
             }
             Kind::Oldest(keys) => {
                 let (key, range_end) = keys.to_wire(namespace);
-                let (limit, sort_order, sort_target) = (1, 1, 2);
+                let limit = 1;
+                let sort_order = 1;
+                let sort_target = 2;
                 let one = wire::RangeRequest { limit, sort_order, sort_target, ..Default::default() };
                 Request::Range(wire::RangeRequest { key, range_end, ..one })
             }
@@ -372,7 +374,8 @@ impl Txn {
     /// Like [`Txn::commit`], but also returns whether an earlier attempt may have been executed, or may still
     /// be.
     pub(crate) async fn send(self) -> Result<(TxnResult, bool), Error> {
-        let (client, namespace) = (&self.client, &self.client.namespace);
+        let client = &self.client;
+        let namespace = &self.client.namespace;
         let class = if self.parts.writes() { self.class } else { Class::Read };
         let request = self.parts.into_wire(namespace);
         let answered = client.open::<wire::TxnResponse>(Method::new(PATH, class), &request).await?;

@@ -311,8 +311,9 @@ impl Watch {
             self.create.start_revision = self.follow.next().0;
             let order = wire::WatchRequest { order: Some(WatchOrder::Create(self.create.clone())) };
             let pause = again.then(|| self.pause.next());
-            let (client, old_token, wants_progress) =
-                (self.client.clone(), self.old_token, self.wants_progress);
+            let client = self.client.clone();
+            let old_token = self.old_token;
+            let wants_progress = self.wants_progress;
             let start = self.create.key.clone();
             let known = self.follow.known().clone();
             self.opening.spawn(async move {

@@ -246,7 +246,8 @@ pub(crate) struct Store<T> {
 impl<T> Store<T> {
     pub(crate) fn new(decode: Decode<T>, prefix: Key, indexes: Vec<Index<T>>) -> Store<T> {
         let indexes = indexes.into_iter().map(|index| (index, Map::new_sync())).collect();
-        let (objects, undecodable) = (Map::new_sync(), Map::new_sync());
+        let objects = Map::new_sync();
+        let undecodable = Map::new_sync();
         Store { decode, prefix, view: View { revision: Revision(0), objects, undecodable, indexes } }
     }
 
@@ -290,7 +291,8 @@ impl<T> Store<T> {
     ) -> Vec<Change<T>> {
         // The old state is still needed to find deleted keys.
         let old = self.view.clone();
-        let (mut changes, mut kept) = (Vec::new(), Map::<Key, ()>::new_sync());
+        let mut changes = Vec::new();
+        let mut kept = Map::<Key, ()>::new_sync();
         for entry in entries {
             kept.insert_mut(entry.key.clone(), ());
             if has_changed(&old, entry) {

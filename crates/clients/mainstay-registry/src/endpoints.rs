@@ -97,7 +97,8 @@ impl<S, F: FnMut(&Endpoint) -> S + Unpin> Stream for Connected<F> {
 
 /// Sends the changes. Returns the error that stopped the cache.
 async fn follow(cache: Cache, sender: &mpsc::Sender<Result<Change<Key, Endpoint>, Error>>) -> Error {
-    let (mut known, mut all) = (Known::default(), cache.any());
+    let mut known = Known::default();
+    let mut all = cache.any();
     'anew: loop {
         let mut receiver = known.replace(&all);
         let mut follower = cache.follow_from(&all);
@@ -160,7 +161,8 @@ mod tests {
     fn only_differences_are_reported() {
         let mut known = Known::default();
         let mut put = |value: &str| {
-            let (key, revision) = (Key::from("s/a"), Revision(1));
+            let key = Key::from("s/a");
+            let revision = Revision(1);
             let value = value.into();
             let entry = Entry {
                 key,

@@ -130,7 +130,8 @@ impl Guarded for pb::PutRequest {
 impl Guarded for proto::Put<'_> {
     fn accesses(&self) -> Vec<Access> {
         // No permission depends on the value, so it is not copied.
-        let (key, value) = (bytes::Bytes::copy_from_slice(self.key), bytes::Bytes::new());
+        let key = bytes::Bytes::copy_from_slice(self.key);
+        let value = bytes::Bytes::new();
         let proto::Put { lease, prev_kv, ignore_value, ignore_lease, .. } = *self;
         pb::PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease }.accesses()
     }

@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn finished_when_every_server_has_the_target() {
         let downgrade = Downgrade { target: "3.6.0".into(), enabled: true };
-        let (old, new) = (Some(Version::new(3, 6, 14)), Some(Version::new(3, 7, 1)));
+        let old = Some(Version::new(3, 6, 14));
+        let new = Some(Version::new(3, 7, 1));
         assert!(downgrade.is_finished(&[old, old]));
         assert!(!downgrade.is_finished(&[old, new]) && !downgrade.is_finished(&[old, None]));
         assert!(!Downgrade::default().is_finished(&[old]));

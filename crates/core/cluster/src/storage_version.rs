@@ -71,7 +71,8 @@ fn storage_version_row(version: Version) -> Write {
 /// Checks whether one format can be changed to the other, one minor version at a time.
 fn plan(from: Version, to: Version) -> Result<(), ClusterError> {
     let refuse = |text: String| Err(ClusterError::StorageVersion(text));
-    let (from, to) = (from.minor_only(), to.minor_only());
+    let from = from.minor_only();
+    let to = to.minor_only();
     if from.major != to.major {
         return refuse("changing major storage version is not supported".to_owned());
     }

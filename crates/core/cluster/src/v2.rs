@@ -109,7 +109,8 @@ impl Store {
     fn to_json(&self) -> String {
         let slots = vec!["null"; HISTORY_SLOTS].join(",");
         let stats = STATS.iter().fold(Object::new(), |object, name| object.number(name, 0)).finish();
-        let (mut text, index) = (String::with_capacity(2 * slots.len()), self.index);
+        let mut text = String::with_capacity(2 * slots.len());
+        let index = self.index;
         text.push_str(r#"{"Root":"#);
         self.root.write("/", &mut text);
         let rest = [
@@ -133,7 +134,9 @@ impl Node {
             Kind::File(value) => (value.as_str(), None),
             Kind::Dir(children) => ("", Some(children)),
         };
-        let (quoted, value, created) = (quote(path), quote(value), self.created);
+        let quoted = quote(path);
+        let value = quote(value);
+        let created = self.created;
         text.push_str(&format!(r#"{{"Path":{quoted},"CreatedIndex":{created},"ModifiedIndex":{created},"#));
         text.push_str(&format!(r#""ExpireTime":"{PERMANENT}","Value":{value},"Children":"#));
         match children {

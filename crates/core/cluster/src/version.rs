@@ -46,7 +46,8 @@ impl Version {
     /// Whether the version of a cluster may change from `self` to `next`: down by one minor version, or up
     /// within the same major version.
     pub fn may_become(self, next: Version) -> bool {
-        let (from, to) = (self.minor_only(), next.minor_only());
+        let from = self.minor_only();
+        let to = next.minor_only();
         Some(to) == from.downgrade_target() || (from.major == to.major && from < to)
     }
 

@@ -69,7 +69,8 @@ pub fn message(message: &Message, indent: &str) -> String {
 
 fn write_message(out: &mut String, message: &Message, indent: &str) -> fmt::Result {
     let Message { kind, term, log_term, index, .. } = message;
-    let (from, to) = (member(message.from), member(message.to));
+    let from = member(message.from);
+    let to = member(message.to);
     write!(out, "{indent}{from}->{to} {kind} Term:{term} Log:{log_term}/{index}")?;
     if message.reject {
         write!(out, " Rejected (Hint: {})", message.reject_hint)?;

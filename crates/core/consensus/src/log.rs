@@ -212,7 +212,8 @@ impl<S: LogStore> RaftLog<S> {
 
     /// Replaces the whole log with a snapshot whose index is above the commit index.
     pub(crate) fn restore(&mut self, snapshot: Snapshot, journal: &mut Journal) {
-        let (term, index) = (snapshot.meta.term, snapshot.meta.index);
+        let term = snapshot.meta.term;
+        let index = snapshot.meta.index;
         note!(journal, Info, "log [{self}] starts to restore snapshot [index: {index}, term: {term}]");
         self.committed = index;
         self.last = EntryId { term, index };
@@ -364,7 +365,8 @@ impl<S: LogStore> RaftLog<S> {
     /// Takes the next entries up to `end` out of `durable`, up to `bytes_max` in total, but at least one entry. `None`
     /// if `durable` lacks some of them.
     fn take_durable(&mut self, end: u64, bytes_max: u64) -> Option<Vec<Entry>> {
-        let (first, last) = (self.durable.first()?.index, self.durable.last()?.index);
+        let first = self.durable.first()?.index;
+        let last = self.durable.last()?.index;
         if first != self.applying + 1 || last < end {
             return None;
         }

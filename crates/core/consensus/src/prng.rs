@@ -32,7 +32,9 @@ mod tests {
 
     #[test]
     fn the_seed_determines_the_sequence_and_every_value_occurs() {
-        let (mut a, mut b, mut c) = (Prng::new(7, 1), Prng::new(7, 1), Prng::new(7, 2));
+        let mut a = Prng::new(7, 1);
+        let mut b = Prng::new(7, 1);
+        let mut c = Prng::new(7, 2);
         let mut seen = [0; 10];
         let mut same_as_other_member = 0;
         for _ in 0..1000 {

@@ -59,7 +59,8 @@ impl Majority {
         if self.0.is_empty() {
             return VoteResult::Won;
         }
-        let (mut yes, mut missing) = (0, 0);
+        let mut yes = 0;
+        let mut missing = 0;
         for &voter in &self.0 {
             match vote(voter) {
                 Some(true) => yes += 1,

@@ -216,7 +216,8 @@ impl<S: LogStore> Raft<S> {
 impl<S: LogStore> Core<S> {
     /// Restores the state from before the restart.
     fn resume(&mut self, hard_state: HardState) -> Result<(), StartError> {
-        let (committed, last) = (self.log.committed(), self.log.last().index);
+        let committed = self.log.committed();
+        let last = self.log.last().index;
         if hard_state != HardState::default() {
             in_range("the hard state's commit", hard_state.commit, committed, last)?;
             let committed = self.log.commit_to(hard_state.commit);

@@ -225,7 +225,8 @@ impl Target {
             Action::SnapshotReport(id, delivered) => node.report_snapshot(id, delivered),
             Action::Work => self.work(),
             Action::Compact => {
-                let (index, conf_state) = (self.applied, self.conf_state.clone());
+                let index = self.applied;
+                let conf_state = self.conf_state.clone();
                 let _ = node.store_mut().create_snapshot(index, Some(conf_state), Bytes::new());
                 let _ = node.store_mut().compact(index);
             }
@@ -235,7 +236,8 @@ impl Target {
 
     fn plausible(&mut self, what: Plausible) {
         let status = self.node.basic_status();
-        let (term, last) = (status.hard_state.term, status.last_index);
+        let term = status.hard_state.term;
+        let last = status.last_index;
         let message = |kind, from| Message { kind, from, to: 1, term, ..Message::default() };
         match what {
             Plausible::Grants => {

@@ -90,7 +90,8 @@ fn compare(name: &str, text: &str) -> Result<usize, String> {
     let cases = parse(text);
     for (case, actual) in cases.iter().zip(outputs(name, &cases)) {
         if actual != case.expected {
-            let (line, command) = (case.line, &case.command);
+            let line = case.line;
+            let command = &case.command;
             return Err(format!(
                 "line {line}: {command}\n--- expected\n{}--- actual\n{actual}---",
                 case.expected

@@ -54,7 +54,8 @@ fn entries_per_second() {
     nodes[0].campaign().unwrap();
     settle(&mut nodes);
     let mut buffer = BytesMut::new();
-    let (mut applied, mut spent) = (0, std::time::Duration::ZERO);
+    let mut applied = 0;
+    let mut spent = std::time::Duration::ZERO;
     for round in 0..ROUNDS {
         buffer.extend_from_slice(&vec![7; 256 * BATCH]);
         let batch: Vec<Bytes> = (0..BATCH).map(|_| buffer.split_to(256).freeze()).collect();

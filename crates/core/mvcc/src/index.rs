@@ -208,7 +208,8 @@ impl KeyIndex {
     /// walked.
     pub(crate) fn totals(&self, range: &KeyRange, at: impl Into<At>) -> Totals {
         let at = at.into();
-        let (mut whole, mut single) = (Totals::default(), Totals::default());
+        let mut whole = Totals::default();
+        let mut single = Totals::default();
         let _ = self.walk(range, &mut |stats| whole.take(stats, at.whole), &mut |entry| {
             single.add_key(self.newest_up_to(&entry.head, at));
             ControlFlow::Continue(())
@@ -225,8 +226,10 @@ impl KeyIndex {
         max: usize,
     ) -> (Totals, Option<Vec<u8>>) {
         let at = at.into();
-        let (mut whole, mut single) = (Totals::default(), Totals::default());
-        let (mut looked_at, mut next) = (0, None);
+        let mut whole = Totals::default();
+        let mut single = Totals::default();
+        let mut looked_at = 0;
+        let mut next = None;
         let _ = self.walk(range, &mut |stats| whole.take(stats, at.whole), &mut |entry| {
             if looked_at == max {
                 next = Some(Key { index: self, entry: &entry }.to_vec());

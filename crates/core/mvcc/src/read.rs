@@ -409,7 +409,8 @@ impl Store {
         max_looks: usize,
         mut each: impl FnMut(&Key<'_>, &Record),
     ) -> Option<Vec<u8>> {
-        let (mut count, mut after_last) = (0, None);
+        let mut count = 0;
+        let mut after_last = None;
         let next = self.index.visit(range, at, max_looks, &mut |key, record| {
             if count == max_rows {
                 after_last = Some(key.to_vec());

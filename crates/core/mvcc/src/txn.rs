@@ -53,7 +53,8 @@ impl Deref for WriteTxn<'_> {
 
 impl<'a> WriteTxn<'a> {
     pub(crate) fn new(store: &'a mut Store) -> WriteTxn<'a> {
-        let (main, changes) = (store.revision + 1, std::mem::take(&mut store.spare_changes));
+        let main = store.revision + 1;
+        let changes = std::mem::take(&mut store.spare_changes);
         WriteTxn { store, main, changes }
     }
 

@@ -163,7 +163,8 @@ impl Accounts {
     }
 
     fn count_length(&mut self, prefix: &[u8], more: isize) {
-        let (len, last) = (prefix.len(), prefix.last().copied());
+        let len = prefix.len();
+        let last = prefix.last().copied();
         match self.lengths.binary_search_by_key(&(len, last), |length| (length.len, length.last)) {
             Err(position) => self.lengths.insert(position, Length { len, last, prefixes: 1 }),
             Ok(position) => {

@@ -161,7 +161,9 @@ impl Quotas {
             write if has_users && request.is_forbidden(write) => return Err(Refusal::NotRoot),
             Write::Put(put) => self.admit_put(put, request),
             Write::Txn(txn) => {
-                let (mut is_forbidden, mut puts, mut last) = (false, 0, None);
+                let mut is_forbidden = false;
+                let mut puts = 0;
+                let mut last = None;
                 txn.visit(&mut |write| {
                     is_forbidden |= has_users && request.is_forbidden(write);
                     if let Write::Put(put) = write {

@@ -72,8 +72,8 @@ impl fmt::Display for Holders {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (position, Candidate { child, .. }) in self.found.iter().enumerate() {
             let separator = if position == 0 { "" } else { ", " };
-            let (all, history) =
-                (units::format_size(child.usage.bytes()), units::format_size(child.usage.history_bytes));
+            let all = units::format_size(child.usage.bytes());
+            let history = units::format_size(child.usage.history_bytes);
             write!(f, "{separator}{} {all} ({history} of history)", child.name)?;
         }
         Ok(())

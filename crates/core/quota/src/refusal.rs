@@ -44,7 +44,8 @@ impl fmt::Display for Exceeded {
         if *resource == Resource::WriteRate {
             write!(f, " is written faster than its limit of {max}")?;
         } else {
-            let (used, wanted) = (resource.format(self.used), self.wanted);
+            let used = resource.format(self.used);
+            let wanted = self.wanted;
             let wanted =
                 if *resource == Resource::Bytes { resource.format(wanted) } else { wanted.to_string() };
             write!(f, " has {used}, and {wanted} more would exceed its limit of {max}")?;

@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn the_stored_form_is_fixed() {
-        let (key, value) = (b"mainstay/quota/each//registry/", "bytes=12.5% keys=7 write-rate=1000");
+        let key = b"mainstay/quota/each//registry/";
+        let value = "bytes=12.5% keys=7 write-rate=1000";
         let (target, limit) = Limit::of_pair(key, value.as_bytes()).unwrap();
         assert_eq!(target, Target { scope: Scope::Each, name: Name(b"/registry/".into()) });
         assert_eq!((&target.key()[..], &limit.to_string()[..]), (&key[..], value));

@@ -143,7 +143,8 @@ impl Survey {
             Some(Gauge { resource: *resource, used, max: rule.max(*resource)?, child: None })
         };
         let gauges = rule.limit.0.keys().filter_map(gauge).collect();
-        let (target, limit) = (rule.target.clone(), rule.limit.to_string());
+        let target = rule.target.clone();
+        let limit = rule.limit.to_string();
         self.report.rules.push(RuleStatus { target, limit, gauges, refusals: rule.refusals() });
         self.children = (*scope == Scope::Each).then(|| Children::new(name, i64::MAX));
     }

@@ -151,7 +151,8 @@ mod tests {
     #[test]
     fn the_field_numbers_are_those_of_the_messages() {
         for value_len in [0, 100, 200, 20_000] {
-            let (key, value) = ("k".into(), vec![0; value_len].into());
+            let key = "k".into();
+            let value = vec![0; value_len].into();
             let put =
                 pb::PutRequest { key, value, lease: -1, ignore_value: value_len == 0, ..Default::default() };
             let delete = pb::DeleteRangeRequest { key: "a".into(), range_end: "b".into(), prev_kv: true };

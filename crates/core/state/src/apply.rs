@@ -189,7 +189,8 @@ impl State {
             Err(Failure::Rejected(rejection)) => {
                 let waits = physical && rejection == Rejection::Compacted;
                 let effect = waits.then_some(Effect::WaitForCompaction);
-                let (outcome, changes) = (Err(rejection), Vec::new());
+                let outcome = Err(rejection);
+                let changes = Vec::new();
                 let unread = Unread::default();
                 Ok(Some(Applied { request_id, outcome, changes, effect, operation, unread }))
             }
@@ -297,7 +298,8 @@ impl State {
     fn put(&mut self, put: Put<'_>, unread: Option<&mut Unread>) -> Done {
         kv::check_put(&self.store, &self.leases, put)?;
         if kv::put_cost(&self.store, &self.limits, put)?.is_none() {
-            let (key, value) = (Bytes::copy_from_slice(put.key), Bytes::copy_from_slice(put.value));
+            let key = Bytes::copy_from_slice(put.key);
+            let value = Bytes::copy_from_slice(put.value);
             let Put { lease, prev_kv, ignore_value, ignore_lease, .. } = put;
             let put = pb::PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease };
             return self.in_parts(Large::Single(Request::RequestPut(put)), unread.is_some());
@@ -400,7 +402,8 @@ impl State {
             Err(stop) => return Err(stop.to_string()),
         };
         let effect = Some(Effect::ConfChange(Box::new(for_raft), change.map(Box::new)));
-        let (changes, unread) = (Vec::new(), Unread::default());
+        let changes = Vec::new();
+        let unread = Unread::default();
         Ok(Applied { request_id, outcome, changes, effect, operation: "", unread })
     }
 

@@ -86,7 +86,8 @@ impl ValueCheck {
 
     /// See [`crate::Job::step`].
     pub(crate) fn step(&mut self, max: usize) -> Result<bool, Failure> {
-        let (end, mut read_bytes) = (self.rows.len().min(self.next.saturating_add(max)), 0);
+        let end = self.rows.len().min(self.next.saturating_add(max));
+        let mut read_bytes = 0;
         let mut stored = Vec::new();
         while self.holds && self.next < end && read_bytes < STEP_BYTES {
             stored.clear();

@@ -105,7 +105,8 @@ mod tests {
     fn large_lists_leave_room_for_small_ones() {
         const TOTAL: usize = 12 * SMALL_LIST_BYTES;
         let budget = Budget::default();
-        let (mut large, mut other) = (budget.charge(TOTAL), budget.charge(TOTAL));
+        let mut large = budget.charge(TOTAL);
+        let mut other = budget.charge(TOTAL);
         large.grow_to(TOTAL).unwrap();
         assert!(large.grow_to(TOTAL + 1).is_err());
         other.grow_to(SMALL_LIST_BYTES).unwrap();

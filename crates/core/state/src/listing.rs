@@ -85,7 +85,8 @@ impl Listing {
         } else {
             Plan::Sort(None)
         };
-        let (all, totals) = (walk.clone(), Totals::default());
+        let all = walk.clone();
+        let totals = Totals::default();
         Box::new(Listing { options, all, walk, plan, totals, passed: 0, revision, is_alone: false })
     }
 
@@ -105,7 +106,8 @@ impl Listing {
 
     /// Lists the next keys. Returns the job that sorts them.
     fn list(&mut self, state: &State) -> Result<Option<Job>, Failure> {
-        let (options, limits) = (self.options, &state.limits);
+        let options = self.options;
+        let limits = &state.limits;
         let missing = options.passing_max() - self.passed;
         let wanted = if options.has_filters() { limits.slice_rows } else { limits.slice_rows.min(missing) };
         let mut rows = state.store.walk_on(&mut self.walk, wanted, limits.slice_looks(), options.keys())?;
@@ -146,7 +148,8 @@ impl Listing {
         let len = if options.is_plain() { totals.count } else { passed.min(options.limit()) as u64 };
         let row_bytes = (framed_bytes / len.max(1)).max(1);
         let slice_rows = ((SLICE_BYTES / row_bytes) as usize).clamp(1, state.limits.slice_rows);
-        let (walk, rows_left) = (self.all.clone(), options.limit());
+        let walk = self.all.clone();
+        let rows_left = options.limit();
         let mut rest = Box::new(RangeRest { options, walk, sorted, rows_left, slice_rows, framed_bytes });
         let rows =
             if self.is_alone && framed_bytes > 0 { state.next_rows(&mut rest)? } else { RangeRows::none() };

@@ -335,7 +335,9 @@ impl State {
             // All checks come before the first change.
             Err(Failure::Rejected(rejection)) if !matches!(partial.phase, Phase::Write(_)) => {
                 let Partial { request_id, operation, .. } = *partial;
-                let (outcome, changes, unread) = (Err(rejection), Vec::new(), Unread::default());
+                let outcome = Err(rejection);
+                let changes = Vec::new();
+                let unread = Unread::default();
                 return Ok(Some(Applied { request_id, outcome, changes, effect: None, operation, unread }));
             }
             Err(failure) => return Err(failure.to_string()),

@@ -153,7 +153,8 @@ impl RowOptions {
         if self.sends_stored_rows() {
             return RangeRows::stored(store.detach(rows));
         }
-        let (mut all, mut lens) = (Vec::new(), Vec::with_capacity(rows.len()));
+        let mut all = Vec::new();
+        let mut lens = Vec::with_capacity(rows.len());
         for (position, row) in rows.iter().enumerate() {
             let before = all.len();
             key_only(row, lease(position)).encode(&mut all);

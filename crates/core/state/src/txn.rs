@@ -110,7 +110,8 @@ impl State {
         // `check` charges nothing for ranges.
         check(self, &txn, &path, &mut allowance)?;
         let view = View { store, at: store.revision().into(), limits };
-        let (mut responses, mut unread) = (Vec::new(), Unread::default());
+        let mut responses = Vec::new();
+        let mut unread = Unread::default();
         for op in path.ops(&txn) {
             let Some(Request::RequestRange(range)) = &op.request else {
                 unreachable!("the caller has checked that every operation is a range");

@@ -6,7 +6,8 @@ use proto::etcdserverpb as pb;
 use crate::AuthReply;
 
 pub(crate) fn status(auth: &Auth) -> AuthReply {
-    let (enabled, auth_revision) = (auth.is_enabled(), auth.revision());
+    let enabled = auth.is_enabled();
+    let auth_revision = auth.revision();
     AuthReply::Status(pb::AuthStatusResponse { header: None, enabled, auth_revision })
 }
 

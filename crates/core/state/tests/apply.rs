@@ -54,7 +54,8 @@ fn nested(levels: usize) -> proto::etcdserverpb::InternalRaftRequest {
 
 /// The number of nested transactions in a reply.
 fn levels(reply: &pb::TxnResponse) -> usize {
-    let (mut reply, mut count) = (reply, 1);
+    let mut reply = reply;
+    let mut count = 1;
     while let Some(pb::response_op::Response::ResponseTxn(inner)) = &reply.responses[0].response {
         (reply, count) = (inner, count + 1);
     }
@@ -70,7 +71,8 @@ fn transactions_of_a_log_are_applied_at_any_depth_that_etcd_knows() {
         // entry's own message takes the place of the enclosing operation.
         let deepest = (proto::DEPTH_MAX - 2) / 2;
         for depth in [100, 129, deepest] {
-            let (mut machine, entry) = (Machine::new(), nested(depth));
+            let mut machine = Machine::new();
+            let entry = nested(depth);
             let operation = proto::Operation::of(entry.clone()).unwrap();
             assert_eq!(operation.accesses().len(), depth, "each compare, and the put");
             let reply = machine.txn(entry);
@@ -303,7 +305,8 @@ proptest! {
         log in prop::collection::vec(request(), 1..60), commits in prop::collection::vec(0usize..60, 0..6),
         restart in 0usize..60,
     ) {
-        let (mut steady, mut restarted) = (Machine::new(), Machine::new());
+let mut steady = Machine::new();
+let mut restarted = Machine::new();
         for (n, request) in log.into_iter().enumerate() {
             if commits.contains(&n) {
                 restarted.commit();
@@ -311,7 +314,8 @@ proptest! {
             if n == restart {
                 restarted.reopen();
             }
-            let (one, other) = (steady.apply(request.clone()), restarted.apply(request));
+let one = steady.apply(request.clone());
+let other = restarted.apply(request);
             prop_assert_eq!(answer(&one.outcome), answer(&other.outcome));
             prop_assert_eq!(one.changes.len(), other.changes.len());
         }

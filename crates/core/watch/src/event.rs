@@ -202,8 +202,12 @@ pub(crate) type Mark = (usize, u32);
 ///
 /// `marks` must be in ascending order. They are only an optimization: scanning a million events takes 50 ms.
 pub(crate) fn split(body: &Bytes, marks: &[Mark], head_len: usize, limit: usize) -> Vec<(Bytes, u32)> {
-    let (mut parts, mut marks) = (Vec::new(), marks.iter().peekable());
-    let (mut start, mut count, mut at, mut earlier) = (0, 0, 0, 0);
+    let mut parts = Vec::new();
+    let mut marks = marks.iter().peekable();
+    let mut start = 0;
+    let mut count = 0;
+    let mut at = 0;
+    let mut earlier = 0;
     while at < body.len() {
         if let Some(&(offset, events)) =
             marks.next_if(|(offset, _)| *offset <= at || head_len + offset - start < limit)
@@ -328,7 +332,8 @@ mod tests {
 
     #[test]
     fn marks_do_not_change_the_parts() {
-        let (mut body, mut marks) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut marks = Vec::new();
         for events in 1..=30 {
             let row = Bytes::from(vec![0; 1 + events as usize * 37 % 50]);
             Event::new(0..1, Kind::Create, row).encode_entry(2, false, &mut body);

@@ -226,7 +226,8 @@ impl Hub {
                 if mutant::is_on(Mutant::TimeTravel) {
                     watcher.next_rev = self.compacted.max(1);
                 }
-                let (stream, next_rev) = (watcher.stream, watcher.next_rev);
+                let stream = watcher.stream;
+                let next_rev = watcher.next_rev;
                 if next_rev <= self.head {
                     let wait = self.wait_on(stream);
                     self.registry.fall_behind(slot, next_rev, wait);

@@ -127,8 +127,10 @@ mod tests {
     #[test]
     fn equal_ranges_share_a_group_and_groups_go_when_empty() {
         let mut index = Index::default();
-        let (single, prefix) = (KeyRange::single("k/1"), KeyRange::new("k/", "k0"));
-        let (a, b) = (index.group_for(single.clone()), index.group_for(prefix.clone()));
+        let single = KeyRange::single("k/1");
+        let prefix = KeyRange::new("k/", "k0");
+        let a = index.group_for(single.clone());
+        let b = index.group_for(prefix.clone());
         assert_ne!(a, b);
         assert_eq!((index.group_for(single), index.group_for(prefix)), (a, b));
         let all = index.group_for(KeyRange::all());

@@ -95,7 +95,8 @@ impl Limits {
 
     /// Whether these previous rows can be read immediately.
     pub(crate) fn are_few<'a>(&self, rows: impl Iterator<Item = &'a RowRef>) -> bool {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for row in rows {
             count += 1;
             bytes += row.row_len as usize;

@@ -68,7 +68,8 @@ impl Create {
     /// Converts a message. Unknown filters are ignored.
     pub fn from_wire(message: WatchCreateRequest) -> Create {
         let filtered = |filter: FilterType| message.filters.contains(&(filter as i32));
-        let (no_put, no_delete) = (filtered(FilterType::Noput), filtered(FilterType::Nodelete));
+        let no_put = filtered(FilterType::Noput);
+        let no_delete = filtered(FilterType::Nodelete);
         Create {
             range: KeyRange::new(message.key, message.range_end),
             start_revision: message.start_revision,

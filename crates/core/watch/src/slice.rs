@@ -101,7 +101,8 @@ impl HistoryChunk {
         rows: &[HistoryRow],
         covered_to: i64,
     ) -> Result<HistoryChunk, HistoryError> {
-        let (from, to) = (query.from, covered_to);
+        let from = query.from;
+        let to = covered_to;
         if !(from..=query.to).contains(&to) {
             return Err(HistoryError::Reach { covered_to, from, to: query.to });
         }
@@ -255,7 +256,9 @@ impl HistoryQuery {
         };
         let mut rows: Vec<HistoryRow> = Vec::new();
         // The size of all rows, and the position and size of the last revision's rows.
-        let (mut bytes, mut last_start, mut last_bytes) = (0, 0, 0);
+        let mut bytes = 0;
+        let mut last_start = 0;
+        let mut last_bytes = 0;
         loop {
             let more = match (self.rows_max.saturating_sub(rows.len()), self.bytes_max.saturating_sub(bytes))
             {

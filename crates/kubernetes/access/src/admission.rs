@@ -120,7 +120,8 @@ impl Admission {
         timed(attributes, StepKind::Phase, true, async {
             // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
             // policies and webhooks with `reinvocationPolicy: IfNeeded`.
-            let (mut policies, mut hooks) = (Rounds::default(), Rounds::default());
+            let mut policies = Rounds::default();
+            let mut hooks = Rounds::default();
             for _ in 0..2 {
                 for plugin in self.plugins(attributes) {
                     let Some(mutate) = plugin.mutate else { continue };

@@ -234,7 +234,8 @@ mod tests {
             organizations: vec![MASTERS.into()],
             ..Default::default()
         };
-        let (absent, invalid) = (ClientCertificate::Absent, ClientCertificate::Invalid);
+        let absent = ClientCertificate::Absent;
+        let invalid = ClientCertificate::Invalid;
         assert_eq!(user(true, absent, "s3cret").unwrap(), "jane dev ops system:authenticated");
         assert_eq!(user(true, invalid, "s3cret").unwrap(), "jane dev ops system:authenticated");
         assert_eq!(

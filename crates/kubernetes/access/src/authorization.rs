@@ -203,7 +203,8 @@ impl Authorizers {
 
     /// Like `decide`, but with bounded work. The result is valid only if `effort` has not run out.
     pub fn decide_within(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
-        let (mut reasons, mut failure) = (Vec::new(), None);
+        let mut reasons = Vec::new();
+        let mut failure = None;
         for (name, authorizer) in &self.chain {
             match authorizer.decide(user, target, effort) {
                 Decision::NoOpinion(reason) if reason.is_empty() => {}

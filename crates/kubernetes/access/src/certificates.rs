@@ -192,7 +192,8 @@ pub fn of_server(
     addresses: &[IpAddr],
     host: Option<&str>,
 ) -> Result<(PathBuf, PathBuf), CertificateError> {
-    let (certificate, key) = (dir.join("apiserver.crt"), dir.join("apiserver.key"));
+    let certificate = dir.join("apiserver.crt");
+    let key = dir.join("apiserver.key");
     let Some(authority) = authority else { return Ok((certificate, key)) };
     let pair = authority.for_server(addresses, host)?;
     write(&key, &pair.key, 0o600)?;

@@ -24,7 +24,8 @@ pub(crate) fn amounts<'a>(given: Map<'a, Quantity<'a>>) -> Amounts<'a> {
 
 /// Formats an amount that was calculated. Bytes get a binary unit if that is shorter.
 pub(crate) fn shown(resource: &str, amount: i128) -> String {
-    let (decimal, binary) = (written(amount, "1"), written(amount, "1Mi"));
+    let decimal = written(amount, "1");
+    let binary = written(amount, "1Mi");
     let is_bytes =
         resource.ends_with("memory") || resource.ends_with("storage") || resource.contains("hugepages-");
     if is_bytes && binary.len() < decimal.len() { binary } else { decimal }
@@ -48,7 +49,8 @@ impl Part {
     /// The peak that a pod needs at any one time, without its overhead. Pod-level resources take precedence.
     pub(crate) fn total(self, spec: PodSpec<'_>) -> Amounts<'_> {
         // Init containers run one at a time before the other containers, alongside the sidecars that have started.
-        let (mut running, mut max) = (Amounts::new(), Amounts::new());
+        let mut running = Amounts::new();
+        let mut max = Amounts::new();
         let first = spec.init_containers().iter().map(|own| (own, own.restart_policy() == "Always"));
         for (container, stays) in first.chain(spec.containers().iter().map(|own| (own, true))) {
             for (name, amount) in amounts(self.of(container.resources())) {

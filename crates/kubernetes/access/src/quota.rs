@@ -59,8 +59,8 @@ pub fn requested(
     }
     // An update can move an object into the scope of a quota. The object's whole usage is then charged to that quota.
     let old = old.filter(|old| covers(quota, resource, old));
-    let (mut added, before) =
-        (usage(resource, object), old.map(|old| usage(resource, old)).unwrap_or_default());
+    let mut added = usage(resource, object);
+    let before = old.map(|old| usage(resource, old)).unwrap_or_default();
     if BuiltIn::PODS.is(resource) && (old.is_none() || added != before) {
         check_specified(ResourceQuota::of(quota), Pod::of(object))?;
     }

@@ -78,7 +78,8 @@ pub(crate) fn config_maps(spec: PodSpec<'_>) -> Vec<&str> {
 
 /// All objects in its namespace that a pod uses.
 pub(crate) fn of_pod(pod: Pod<'_>) -> Vec<(BuiltIn, String)> {
-    let (spec, status) = (pod.spec(), pod.status());
+    let spec = pod.spec();
+    let status = pod.status();
     let mut used = vec![(BuiltIn::SERVICE_ACCOUNTS, spec.service_account_name().to_string())];
     used.extend(secrets(spec).into_iter().map(|name| (BuiltIn::SECRETS, name.to_owned())));
     used.extend(config_maps(spec).into_iter().map(|name| (BuiltIn::CONFIG_MAPS, name.to_owned())));
@@ -108,7 +109,8 @@ pub(crate) fn claim_of(pod: Pod<'_>, volume: Volume<'_>) -> String {
 /// Namespace and name of the secrets that a node needs to mount a persistent volume. Secrets that only controllers need
 /// are omitted. A secret without a namespace defaults to the claim's namespace.
 pub(crate) fn of_volume(volume: PersistentVolume<'_>) -> Vec<(&str, &str)> {
-    let (spec, mut secrets) = (volume.spec(), Vec::new());
+    let spec = volume.spec();
+    let mut secrets = Vec::new();
     let share = spec.azure_file();
     secrets.push((share.secret_namespace().get(), share.secret_name().get()));
     let is_for_nodes = |field: &Node<'_>| {

@@ -68,7 +68,9 @@ impl Reviewer {
             self.endpoint.call(Some(&review)).await?.get_mut("status").map(Value::take).unwrap_or_default();
         let time = if status[yes] == true { self.settings.keeps_yes } else { self.settings.keeps_no };
         if status.to_string().len() <= ANSWER_BYTES_MAX {
-            let (key, now, mut answers) = (key_of(spec), Instant::now(), self.answers());
+            let key = key_of(spec);
+            let now = Instant::now();
+            let mut answers = self.answers();
             if answers.len() >= ANSWERS_MAX {
                 // A flood of invalid tokens must not evict the valid tokens.
                 answers.retain(|_, (status, end)| status[yes] == true && now < *end);

@@ -62,7 +62,9 @@ impl Aggregated {
     pub(crate) fn serving(&self, path: &str) -> Option<Arc<Remote>> {
         let document = path.strip_prefix("/openapi/v3");
         let mut words = document.unwrap_or(path).strip_prefix("/apis/")?.split('/');
-        let (remotes, group, version) = (self.all(), words.next()?, words.next()?);
+        let remotes = self.all();
+        let group = words.next()?;
+        let version = words.next()?;
         // All users may read `/openapi/*`, so nothing but the document is passed on under that right.
         if document.is_some() && words.next().is_some() {
             return None;
@@ -75,11 +77,12 @@ impl Aggregated {
 
     /// Replaces the API services. `identity` is this server's proxy client certificate.
     pub(crate) fn serve(&self, objects: Vec<Value>, identity: Option<&(PathBuf, PathBuf)>) {
-        let (before, mut remotes) = (self.all(), Remotes::new());
+        let before = self.all();
+        let mut remotes = Remotes::new();
         for object in objects.into_iter().filter(|object| wanted(object).is_some()) {
             let spec = APIService::of(&object).spec();
-            let (key, bundle) =
-                ((spec.group().to_string(), spec.version().to_string()), spec.ca_bundle().get());
+            let key = (spec.group().to_string(), spec.version().to_string());
+            let bundle = spec.ca_bundle().get();
             let remote = match before.get(&key) {
                 Some(same) if same.object == object => Arc::clone(same),
                 earlier => {

@@ -233,7 +233,8 @@ impl<'a> Call<'a> {
     }
 
     fn context<'c>(&'c self, options: &'c Options) -> Context<'c> {
-        let (group, version) = (&self.resource.group, &self.resource.version);
+        let group = &self.resource.group;
+        let version = &self.resource.version;
         Context { now: Moment::now(), user: self.user, group, version, options }
     }
 

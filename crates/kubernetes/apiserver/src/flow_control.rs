@@ -63,8 +63,8 @@ impl FlowControl {
         let total = settings.reads_in_flight_max.saturating_add(settings.writes_in_flight_max);
         let total = Some(total.min(i32::MAX.unsigned_abs()))
             .filter(|total| settings.has_flow_control && *total > 0)?;
-        let (config, mut seats) =
-            (Config::new(total, Vec::new(), Vec::new(), &metrics.flows), Seats::default());
+        let config = Config::new(total, Vec::new(), Vec::new(), &metrics.flows);
+        let mut seats = Seats::default();
         seats.configure(&config.levels);
         Some(FlowControl { total, metrics: Arc::clone(metrics), config: config.into(), seats: seats.into() })
     }

@@ -189,7 +189,9 @@ async fn serve(
     Notes { class, measured, open }: &mut Notes,
 ) -> Result<Answer> {
     let Received { mut parts, query, target, body } = received;
-    let (engine, begun, narrowed) = (&api.engine, Instant::now(), target.narrowed(&query));
+    let engine = &api.engine;
+    let begun = Instant::now();
+    let narrowed = target.narrowed(&query);
     // Authentication can wait for a webhook. Until it ends, all long heads share the account without a name.
     let head_bytes = charges::head_bytes(&parts);
     let is_long = head_bytes > charges::SMALL_BYTES;
@@ -206,7 +208,8 @@ async fn serve(
     if is_long || !health::is_about(&target.path) {
         *open = Some(OpenRequest::new(&account, &parts)?);
     }
-    let (class, is_watch) = (class.as_ref(), target.verb == Verb::Watch);
+    let class = class.as_ref();
+    let is_watch = target.verb == Verb::Watch;
     let kind = if is_watch { RequestKind::Watch } else { RequestKind::Regular };
     engine.registry.check_known(&target)?;
     if let Some(remote) = engine.aggregated.serving(&target.path) {

@@ -111,7 +111,8 @@ pub(crate) fn is_about(path: &str) -> bool {
 
 /// Handles a health endpoint.
 pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer {
-    let (path, checks) = (path.trim_start_matches('/'), checks(engine));
+    let path = path.trim_start_matches('/');
+    let checks = checks(engine);
     let (title, one) = path.split_once('/').map_or((path, None), |(title, one)| (title, Some(one)));
     let Some(page) = Page::named(title) else {
         return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
@@ -133,7 +134,8 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
         };
     }
     let excluded: Vec<&str> = query.all("exclude").collect();
-    let (mut lines, mut failed) = (String::new(), false);
+    let mut lines = String::new();
+    let mut failed = false;
     for (name, check, _) in checks.iter().filter(|(_, _, pages)| here(*pages)) {
         // This page is public. The reason for a failure is only shown when a single check is requested.
         let is_excluded = |name| excluded.contains(&name);
@@ -165,7 +167,8 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
 }
 
 async fn run(engine: &Engine, page: Page, check: Check) -> Result<(), String> {
-    let (readiness, settings) = (&engine.readiness, &engine.settings.serving);
+    let readiness = &engine.readiness;
+    let settings = &engine.settings.serving;
     let unless = |has_failed: bool, why: &str| if has_failed { Err(why.to_owned()) } else { Ok(()) };
     match check {
         Check::Ping => Ok(()),

@@ -67,7 +67,8 @@ impl ListOptions {
     pub(crate) fn read(query: &Query) -> Result<ListOptions> {
         let limit = limit_of(query)?;
         integer(query, "timeoutSeconds")?;
-        let (version, matching) = (query.get("resourceVersion"), query.get(MATCH));
+        let version = query.get("resourceVersion");
+        let matching = query.get(MATCH);
         let mut causes = Vec::new();
         if let Some(matching) = matching {
             if version.is_none() {
@@ -130,7 +131,8 @@ impl WatchOptions {
     pub(crate) fn read(query: &Query) -> Result<WatchOptions> {
         limit_of(query)?;
         let seconds = u64::try_from(integer(query, "timeoutSeconds")?).ok().filter(|seconds| *seconds > 0);
-        let (asked, matching) = (query.has(INITIAL).then(|| query.flag(INITIAL)), query.get(MATCH));
+        let asked = query.has(INITIAL).then(|| query.flag(INITIAL));
+        let matching = query.get(MATCH);
         let is_plain =
             asked.is_none() && matching.is_none() && matches!(query.get("resourceVersion"), None | Some("0"));
         let mut causes = Vec::new();
@@ -148,7 +150,8 @@ impl WatchOptions {
             causes.push(forbidden_match("is forbidden when continue is provided"));
         }
         refuse(causes)?;
-        let (at, bookmarks) = (state_of(query)?, query.flag("allowWatchBookmarks"));
+        let at = state_of(query)?;
+        let bookmarks = query.flag("allowWatchBookmarks");
         let sends_initial = asked.unwrap_or(!matches!(at, At::NotOlder(_)));
         Ok(WatchOptions { at, sends_initial, marks_initial: sends_initial && bookmarks, bookmarks, seconds })
     }

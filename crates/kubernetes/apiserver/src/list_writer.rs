@@ -70,7 +70,8 @@ impl<'r> ListWriter<'r> {
     /// # Errors
     /// `InternalError` when the stored object cannot be read.
     pub(crate) fn add(&mut self, entry: &Entry, converted: Option<Value>) -> Result<()> {
-        let (resource, raw) = (self.resource, kube_storage::raw(entry));
+        let resource = self.resource;
+        let raw = kube_storage::raw(entry);
         if let Some(ranked) = &mut self.ranked {
             let precedence = number(&codec::glance(resource, raw, &["spec"])?, "spec.matchingPrecedence");
             ranked.push((precedence.unwrap_or_default(), entry.clone()));
@@ -154,7 +155,8 @@ impl<'r> ListWriter<'r> {
                 (format!("{},\n  \"{field}\": [", unclosed(format!("{list:#}"))).into(), b"\n  ]\n}\n")
             }
             Media::Json => {
-                let (kind, rest) = (list["kind"].clone(), list.as_object().into_iter().flatten());
+                let kind = list["kind"].clone();
+                let rest = list.as_object().into_iter().flatten();
                 let rest: String = rest
                     .filter(|(name, _)| *name != "kind")
                     .map(|(name, value)| format!("\"{name}\":{value},"))
@@ -209,7 +211,8 @@ mod tests {
         let maps = catalog.resource("", "v1", "configmaps").unwrap();
         let map =
             json!({"metadata": {}, "data": {"text": "one\n  two\n", "long": "x".repeat(PIECE_BYTES / 2)}});
-        let (value, revision) = (codec::store(maps, "", &map).unwrap().into(), Revision(7));
+        let value = codec::store(maps, "", &map).unwrap().into();
+        let revision = Revision(7);
         let entry = Entry {
             key: "a".into(),
             value,

@@ -132,7 +132,8 @@ impl MeasuredWatch {
 impl Measured {
     pub(crate) fn into_watch(mut self) -> MeasuredWatch {
         self.code = 200;
-        let (metrics, values) = (&self.metrics, self.labels.values());
+        let metrics = &self.metrics;
+        let values = self.labels.values();
         let [_, group, resource, .., version] = values;
         let open = self.labels.open();
         MeasuredWatch {
@@ -146,7 +147,9 @@ impl Measured {
 
 impl Drop for Measured {
     fn drop(&mut self) {
-        let (metrics, values, code) = (&self.metrics, self.labels.values(), self.code.to_string());
+        let metrics = &self.metrics;
+        let values = self.labels.values();
+        let code = self.code.to_string();
         let [component, group, resource, scope, subresource, verb, version] = values;
         let open = self.labels.open();
         let dry_run = if self.labels.is_dry_run { "All" } else { "" };

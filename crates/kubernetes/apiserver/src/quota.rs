@@ -59,7 +59,8 @@ impl Quotas {
         object: &Value,
         old: Option<&Value>,
     ) -> Result<Option<Charge<'_>>> {
-        let (store, catalog) = (&self.cluster.store, self.cluster.catalog());
+        let store = &self.cluster.store;
+        let catalog = self.cluster.catalog();
         let quotas = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
         let refusal = |why: String| Status::forbidden(resource.named(), name(object), &why);
         let mut concerned = Vec::new();
@@ -78,7 +79,8 @@ impl Quotas {
         let hash =
             namespace.bytes().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
         let lock = self.locks[hash % LOCKS].lock().await;
-        let (state, prefix) = (store.state(At::Latest).await?, store.prefix_of(&resource.storage, ""));
+        let state = store.state(At::Latest).await?;
+        let prefix = store.prefix_of(&resource.storage, "");
         let is_elsewhere = store.is_elsewhere(&prefix);
         let objects = match is_elsewhere {
             true => store.of(&prefix).state(At::Latest).await?.objects(&prefix),
@@ -116,8 +118,11 @@ impl Quotas {
         namespace: &str,
         quota: &Value,
     ) -> Result<Vec<(String, String)>> {
-        let (store, catalog, mut all) = (&self.cluster.store, self.cluster.catalog(), Usage::new());
-        let (state, key) = (store.cache.any(), store.key(&quotas.storage, namespace, name(quota)));
+        let store = &self.cluster.store;
+        let catalog = self.cluster.catalog();
+        let mut all = Usage::new();
+        let state = store.cache.any();
+        let key = store.key(&quotas.storage, namespace, name(quota));
         for resource in catalog.preferred().filter(|resource| resource.namespaced) {
             if hard(quota).any(|(name, _)| quota::counts(name, resource)) {
                 let usage =

@@ -125,7 +125,8 @@ impl PortRange {
     }
 
     pub(crate) fn free(self, is_taken: impl Fn(i64) -> bool) -> Option<i64> {
-        let (first, end) = (i64::from(self.first), i64::from(self.last) + 1);
+        let first = i64::from(self.first);
+        let end = i64::from(self.last) + 1;
         let start = (first + ((end - first) / 32).clamp(16, 128)).min(end);
         (start..end).chain(first..start).find(|port| !is_taken(*port))
     }

@@ -24,7 +24,8 @@ impl Indexed {
     pub(crate) fn update(&self, cluster: &ClusterView, authorizers: &Authorizers) -> Lookup<()> {
         let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let recoveries = cluster.registry.plugins.recoveries();
-        let (catalog, state) = (cluster.registry.catalog(), cluster.store.cache.any());
+        let catalog = cluster.registry.catalog();
+        let state = cluster.store.cache.any();
         for (kind, known) in RbacKind::ALL.into_iter().zip(indexed.iter_mut()) {
             let Some(resource) = catalog.resource(RbacKind::GROUP, "v1", kind.plural()) else { continue };
             let prefix = cluster.store.prefix_of(&resource.storage, "");

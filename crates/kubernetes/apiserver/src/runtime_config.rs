@@ -22,7 +22,8 @@ impl RuntimeConfig {
         if entries.is_empty() {
             return Ok(RuntimeConfig::default());
         }
-        let (mut config, catalog) = (BTreeMap::new(), Catalog::built_in());
+        let mut config = BTreeMap::new();
+        let catalog = Catalog::built_in();
         let versions = catalog.groups.iter().flat_map(|group| &group.versions);
         let known: Vec<String> =
             versions.flat_map(|version| &version.resources).flat_map(|resource| keys(resource)).collect();

@@ -125,7 +125,8 @@ impl ApiServer {
     /// Tells load balancers that the server is shutting down, and then stops it. Running requests have a moment to
     /// finish.
     pub fn stop(mut self) {
-        let (stopping, begun) = (&self.engine.readiness.stopping, Instant::now());
+        let stopping = &self.engine.readiness.stopping;
+        let begun = Instant::now();
         stopping.send_replace(true);
         let delay = self.engine.settings.serving.shutdown_delay;
         let time = || if stopping.is_closed() { delay } else { delay.max(GRACE) };
@@ -366,7 +367,8 @@ fn begin(
     let work = move || async move {
         let built_in = Catalog::built_in();
         let metrics = Arc::new(Metrics::new(&built_in));
-        let (prefix, uncached) = (settings.etcd_prefix.clone(), stores::uncached_paths(&settings, &built_in));
+        let prefix = settings.etcd_prefix.clone();
+        let uncached = stores::uncached_paths(&settings, &built_in);
         let plugins = secrets.encryption.plugins();
         let gate = (!plugins.is_empty()).then(|| Arc::new(plugins.clone()) as _);
         let options = Options { prefix, uncached, observer: Some(Arc::clone(&metrics) as _), gate };

@@ -45,7 +45,8 @@ fn settings(flags: &[&str]) -> Settings {
 async fn start(settings: Settings, options: Options, encryption: Encryption) -> Arc<Engine> {
     let access = crate::server::access(&settings, tempfile::tempdir().unwrap().path()).unwrap();
     let backends = crate::backend_tls::BackendTls::read(&settings).unwrap();
-    let (store, built_in) = (Store::in_memory(options).await, Catalog::built_in());
+    let store = Store::in_memory(options).await;
+    let built_in = Catalog::built_in();
     let metrics = Arc::new(Metrics::new(&built_in));
     let registry = Registry::new(built_in, encryption, settings.runtime_config.clone());
     let engine = Arc::new(Engine::new(

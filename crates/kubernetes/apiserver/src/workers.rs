@@ -91,7 +91,8 @@ impl Workers {
         &self,
         job: impl AsyncFnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (runtime, running) = (self.runtime.clone(), Arc::clone(&self.running).read_owned().await);
+        let runtime = self.runtime.clone();
+        let running = Arc::clone(&self.running).read_owned().await;
         let (mut done, result) = oneshot::channel();
         self.runtime.spawn_blocking(move || {
             let ended = runtime.block_on(async {
@@ -122,7 +123,8 @@ async fn with_permit<T>(lanes: &[Lane], work: impl Future<Output = T>) -> T {
         }
         permits
     };
-    let (mut work, mut waiting) = (pin!(work), pin!(None));
+    let mut work = pin!(work);
+    let mut waiting = pin!(None);
     poll_fn(|context| {
         if waiting.is_none() {
             waiting.set(Some(permit()));
@@ -169,7 +171,8 @@ mod tests {
     #[test]
     fn a_job_waits_behind_only_one_of_a_flood() {
         let lane = || Lane(Arc::new(Semaphore::new(1)));
-        let (permits, order) = (lane(), std::cell::RefCell::new(String::new()));
+        let permits = lane();
+        let order = std::cell::RefCell::new(String::new());
         let [flood, other] = [(); 2].map(|()| [lane(), permits.clone()]);
         let busy = permits.0.try_acquire().unwrap();
         let order = &order;

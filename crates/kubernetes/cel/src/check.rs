@@ -171,8 +171,8 @@ impl<'n, 's> Checker<'n, 's> {
             _ => return Err(undeclared(node, name)),
         };
         for (optional, field, value) in fields {
-            let (wanted, found) =
-                (select(node, made.clone(), field, Access::Must)?, self.element(*optional, value)?);
+            let wanted = select(node, made.clone(), field, Access::Must)?;
+            let found = self.element(*optional, value)?;
             if wanted.join(&found).is_none() {
                 let why =
                     format!("expected type of field '{field}' is '{wanted}' but provided type is '{found}'");

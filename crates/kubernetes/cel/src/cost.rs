@@ -167,7 +167,8 @@ impl<'n, 's> Estimate<'n, 's> {
                 }
             }
             Expr::Index { of, at, optional } => {
-                let (of, at) = (self.of(of), self.of(at));
+                let of = self.of(of);
+                let at = self.of(at);
                 let cost = of.cost.saturating_add(at.cost).saturating_add(1);
                 if *optional {
                     return self.made(node, cost, None);
@@ -200,7 +201,8 @@ impl<'n, 's> Estimate<'n, 's> {
                 self.made(node, cost, None)
             }
             Expr::Binary(operator, left, right) => {
-                let (left, right) = (self.of(left), self.of(right));
+                let left = self.of(left);
+                let right = self.of(right);
                 self.binary(node, *operator, &left, &right)
             }
             Expr::And(nodes) | Expr::Or(nodes) => {
@@ -209,7 +211,9 @@ impl<'n, 's> Estimate<'n, 's> {
             }
             Expr::If(nodes) => {
                 let [condition, yes, no] = &**nodes;
-                let (condition, yes, no) = (self.of(condition), self.of(yes), self.of(no));
+                let condition = self.of(condition);
+                let yes = self.of(yes);
+                let no = self.of(no);
                 let cost = condition.cost.saturating_add(yes.cost.max(no.cost));
                 let made = self.made(node, cost, Some(yes.size().or(no.size())));
                 Known { kind: made.kind.or(yes.kind), entries: both(yes.entries, no.entries), ..made }
@@ -262,7 +266,8 @@ impl<'n, 's> Estimate<'n, 's> {
         let is_list = of.kind == Some("list");
         let depth = self.locals.len();
         let (key, value) = of.entries.unzip();
-        let (at, element) = (if is_list { Step::Position } else { Step::Key }, Step::Element);
+        let at = if is_list { Step::Position } else { Step::Key };
+        let element = Step::Element;
         match names {
             [one] => {
                 let (size, step) = if is_list { (value, &element) } else { (key, &at) };
@@ -279,8 +284,8 @@ impl<'n, 's> Estimate<'n, 's> {
         let inner = self.all(args.iter());
         let one = self.locals.get(depth).map(|local| self.found(node, 0, local.origin).size.or(local.size));
         self.locals.truncate(depth);
-        let (last, filter) =
-            (inner.last().map_or(0, |last| last.cost), if inner.len() > 1 { inner[0].cost } else { 0 });
+        let last = inner.last().map_or(0, |last| last.cost);
+        let filter = if inner.len() > 1 { inner[0].cost } else { 0 };
         // The additional cost of each iteration, and of the whole macro.
         let (step_cost, around) = match kind {
             Each::All => (3, 1),

@@ -78,7 +78,8 @@ impl<'v> Run<'v> {
                 select(&self.meter.effort, &of, &Val::text(field.as_str()), *way)
             }
             Expr::Index { of, at, optional } => {
-                let (of, at) = (self.eval(of)?, self.eval(at)?);
+                let of = self.eval(of)?;
+                let at = self.eval(at)?;
                 self.pay(at.size())?;
                 select(&self.meter.effort, &of, &at, if *optional { Access::May } else { Access::Must })
             }
@@ -128,7 +129,8 @@ impl<'v> Run<'v> {
                 operators::negative(&self.eval(of)?)
             }
             Expr::Binary(operator, left, right) => {
-                let (left, right) = (self.eval(left)?, self.eval(right)?);
+                let left = self.eval(left)?;
+                let right = self.eval(right)?;
                 self.pay(operators::looks(*operator, &left, &right))?;
                 binary(&self.meter.effort, *operator, &left, &right)
             }
@@ -174,7 +176,8 @@ impl<'v> Run<'v> {
     /// Evaluates `&&` or `||`. A single operand can decide the result, even if others fail. An error is
     /// returned only if no operand decides.
     fn chain(&mut self, nodes: &'v [Node], decides: bool) -> Outcome<'v> {
-        let (mut failed, name) = (None, if decides { "_||_" } else { "_&&_" });
+        let mut failed = None;
+        let name = if decides { "_||_" } else { "_&&_" };
         for node in nodes {
             match self.eval(node) {
                 Ok(Val::Bool(flag)) if flag == decides => return Ok(Val::Bool(decides)),

@@ -101,7 +101,8 @@ impl<'a> Lexer<'a> {
     }
 
     fn number(&mut self) -> Result<Token, Fault> {
-        let (start, rest) = (self.at, self.rest());
+        let start = self.at;
+        let rest = self.rest();
         let wrong = || Fault::new(start, "invalid number");
         let unsigned = |rest: &str| rest.starts_with(['u', 'U']);
         if let Some(hex) = rest.strip_prefix("0x").or_else(|| rest.strip_prefix("0X")) {
@@ -139,7 +140,8 @@ impl<'a> Lexer<'a> {
 
     /// Reads a string or byte literal, if there is one after a prefix of this length.
     fn text(&mut self, prefix: usize) -> Result<Option<Token>, Fault> {
-        let (start, rest) = (self.at, self.rest());
+        let start = self.at;
+        let rest = self.rest();
         let (prefix, body) = rest.split_at(prefix);
         let prefix = prefix.to_ascii_lowercase();
         let Some(quote) = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| body.starts_with(quote))
@@ -149,7 +151,8 @@ impl<'a> Lexer<'a> {
         if !matches!(prefix.as_str(), "" | "r" | "b" | "rb" | "br") {
             return Ok(None);
         }
-        let (raw, bytes) = (prefix.contains('r'), prefix.contains('b'));
+        let raw = prefix.contains('r');
+        let bytes = prefix.contains('b');
         let body = &body[quote.len()..];
         let mut out = Vec::new();
         let mut at = 0;

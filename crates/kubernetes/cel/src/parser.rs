@@ -204,7 +204,8 @@ impl Parser {
                 let optional = self.take() == Token::Sign("[?");
                 let index = self.expression()?;
                 self.expect("]")?;
-                let (of, index) = (Box::new(node), Box::new(index));
+                let of = Box::new(node);
+                let index = Box::new(index);
                 node = self.node(at, Expr::Index { of, at: index, optional })?;
             } else if *self.peek() == Token::Sign("{")
                 && let Some(name) = node.dotted()

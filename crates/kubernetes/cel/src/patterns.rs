@@ -127,7 +127,9 @@ pub(super) fn is_well_formed(pattern: &str) -> bool {
 fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
     const CLASSES: &str =
         "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
-    let (mut at, mut in_brackets, mut repetition) = (0, false, None);
+    let mut at = 0;
+    let mut in_brackets = false;
+    let mut repetition = None;
     while let Some(letter) = pattern[at..].chars().next() {
         let rest = &pattern[at..];
         let through = |end: &str| rest.find(end).map_or(rest, |found| &rest[..found + end.len()]);

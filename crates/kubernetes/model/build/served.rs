@@ -19,7 +19,9 @@ pub(crate) fn generate(resources: &[Vec<&str>]) -> String {
             groups.entry(row[0]).or_default().insert((plural, subresource), variant);
         }
     }
-    let (mut enums, mut all, mut arms) = (String::new(), String::new(), String::new());
+    let mut enums = String::new();
+    let mut all = String::new();
+    let mut arms = String::new();
     for (group, variants) in &groups {
         let name = capitalized(group.split('.').next().filter(|word| !word.is_empty()).unwrap_or("core"));
         let list: Vec<&str> = variants.values().map(String::as_str).collect();

@@ -36,7 +36,8 @@ pub(crate) fn generate(fields: &[Vec<&str>]) -> String {
 
 fn add_methods(types: &Types<'_>, owner: &str, methods: &mut [String; 2]) {
     for &(number, field, kind) in &types[owner] {
-        let (reading, changing) = (view(kind, "", "'a"), view(kind, "Mut", "'_"));
+        let reading = view(kind, "", "'a");
+        let changing = view(kind, "Mut", "'_");
         let (name, read, change) = match field {
             "<inline>" => {
                 add_methods(types, kind, methods);

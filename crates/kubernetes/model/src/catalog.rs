@@ -199,7 +199,8 @@ impl Catalog {
             groups.then_with(|| by_age(&a.version, &b.version)).then_with(|| a.plural.cmp(&b.plural))
         });
         for resource in custom {
-            let (group, version) = (resource.group.clone(), resource.version.clone());
+            let group = resource.group.clone();
+            let version = resource.version.clone();
             let group = entry(
                 &mut catalog.groups,
                 |known| known.name == group,
@@ -301,7 +302,9 @@ fn resources_of<'a>(
 /// Creates a resource from its row and the rows of its subresources.
 fn resource(plural: &str, own: &[&Row], columns: &[Row]) -> Resource {
     let row = own[0];
-    let (group, version, kind) = (row.get(0), row.get(1), row.get(3));
+    let group = row.get(0);
+    let version = row.get(1);
+    let kind = row.get(3);
     let texts = |column| row.list(column).into_iter().map(str::to_owned).collect();
     let subresources = own.iter().filter_map(|row| {
         let (_, name) = row.get(2).split_once('/')?;
@@ -359,7 +362,9 @@ fn resource(plural: &str, own: &[&Row], columns: &[Row]) -> Resource {
 }
 
 fn storage(row: &Row) -> Storage {
-    let (group, version, plural) = (row.get(0), row.get(1), row.get(2));
+    let group = row.get(0);
+    let version = row.get(1);
+    let plural = row.get(2);
     // Both API groups of events share one storage location, as do both versions of autoscalers.
     let (stored_group, stored_version) = match (group, plural) {
         ("events.k8s.io", "events") => ("", "v1"),

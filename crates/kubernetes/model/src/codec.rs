@@ -42,7 +42,8 @@ pub fn write(media: Media, object: &Value, pretty: bool) -> Result<Vec<u8>> {
         Media::Json => json_line(object),
         Media::Yaml => Ok(yaml::write(object).into_bytes()),
         Media::Protobuf => {
-            let (kind, version) = (text(object, "kind"), text(object, "apiVersion"));
+            let kind = text(object, "kind");
+            let version = text(object, "apiVersion");
             let (group, number) = split_api_version(version);
             let metadata = kind.starts_with("PartialObjectMetadata") || kind == "Status";
             let id = match metadata {
@@ -129,7 +130,8 @@ mod tests {
         let set = br#"{"metadata": {"name": "a"}, "spec": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}"#;
         let body = read_body(Media::Json, set, "StatefulSet", "apps/v1").unwrap();
         let (set, _) = shape(sets, body, Validation::Warn).unwrap();
-        let (bytes, mut copied) = (store(sets, "", &set).unwrap(), Vec::new());
+        let bytes = store(sets, "", &set).unwrap();
+        let mut copied = Vec::new();
         put_json(sets, id, Raw::bare(&bytes, 7), true, &mut copied).unwrap();
         let copied: Value = serde_json::from_slice(&copied).unwrap();
         assert_eq!(copied, load(sets, Raw::bare(&bytes, 7)).unwrap());

@@ -91,7 +91,8 @@ fn parse(bytes: &[u8], shape: Shape, start: Found) -> Result<Read, String> {
         return Err(format!("the object is nested too deeply: the limit is {DEPTH_MAX} levels"));
     }
     let attempt = |bytes: &[u8]| {
-        let (mut found, mut deserializer) = (start.clone(), serde_json::Deserializer::from_slice(bytes));
+        let mut found = start.clone();
+        let mut deserializer = serde_json::Deserializer::from_slice(bytes);
         let mut value = Node(&mut found, shape)
             .deserialize(&mut deserializer)
             .and_then(|value| deserializer.end().map(|()| value));
@@ -138,7 +139,8 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
     let line =
         bytes.split_inclusive(|byte| *byte == b'\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     let found = error.column().checked_sub(1).map_or(Some(&b'\n'), |at| line.get(at));
-    let (text, found) = (error.to_string(), found.map_or(' ', |byte| char::from(*byte)));
+    let text = error.to_string();
+    let found = found.map_or(' ', |byte| char::from(*byte));
     let location = match text.split(" at line ").next().unwrap_or_default() {
         "trailing comma" if found == '}' => "looking for beginning of object key string",
         "expected value" | "trailing comma" => "looking for beginning of value",

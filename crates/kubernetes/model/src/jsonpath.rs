@@ -59,7 +59,9 @@ fn parse(path: &str) -> Option<Vec<Step>> {
         }
         rest = rest.strip_prefix('.').or_else(|| steps.is_empty().then_some(rest))?;
         // A dot inside a name is written as `\.`.
-        let (mut name, mut escaped, mut end) = (String::new(), false, rest.len());
+        let mut name = String::new();
+        let mut escaped = false;
+        let mut end = rest.len();
         for (at, letter) in rest.char_indices() {
             match letter {
                 '\\' if !escaped => escaped = true,

@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn formats_accept_and_refuse() {
-        let (long, longer) = ("a".repeat(64), "a".repeat(254));
+        let long = "a".repeat(64);
+        let longer = "a".repeat(254);
         let cases: [(Format, &[&str], &[&str]); 16] = [
             (Format::DnsLabel, &["1a", "a-b"], &["", "a.b", "-a", "A", &long]),
             (Format::DnsSubdomain, &["a.b-c", &long], &["A", "a..b", "a_b", &longer]),

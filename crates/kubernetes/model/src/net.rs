@@ -38,7 +38,8 @@ pub struct Cidr {
 impl Cidr {
     pub fn parse(text: &str) -> Option<Cidr> {
         let (address, prefix) = text.split_once('/')?;
-        let (address, prefix) = (parse_as_written(address)?, decimal(prefix)?);
+        let address = parse_as_written(address)?;
+        let prefix = decimal(prefix)?;
         match address.to_canonical() {
             short if short != address && (96..=128).contains(&prefix) => {
                 Some(Cidr { address: short, prefix: prefix - 96 })

@@ -57,14 +57,16 @@ fn write(nanos: i128, style: Style) -> String {
     match style {
         _ if nanos == 0 => "0".to_owned(),
         Style::Binary => {
-            let (mut mantissa, mut unit) = (ceil(nanos, ONE), 0);
+            let mut mantissa = ceil(nanos, ONE);
+            let mut unit = 0;
             while mantissa % 1024 == 0 && unit + 1 < BINARY.len() {
                 (mantissa, unit) = (mantissa / 1024, unit + 1);
             }
             format!("{mantissa}{}", BINARY[unit])
         }
         Style::Decimal | Style::Exponent => {
-            let (mut mantissa, mut unit) = (nanos, 0);
+            let mut mantissa = nanos;
+            let mut unit = 0;
             while mantissa % 1000 == 0 && unit + 1 < DECIMAL.len() {
                 (mantissa, unit) = (mantissa / 1000, unit + 1);
             }
@@ -121,7 +123,8 @@ impl Parts {
     fn billionths(&self) -> i128 {
         let digits = self.digits.trim_start_matches('0');
         // The digits are multiplied from last to first. Digits below a billionth contribute only a carry.
-        let (factor, shift) = (1024i128.pow(self.binary), self.exponent + 9);
+        let factor = 1024i128.pow(self.binary);
+        let shift = self.exponent + 9;
         let below = usize::try_from(-shift).unwrap_or(0);
         let (high, low) = digits.split_at(digits.len().saturating_sub(below));
         let carry =
@@ -135,7 +138,8 @@ impl Parts {
 
     /// The canonical form of a decimal quantity that is too large for an amount.
     fn written_in_full(&self) -> String {
-        let (sign, digits) = (if self.is_negative { "-" } else { "" }, self.digits.trim_matches('0'));
+        let sign = if self.is_negative { "-" } else { "" };
+        let digits = self.digits.trim_matches('0');
         let exponent = self.exponent + (self.digits.len() - self.digits.trim_end_matches('0').len()) as i64;
         let unit = exponent - exponent.rem_euclid(3);
         let (unit, name) = match usize::try_from(unit.min(18) / 3 + 3) {

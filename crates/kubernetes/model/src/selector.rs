@@ -152,7 +152,8 @@ pub fn paths_of(field: &str) -> impl Iterator<Item = &str> {
 /// Converts the `matchExpressions` of a `LabelSelector` to the syntax of `labelSelector`.
 pub fn expressions(selector: &Value) -> impl Iterator<Item = String> {
     list(selector, "matchExpressions").iter().map(|term| {
-        let (key, values) = (text(term, "key"), texts(term, "values").join(","));
+        let key = text(term, "key");
+        let values = texts(term, "values").join(",");
         match text(term, "operator") {
             "In" => format!("{key} in ({values})"),
             "NotIn" => format!("{key} notin ({values})"),

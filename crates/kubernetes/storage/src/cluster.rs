@@ -46,7 +46,8 @@ impl Backend for Cluster {
     }
 
     fn delete_if(&self, key: &str, revision: Revision) -> Answer<Revision> {
-        let (client, key) = (self.0.clone(), Key::from(key));
+        let client = self.0.clone();
+        let key = Key::from(key);
         Box::pin(async move { Ok(client.delete_if(key, revision).await?) })
     }
 
@@ -62,7 +63,8 @@ impl Backend for Cluster {
 }
 
 async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
-    let (is_strict, expected) = (write.depends_on_itself(), write.seen.1);
+    let is_strict = write.depends_on_itself();
+    let expected = write.seen.1;
     let txn = || {
         let key = &write.seen.0;
         let mut put = Op::put(key, &write.value);
@@ -146,7 +148,8 @@ mod tests {
             socket
         };
         let (client, mut socket) = tokio::join!(Client::connect(address), accepted);
-        let (client, key) = (client.unwrap(), "pods/default/web");
+        let client = client.unwrap();
+        let key = "pods/default/web";
         let repeated = async {
             let mut sent = Vec::new();
             while !sent.windows(key.len()).any(|bytes| bytes == key.as_bytes()) {

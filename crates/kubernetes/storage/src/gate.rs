@@ -29,7 +29,8 @@ async fn pass(gate: &dyn Gate, entry: &Entry) {
 
 impl Backend for Gated {
     fn get(&self, key: &str) -> Answer<Option<Entry>> {
-        let (answer, gate) = (self.backend.get(key), Arc::clone(&self.gate));
+        let answer = self.backend.get(key);
+        let gate = Arc::clone(&self.gate);
         Box::pin(async move {
             let entry = answer.await?;
             if let Some(entry) = &entry {
@@ -40,7 +41,8 @@ impl Backend for Gated {
     }
 
     fn list(&self, span: Span) -> Answer<(Revision, Vec<Entry>)> {
-        let (answer, gate) = (self.backend.list(span), Arc::clone(&self.gate));
+        let answer = self.backend.list(span);
+        let gate = Arc::clone(&self.gate);
         Box::pin(async move {
             let (revision, entries) = answer.await?;
             for entry in &entries {
@@ -51,7 +53,8 @@ impl Backend for Gated {
     }
 
     fn watch(&self, prefix: &str, after: Revision, with_previous: bool) -> Answer<Box<dyn Feed>> {
-        let (answer, gate) = (self.backend.watch(prefix, after, with_previous), Arc::clone(&self.gate));
+        let answer = self.backend.watch(prefix, after, with_previous);
+        let gate = Arc::clone(&self.gate);
         Box::pin(async move { Ok(Box::new(GatedFeed { feed: answer.await?, gate, held: None }) as _) })
     }
 

@@ -194,7 +194,8 @@ impl Store {
         if self.is_elsewhere(&write.seen.0) && !self.commit_others(&mut write).await? {
             return Ok(Outcome::Outdated);
         }
-        let (key, operation) = (write.seen.0.clone(), if write.seen.1.0 == 0 { "create" } else { "update" });
+        let key = write.seen.0.clone();
+        let operation = if write.seen.1.0 == 0 { "create" } else { "update" };
         let store = self.of(&key);
         let outcome = self.observed(operation, &key, store.backend.commit(write)).await;
         if matches!(outcome, Err(Error::LeaseNotFound)) {
@@ -310,7 +311,8 @@ impl Store {
             }
             _ => Revision(0),
         };
-        let (begun, own) = (Instant::now(), |state: Snapshot| (state.revision, state.objects(prefix)));
+        let begun = Instant::now();
+        let own = |state: Snapshot| (state.revision, state.objects(prefix));
         let listed = match at {
             At::Any => Ok(own(self.cache.any())),
             At::Latest => self.cache.catch_up(known, current).await.map(own),
@@ -337,7 +339,8 @@ impl Store {
     /// # Errors
     /// As for [`Store::list`].
     pub async fn private_cache(&self, prefix: &str, at: At) -> Result<(Snapshot, Cache), Status> {
-        let (backend, root) = (Arc::clone(&self.backend), self.options.prefix.len() + 1);
+        let backend = Arc::clone(&self.backend);
+        let root = self.options.prefix.len() + 1;
         let source = Source { backend, root, prefix: prefix.to_owned() };
         let opened = Box::pin(Cache::open(source, self.reached(at).await?, Vec::new()));
         let cache =

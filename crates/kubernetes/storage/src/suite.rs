@@ -41,7 +41,8 @@ async fn put(store: &Store, key: &str, value: &str) -> Revision {
 async fn writes_are_conditional(store: &Store) {
     let [a, b, c] = ["a", "b", "c"].map(|name| store.own_key(&format!("things/{name}")));
     let write = |key: &str, revision: Revision, value: &str| Write::new((key.to_owned(), revision), value);
-    let (first, other) = (put(store, &a, "1").await, put(store, &b, "1").await);
+    let first = put(store, &a, "1").await;
+    let other = put(store, &b, "1").await;
     let entry = store.get(&a).await.unwrap().unwrap();
     assert_eq!((&entry.value[..], entry.mod_revision, entry.create_revision), (&b"1"[..], first, first));
     for (write, expected) in [
@@ -91,7 +92,8 @@ async fn lists_show_one_revision(store: &Store, resource: &Resource) {
     ] {
         let start = key("n", start);
         let (revision, objects) = store.list(&prefix, &start, usize::MAX, at).await.unwrap();
-        let (prefix, start) = (prefix.as_bytes(), start.as_bytes());
+        let prefix = prefix.as_bytes();
+        let start = start.as_bytes();
         let values: Vec<String> =
             objects.range(prefix, start).map(|object| object.value.to_string()).collect();
         assert_eq!((values.join(" "), objects.count(prefix, start)), (expected.to_owned(), values.len()));
@@ -124,7 +126,8 @@ async fn watches_show_each_change(store: &Store, resource: &Arc<Resource>) {
     let key = |namespace: &str, name: &str| store.key(&resource.storage, namespace, name);
     let begin = put(store, &key("w", "a"), "1").await;
     let changed = put(store, &key("w", "a"), "2").await;
-    let (prefix, scope) = (key("w", ""), Scope::new(resource, "w", &Selector::default()));
+    let prefix = key("w", "");
+    let scope = Scope::new(resource, "w", &Selector::default());
     let mut watcher = cache_of(store, &prefix, begin).await.watch(&prefix, scope, begin).unwrap();
     put(store, &key("other", "a"), "3").await;
     let deleted = store.delete_if(key("w", "a"), changed).await.unwrap();
@@ -136,10 +139,12 @@ async fn watches_show_each_change(store: &Store, resource: &Arc<Resource>) {
 
 async fn a_new_cache_reaches_back_to_the_compaction(store: &Store, resource: &Arc<Resource>) {
     let key = |name: &str| store.key(&resource.storage, "back", name);
-    let (prefix, scope) = (key(""), || Scope::new(resource, "back", &Selector::default()));
+    let prefix = key("");
+    let scope = || Scope::new(resource, "back", &Selector::default());
     let compacted = put(store, &key("a"), "0").await;
     let begin = put(store, &key("a"), "1").await;
-    let (changed, created) = (put(store, &key("a"), "2").await, put(store, &key("b"), "3").await);
+    let changed = put(store, &key("a"), "2").await;
+    let created = put(store, &key("b"), "3").await;
     let deleted = store.delete_if(key("a"), changed).await.unwrap();
     // The last change is to another key, so only a progress notification can show that the replay is complete.
     put(store, &store.own_key("things/other"), "").await;
@@ -159,7 +164,8 @@ async fn a_new_cache_reaches_back_to_the_compaction(store: &Store, resource: &Ar
 }
 
 async fn keys_expire_with_their_lease(store: &Store) {
-    let (key, lease) = (store.own_key("leased/a"), store.lease(Duration::from_secs(1)).await.unwrap());
+    let key = store.own_key("leased/a");
+    let lease = store.lease(Duration::from_secs(1)).await.unwrap();
     let write = || Write { lease: Some(lease), ..Write::new((key.clone(), Revision(0)), "1") };
     let (_, mut follower) = store.cache.follow(&[]);
     // On a machine that stalls, the lease can expire before the first write.

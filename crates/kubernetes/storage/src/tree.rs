@@ -69,7 +69,8 @@ impl Tree {
 
     /// The number of keys that are less than `key`.
     pub(crate) fn rank(&self, key: &[u8]) -> usize {
-        let (mut link, mut rank) = (&self.0, 0);
+        let mut link = &self.0;
+        let mut rank = 0;
         while let Some(node) = link {
             let is_before = node.key() < key;
             rank += if is_before { size(&node.children[LEFT]) + 1 } else { 0 };
@@ -80,7 +81,8 @@ impl Tree {
 
     /// The objects whose keys are `start` or greater.
     pub(crate) fn from<'a>(&'a self, start: &[u8]) -> Iter<'a> {
-        let (mut link, mut path) = (&self.0, Vec::new());
+        let mut link = &self.0;
+        let mut path = Vec::new();
         while let Some(node) = link {
             let is_before = node.key() < start;
             if !is_before {

@@ -91,8 +91,8 @@ impl Steps for Custom {
         let Some(old) = old.filter(|_| self.is_status) else { return };
         let sent = std::mem::replace(new, old.clone());
         copy(&sent, new, "status");
-        let (mut new, sent) =
-            (PartialObjectMetadataMut::of(new), PartialObjectMetadata::of(&sent).metadata());
+        let mut new = PartialObjectMetadataMut::of(new);
+        let sent = PartialObjectMetadata::of(&sent).metadata();
         new.metadata().managed_fields().copy_from(sent.managed_fields());
         new.metadata().resource_version().copy_from(sent.resource_version());
     }
@@ -125,7 +125,8 @@ fn typed_at<'v, T>(
     expected: &str,
     read: fn(&'v Value) -> Option<T>,
 ) -> Result<Option<T>, String> {
-    let (mut value, mut way) = (object, String::new());
+    let mut value = object;
+    let mut way = String::new();
     for name in path.split('.') {
         way = format!("{way}.{name}");
         let fields = value.as_object().ok_or_else(|| mismatch(&way, value, "map[string]interface{}"))?;

@@ -33,7 +33,8 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
     if !conditions.any(|condition| condition.r#type() == "Established" && condition.status() == "True") {
         return Ok(Vec::new());
     }
-    let (group, versions) = (definition.spec().group().get(), definition.spec().versions());
+    let group = definition.spec().group().get();
+    let versions = definition.spec().versions();
     let differ = versions.iter().any(|version| version.schema().json() != versions.first().schema().json());
     let schemas = versions
         .iter()
@@ -70,11 +71,14 @@ fn resource<'a>(
     version: Version<'a>,
     schemas: &Arc<BTreeMap<String, Value>>,
 ) -> Result<Resource, String> {
-    let (metadata, spec) = (definition.metadata(), definition.spec());
+    let metadata = definition.metadata();
+    let spec = definition.spec();
     let name = |part: fn(Names<'a>) -> Text<'a>| {
         part(definition.status().accepted_names()).opt().unwrap_or(part(spec.names()).get()).to_owned()
     };
-    let (group, plural, kind) = (spec.group().to_string(), name(Names::plural), name(Names::kind));
+    let group = spec.group().to_string();
+    let plural = name(Names::plural);
+    let kind = name(Names::kind);
     let scale = version.subresources().scale().given().filter(|scale| can_be_scaled(*scale)).map(|scale| {
         ScalePaths {
             wanted: without_dot(scale.spec_replicas_path()),
@@ -141,8 +145,9 @@ fn deprecation(definition: Definition<'_>, version: Version<'_>) -> String {
     if let Some(own) = version.deprecation_warning().opt() {
         return own.to_owned();
     }
-    let (group, kind, own) =
-        (definition.spec().group(), definition.spec().names().kind(), version.name().get());
+    let group = definition.spec().group();
+    let kind = definition.spec().names().kind();
+    let own = version.name().get();
     let better = definition
         .spec()
         .versions()

@@ -90,7 +90,8 @@ fn prefix(prefix: Text<'_>, format: Format, e: &mut Errors) {
 }
 
 fn owners<'a>(owners: List<'a, OwnerReference<'a>>, e: &mut Errors) {
-    let (mut controller, mut shown) = (None, None::<String>);
+    let mut controller = None;
+    let mut shown = None::<String>;
     for owner in owners {
         let (group, version) = split_api_version(owner.api_version().get());
         let has_version = !version.is_empty() && !version.contains('/');
@@ -147,7 +148,8 @@ fn update(metadata: ObjectMeta<'_>, old: ObjectMeta<'_>, e: &mut Errors) {
 
 /// Removes repeated owners, and returns a warning if there were any.
 pub(crate) fn drop_repeated_owners(mut metadata: ObjectMetaMut<'_>) -> Option<String> {
-    let (mut seen, mut repeated) = (HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut repeated = Vec::new();
     metadata.owner_references().retain(|owner| {
         let is_new = seen.insert(owner.json().to_string());
         repeated.extend((!is_new).then(|| owner.uid().get().to_owned()));

@@ -66,7 +66,8 @@ impl Compiled {
 
 impl Validator for Compiled {
     fn values(&self, root: &Value, object: &Value, old: Option<&Value>, only_status: bool) -> Vec<Cause> {
-        let (root, mut check) = (Schema::of(root), values::Check::new(&self.patterns));
+        let root = Schema::of(root);
+        let mut check = values::Check::new(&self.patterns);
         match (only_status, object.get("status")) {
             (false, _) => check.root(root, object, old),
             (true, Some(status)) => check.status(root, status, old.and_then(|old| old.get("status"))),

@@ -70,7 +70,8 @@ pub(crate) fn write(resource: &Resource, subresource: &str, new: Value, old: Opt
         write.default(&mut object);
         object
     };
-    let (mut object, old) = (decode(new), old.map(decode));
+    let mut object = decode(new);
+    let old = old.map(decode);
     let options = Options { allow_privileged: true };
     let user = User { name: "tester".to_owned(), ..User::default() };
     let now = Moment { seconds: 1_800_000_000, nanos: 0 };

@@ -82,7 +82,8 @@ impl<'r> Write<'r> {
     /// Restores the fields that the write cannot change, completes the object, and updates its generation.
     pub fn prepare(&self, object: &mut Value, old: Option<&Value>, cx: &Context<'_>) {
         let old = old.map(|old| self.converted(old));
-        let (entry, old) = (self.entry(), old.as_deref());
+        let entry = self.entry();
+        let old = old.as_deref();
         self.change(object, |object| {
             match old {
                 Some(old) => entry.rules.resets.iter().for_each(|path| restore(old, object, path)),
@@ -137,7 +138,8 @@ impl<'r> Write<'r> {
             self.entry().steps.validate(new, old, cx, &mut errors);
             errors
         };
-        let (object, old) = (self.converted(object), old.map(|old| self.converted(old)));
+        let object = self.converted(object);
+        let old = old.map(|old| self.converted(old));
         let mut errors = errors_of(&object, old.as_deref());
         let Some(mut old) = old.filter(|_| !errors.is_empty()) else { return errors.into_causes() };
         // Decoding changes some values that an earlier release stored, such as a zero time. The client did not make
@@ -225,7 +227,8 @@ fn restore(old: &Value, object: &mut Value, path: &str) {
     }
     let mut object = PartialObjectMetadataMut::of(object);
     let mut metadata = object.metadata();
-    let (managed, version) = (metadata.managed_fields().take(), metadata.resource_version().take());
+    let managed = metadata.managed_fields().take();
+    let version = metadata.resource_version().take();
     metadata.copy_from(PartialObjectMetadata::of(old).metadata());
     metadata.managed_fields().set_json(managed);
     metadata.resource_version().set_json(version);

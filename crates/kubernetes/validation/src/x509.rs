@@ -26,7 +26,8 @@ use x509_cert::{
 
 /// The PEM blocks in a text. As in Go, other text and damaged blocks are skipped.
 pub(crate) fn blocks(text: &[u8]) -> Vec<Pem> {
-    let (mut blocks, mut open) = (Vec::new(), None::<Vec<u8>>);
+    let mut blocks = Vec::new();
+    let mut open = None::<Vec<u8>>;
     for line in text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end) {
         if line.starts_with(b"-----BEGIN ") {
             open = Some(Vec::new());
@@ -127,7 +128,8 @@ impl Certificate {
         let constraints = extension(BasicConstraints::OID).map(BasicConstraints::from_der);
         let constraints = constraints.transpose().map_err(|_| MALFORMED)?;
         let names = extension(SubjectAltName::OID).and_then(|der| SubjectAltName::from_der(der).ok());
-        let (mut dns_names, mut email_addresses) = (Vec::new(), Vec::new());
+        let mut dns_names = Vec::new();
+        let mut email_addresses = Vec::new();
         for name in names.into_iter().flat_map(|names| names.0) {
             match name {
                 GeneralName::DnsName(name) => dns_names.push(name.to_string()),

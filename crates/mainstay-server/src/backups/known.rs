@@ -61,7 +61,8 @@ impl State {
 
 impl Known {
     pub(crate) fn new(target: &str, wanted: &config::Backup) -> Arc<Known> {
-        let (schedule, keep) = (wanted.schedule.clone(), wanted.keep.clone());
+        let schedule = wanted.schedule.clone();
+        let keep = wanted.keep.clone();
         Arc::new(Known { target: target.to_owned(), schedule, keep, state: Mutex::default() })
     }
 
@@ -216,7 +217,8 @@ mod tests {
             let inspection = Some(Arc::new(Inspector::new(&target).answer(Depth::Newest, None, Time(9))));
             State { inspection, stored: Some(Time(9)), writes: true, ..State::default() }
         };
-        let (empty, unreadable) = (look("backups"), look("file"));
+        let empty = look("backups");
+        let unreadable = look("file");
         assert_eq!((empty.safe(), unreadable.safe()), (None, None));
         assert_eq!(stock(&empty.inspection.unwrap())["count"], 0);
         assert!(stock(&unreadable.inspection.unwrap())["error"].is_string());

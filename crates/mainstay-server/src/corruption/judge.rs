@@ -80,7 +80,8 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
 /// most one corrupt member.
 pub(super) fn periodic(me: MemberId, before: &Own, after: &Own, asked: &[Asked]) -> Verdict {
     let mut corrupt = None;
-    let (first, second) = (&before.hash, &after.hash);
+    let first = &before.hash;
+    let second = &after.hash;
     if second.hash != first.hash && second.revision == first.revision && second.compacted == first.compacted {
         log!(Warn, "found hash mismatch",
             "revision-1" => first.revision, "compact-revision-1" => first.compacted,

@@ -225,8 +225,10 @@ mod tests {
 
     #[test]
     fn futile_defragmentations_get_rarer_until_more_is_free() {
-        let (start, stuck) = (Instant::now(), mib(1000, 900, 1000));
-        let (mut defragmenter, mut times) = (Defragmenter::default(), Vec::new());
+        let start = Instant::now();
+        let stuck = mib(1000, 900, 1000);
+        let mut defragmenter = Defragmenter::default();
+        let mut times = Vec::new();
         for second in 0..40 {
             let now = start + Duration::from_secs(second);
             if defragmenter.is_due(stuck, true, now) {
@@ -241,7 +243,9 @@ mod tests {
     #[test]
     fn only_an_alarm_ends_the_pause_after_a_defragmentation() {
         let at = |second, start: Instant| start + Duration::from_secs(second);
-        let (start, size, mut defragmenter) = (Instant::now(), mib(600, 100, 1000), Defragmenter::default());
+        let start = Instant::now();
+        let size = mib(600, 100, 1000);
+        let mut defragmenter = Defragmenter::default();
         defragmenter.finished(size, mib(100, 100, 1000), start, at(3, start));
         assert!(!defragmenter.is_due(size, false, at(32, start)));
         assert!(

@@ -182,7 +182,8 @@ async fn put_all_the_time(client: Client, rate: u64, receiver: mpsc::Sender<Put>
             ticks.reset();
         }
         let Ok(permit) = std::sync::Arc::clone(&permits).acquire_owned().await else { return };
-        let (client, receiver) = (client.clone(), receiver.clone());
+        let client = client.clone();
+        let receiver = receiver.clone();
         tokio::spawn(async move {
             let key = format!("demo/{:04}", number % 1000);
             let put = PutRequest { key: key.into(), value: number.to_string().into(), ..Default::default() };
@@ -269,7 +270,8 @@ impl Cluster {
             peers.iter().enumerate().map(|(at, peer)| format!("m{at}=https://{peer}")).collect();
         let mut cluster = Cluster { program, members: Vec::new() };
         for (at, ((client, peer), page)) in clients.iter().zip(peers).zip(pages).enumerate() {
-            let (url, peer) = (format!("https://{client}"), format!("https://{peer}"));
+            let url = format!("https://{client}");
+            let peer = format!("https://{peer}");
             let mut flags = vec![
                 format!("--name=m{at}"),
                 format!("--data-dir={}", dir.join(format!("m{at}")).display()),

@@ -64,7 +64,8 @@ impl Demo<'_> {
             }
             status => status.context("kubectl cannot be run")?,
         };
-        let (store, peer) = (self.store.clone(), format!("http://{peer}"));
+        let store = self.store.clone();
+        let peer = format!("http://{peer}");
         let mut member = self.command(&[SELF, "server", "--data-dir=store", "--log-level=error"]);
         member.args(["--listen-client-urls", &store, "--advertise-client-urls", &store]);
         member.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
@@ -115,7 +116,8 @@ impl Demo<'_> {
         self.type_in("kubectl --kubeconfig past -n shop get deployments,services,secrets")?;
         self.type_in("mainstay undo --from backup --namespace shop --yes")?;
         self.type_in("kubectl -n shop get deployments,services,secrets")?;
-        let (dir, store) = (shell_path(self.dir), &self.store);
+        let dir = shell_path(self.dir);
+        let store = &self.store;
         Ok(say(format_args!(
             "\nIt keeps running until you press Ctrl-C. There are no nodes, so no pods run. In another shell, try:\n\n  \
              cd {dir} && export KUBECONFIG=$PWD/now MAINSTAY_ENDPOINTS={store}\n  \
@@ -166,7 +168,8 @@ impl Demo<'_> {
 
     /// Waits until the backup has everything up to a time.
     fn wait_for_backup(&self, time: Time) -> Result<()> {
-        let (target, begun) = (Target::open(&self.dir.join("backup").to_string_lossy())?, Instant::now());
+        let target = Target::open(&self.dir.join("backup").to_string_lossy())?;
+        let begun = Instant::now();
         while !Archive::read(&target)
             .and_then(|archive| archive.find(backup::clock()))
             .is_ok_and(|found| found.time >= time)

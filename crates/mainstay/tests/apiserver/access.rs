@@ -26,7 +26,8 @@ fn authority(name: &str) -> Authority {
 /// Connects with an administrator's certificate. The returned function requests the namespaces over that connection,
 /// with extra headers, and returns the status code.
 fn connect(api: &Api, authority: &Authority, until: SystemTime) -> impl FnMut(&str) -> u16 + use<> {
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::default();
+    let key = KeyPair::generate().unwrap();
     params.distinguished_name.push(DnType::CommonName, "root");
     params.distinguished_name.push(DnType::OrganizationName, "system:masters");
     params.not_after = until.into();
@@ -50,7 +51,8 @@ fn connect(api: &Api, authority: &Authority, until: SystemTime) -> impl FnMut(&s
 #[test]
 fn certificates_are_verified_for_each_request() {
     let mut api = Api::start();
-    let (trusted, foreign) = (authority("trusted"), authority("foreign"));
+    let trusted = authority("trusted");
+    let foreign = authority("foreign");
     let file = api.dir.path().join("data/kubernetes/ca.crt");
     let own = fs::read_to_string(&file).unwrap();
     fs::write(&file, format!("{own}{}", trusted.pem())).unwrap();

@@ -61,10 +61,8 @@ fn configuration(kind: &str, name: &str, hook: Value) -> Value {
 fn webhooks_are_called() {
     let mut api = Api::start();
     let webhook = Webhook::start(answer);
-    let (mutating, validating) = (
-        format!("{HOOKS}/mutatingwebhookconfigurations"),
-        format!("{HOOKS}/validatingwebhookconfigurations"),
-    );
+    let mutating = format!("{HOOKS}/mutatingwebhookconfigurations");
+    let validating = format!("{HOOKS}/validatingwebhookconfigurations");
     let hook = |path: &str| json!({"clientConfig": webhook.config(path)});
     api.create(&mutating, &configuration("MutatingWebhookConfiguration", "label", hook("//label")));
     api.create(&validating, &configuration("ValidatingWebhookConfiguration", "judge", hook("/judge")));

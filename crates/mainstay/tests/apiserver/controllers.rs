@@ -34,7 +34,8 @@ fn dependents_follow_their_owners() {
         assert_eq!(code, 200, "{answer}");
     };
     // `Background` deletes all descendants, except one that has another owner.
-    let (first, other) = (map(&api, "first", &[]), map(&api, "other", &[]));
+    let first = map(&api, "first", &[]);
+    let other = map(&api, "other", &[]);
     let child = map(&api, "child", &[&first]);
     map(&api, "grandchild", &[&child]);
     map(&api, "shared", &[&first, &other]);
@@ -60,7 +61,8 @@ fn dependents_follow_their_owners() {
     until(|| is_gone(&api, "last"));
 
     // The owner does not wait for a dependent that is kept because of another owner.
-    let (one, two) = (map(&api, "one", &[]), map(&api, "two", &[]));
+    let one = map(&api, "one", &[]);
+    let two = map(&api, "two", &[]);
     map(&api, "both", &[&one, &two]);
     delete("one", "Foreground");
     until(|| is_gone(&api, "one"));
@@ -75,7 +77,8 @@ fn dependents_follow_their_owners() {
         assert!(command.stdout(Stdio::null()).status().unwrap().success());
     };
     store(&["put", "/registry/configmaps/default/hidden", "{"]);
-    let (third, far) = (map(&api, "third", &[]), "/api/v1/namespaces/kube-public/configmaps");
+    let third = map(&api, "third", &[]);
+    let far = "/api/v1/namespaces/kube-public/configmaps";
     map(&api, "orphan", &[&third]);
     api.create(far, &json!({"metadata": {"name": "far"}}));
     delete("third", "Orphan");

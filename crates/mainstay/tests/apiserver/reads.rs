@@ -145,7 +145,8 @@ fn metrics_count_requests_and_need_a_right() {
     let labels = |scope: &str, verb: &str| {
         format!(r#"group="",resource="configmaps",scope="{scope}",subresource="",verb="{verb}",version="v1""#)
     };
-    let (post, watches) = (labels("resource", "POST"), labels("namespace", "WATCH"));
+    let post = labels("resource", "POST");
+    let watches = labels("namespace", "WATCH");
     let open = format!(r#"apiserver_longrunning_requests{{component="apiserver",{watches}}}"#);
     for (series, expected) in [
         (&*format!(r#"apiserver_request_total{{code="409",component="apiserver",dry_run="",{post}}}"#), 1),

@@ -22,8 +22,8 @@ struct Relay(Arc<Mutex<Option<Vec<UnixStream>>>>);
 
 impl Relay {
     fn start(path: &Path, store: PathBuf) -> Relay {
-        let (relay, listener) =
-            (Relay(Arc::new(Mutex::new(Some(Vec::new())))), UnixListener::bind(path).unwrap());
+        let relay = Relay(Arc::new(Mutex::new(Some(Vec::new()))));
+        let listener = UnixListener::bind(path).unwrap();
         let shared = relay.clone();
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
@@ -31,7 +31,8 @@ impl Relay {
                     (&mut *shared.0.lock().unwrap(), UnixStream::connect(&store))
                 {
                     for (from, to) in [(&client, &server), (&server, &client)] {
-                        let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                        let mut from = from.try_clone().unwrap();
+                        let mut to = to.try_clone().unwrap();
                         thread::spawn(move || io::copy(&mut from, &mut to));
                     }
                     open.extend([client, server]);
@@ -92,7 +93,8 @@ fn watches_end_when_the_server_has_missed_revisions() {
 fn a_watch_resumes_at_a_server_that_has_started_later() {
     let first = Api::start();
     let map = |name: &str| first.create(MAPS, &json!({"metadata": {"name": name}}));
-    let (compacted, begin) = (map("a"), map("b"));
+    let compacted = map("a");
+    let begin = map("b");
     assert_eq!(first.merge(&format!("{MAPS}/b"), &json!({"data": {"a": "1"}})).0, 200);
     assert_eq!(first.admin_asks("DELETE", &format!("{MAPS}/a"), "json", &Value::Null).0, 200);
     first.etcdctl(&["compact", revision(&begin)]);

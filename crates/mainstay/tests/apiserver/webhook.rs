@@ -23,13 +23,16 @@ pub(crate) struct Webhook {
 impl Webhook {
     pub(crate) fn start(answer: impl Fn(&str, &Value) -> Value + Send + Sync + 'static) -> Webhook {
         let (config, ca) = self_signed();
-        let (config, answer) = (Arc::new(config), Arc::new(answer));
+        let config = Arc::new(config);
+        let answer = Arc::new(answer);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("https://{}", listener.local_addr().unwrap());
         let (tell, asked) = mpsc::channel();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let (config, answer, tell) = (Arc::clone(&config), Arc::clone(&answer), tell.clone());
+                let config = Arc::clone(&config);
+                let answer = Arc::clone(&answer);
+                let tell = tell.clone();
                 // The API server closes the connection if a response is too slow.
                 thread::spawn(move || drop(serve(stream, config, &*answer, &tell)));
             }

@@ -43,7 +43,8 @@ const NO_COMMANDS: &[&str] = &[
 fn suggested_commands_are_accepted() {
     let mut files = Vec::new();
     sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut files);
-    let (mut checked, mut refused) = (0, Vec::new());
+    let mut checked = 0;
+    let mut refused = Vec::new();
     for file in files {
         let text = messages(&fs::read_to_string(&file).expect("a source file"));
         let is_help = file.iter().any(|part| part == "tree" || part == "table");
@@ -85,7 +86,8 @@ fn incomplete_commands_are_found_and_refused() {
 /// Collects the files of the product, without tests and examples.
 fn sources(dir: &Path, files: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(dir).expect("a directory of the sources").flatten() {
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if ["tests", "tests.rs", "examples", "benches"].contains(&name.as_str()) {
             continue;
         }
@@ -139,8 +141,10 @@ fn commands(text: &str) -> Vec<(&str, &str)> {
 
 /// Splits a command like a shell. Each placeholder of a format string becomes `1`.
 fn words(command: &str) -> Vec<String> {
-    let (mut words, mut word) = (Vec::new(), None::<String>);
-    let (mut quote, mut in_placeholder) = (None, false);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
+    let mut in_placeholder = false;
     for c in command.replace("${", "{").chars() {
         match c {
             '}' if in_placeholder => in_placeholder = false,

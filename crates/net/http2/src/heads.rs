@@ -102,7 +102,8 @@ impl<T> Heads<T> {
                 known.block.extend_from_slice(block);
                 (known.table, known.timeout) = (table, None);
             }
-            let (head, size) = (Rc::clone(&known.head), known.size);
+            let head = Rc::clone(&known.head);
+            let size = known.size;
             return Ok((head, self.read_timeout(outline, size)?));
         }
         let mut draft = Draft::default();
@@ -240,7 +241,8 @@ mod tests {
     use crate::hpack::Encoder;
 
     fn block(fields: &[(&str, &str)]) -> Vec<u8> {
-        let (mut encoder, mut out) = (Encoder::default(), Vec::new());
+        let mut encoder = Encoder::default();
+        let mut out = Vec::new();
         fields.iter().for_each(|(name, value)| encoder.field(name.as_bytes(), value.as_bytes(), &mut out));
         out
     }
@@ -339,48 +341,49 @@ mod tests {
     }
 
     proptest! {
-        /// The cache never returns a head whose fields differ from those in the request's block.
-        #[test]
-        fn heads_are_those_of_their_blocks(
-            blocks in prop::collection::vec(prop::collection::vec((0..4, 0..8u8, 0..3usize, b'0'..b'3'), 0..5), 1..40),
-            small_table in any::<bool>(),
-        ) {
-            let (mut heads, mut decoder) = (Heads::<()>::new(1000), Decoder::default());
-            // A table of 128 bytes has room for two entries.
-            let (start, room): (&[u8], _) = if small_table { (b"\x3f\x61", 2) } else { (b"", 8) };
-            decoder.read(start, drop).unwrap();
-            heads.read_trailers(start).unwrap();
-            let mut entries = 0;
-            for fields in blocks {
-                let mut block = b"\x83\x86\x84".to_vec();
-                for (kind, at, name, value) in fields {
-                    let slot = at % entries.clamp(1, room);
-                    match kind {
-                        0 | 1 if entries > 0 => block.push(0xbe + slot),
-                        2 if entries > 0 => block.extend([0x7e, 1, value]),
-                        _ => {
-                            let name = ["token", "grpc-timeout", "a"][name];
-                            block.extend([0x40, name.len() as u8]);
-                            block.extend_from_slice(name.as_bytes());
-                            block.extend([1, value]);
+            /// The cache never returns a head whose fields differ from those in the request's block.
+            #[test]
+            fn heads_are_those_of_their_blocks(
+                blocks in prop::collection::vec(prop::collection::vec((0..4, 0..8u8, 0..3usize, b'0'..b'3'), 0..5), 1..40),
+                small_table in any::<bool>(),
+            ) {
+    let mut heads = Heads::<()>::new(1000);
+    let mut decoder = Decoder::default();
+                // A table of 128 bytes has room for two entries.
+                let (start, room): (&[u8], _) = if small_table { (b"\x3f\x61", 2) } else { (b"", 8) };
+                decoder.read(start, drop).unwrap();
+                heads.read_trailers(start).unwrap();
+                let mut entries = 0;
+                for fields in blocks {
+                    let mut block = b"\x83\x86\x84".to_vec();
+                    for (kind, at, name, value) in fields {
+                        let slot = at % entries.clamp(1, room);
+                        match kind {
+                            0 | 1 if entries > 0 => block.push(0xbe + slot),
+                            2 if entries > 0 => block.extend([0x7e, 1, value]),
+                            _ => {
+                                let name = ["token", "grpc-timeout", "a"][name];
+                                block.extend([0x40, name.len() as u8]);
+                                block.extend_from_slice(name.as_bytes());
+                                block.extend([1, value]);
+                            }
                         }
+                        entries += u8::from(block[block.len() - 1] == value && entries < room);
                     }
-                    entries += u8::from(block[block.len() - 1] == value && entries < room);
+                    let mut expected = Vec::new();
+                    decoder.read(&block, |field| expected.push((field.name, field.value))).unwrap();
+                    let (head, timeout) = heads.read(&block).unwrap();
+                    let mut found: Vec<_> =
+                        head.parts.headers.iter().map(|(name, value)| (name.as_str().as_bytes(), value.as_bytes())).collect();
+                    found.extend(timeout.iter().map(|value| (&b"grpc-timeout"[..], value.as_bytes())));
+                    let mut expected: Vec<_> = expected[3..].iter().map(|(name, value)| (&name[..], &value[..])).collect();
+                    // The order of different names does not matter.
+                    found.sort_unstable();
+                    expected.sort_unstable();
+                    prop_assert_eq!(found, expected);
                 }
-                let mut expected = Vec::new();
-                decoder.read(&block, |field| expected.push((field.name, field.value))).unwrap();
-                let (head, timeout) = heads.read(&block).unwrap();
-                let mut found: Vec<_> =
-                    head.parts.headers.iter().map(|(name, value)| (name.as_str().as_bytes(), value.as_bytes())).collect();
-                found.extend(timeout.iter().map(|value| (&b"grpc-timeout"[..], value.as_bytes())));
-                let mut expected: Vec<_> = expected[3..].iter().map(|(name, value)| (&name[..], &value[..])).collect();
-                // The order of different names does not matter.
-                found.sort_unstable();
-                expected.sort_unstable();
-                prop_assert_eq!(found, expected);
             }
         }
-    }
 
     #[test]
     fn timeouts_count_towards_the_limit() {

@@ -131,7 +131,8 @@ mod tests {
             [frame(frame::HEADERS, 4, b"abc"), ping.clone(), frame(frame::PING, 1, b"12345678"), ping];
         let bytes = frames.concat();
         for step in 1..=bytes.len() {
-            let (mut input, mut seen) = (Input::default(), Vec::new());
+            let mut input = Input::default();
+            let mut seen = Vec::new();
             for part in bytes.chunks(step) {
                 let each = |head: Head, payload: &[u8]| {
                     seen.push([&head.bytes()[..], payload].concat());

@@ -76,28 +76,30 @@ mod tests {
     use super::*;
 
     proptest! {
-        #[test]
-        fn numbers_are_found_until_they_are_removed(steps in prop::collection::vec((0..4_u32, 0..200_u32), 0..400)) {
-            let (mut numbers, mut model, mut last) = (Numbers::default(), BTreeMap::new(), 1);
-            for (step, (kind, value)) in steps.into_iter().enumerate() {
-                let some = model.keys().nth(value as usize % model.len().max(1)).copied().unwrap_or(value);
-                match kind {
-                    0 | 1 => {
-                        last += 2 * (1 + value % 3);
-                        numbers.push(last, step as Slot);
-                        model.insert(last, step as Slot);
+            #[test]
+            fn numbers_are_found_until_they_are_removed(steps in prop::collection::vec((0..4_u32, 0..200_u32), 0..400)) {
+    let mut numbers = Numbers::default();
+    let mut model = BTreeMap::new();
+    let mut last = 1;
+                for (step, (kind, value)) in steps.into_iter().enumerate() {
+                    let some = model.keys().nth(value as usize % model.len().max(1)).copied().unwrap_or(value);
+                    match kind {
+                        0 | 1 => {
+                            last += 2 * (1 + value % 3);
+                            numbers.push(last, step as Slot);
+                            model.insert(last, step as Slot);
+                        }
+                        2 => {
+                            numbers.remove(some);
+                            model.remove(&some);
+                        }
+                        _ => prop_assert_eq!(numbers.find(value), model.get(&value).copied()),
                     }
-                    2 => {
-                        numbers.remove(some);
-                        model.remove(&some);
-                    }
-                    _ => prop_assert_eq!(numbers.find(value), model.get(&value).copied()),
+                    prop_assert_eq!(numbers.find(some), model.get(&some).copied());
+                    prop_assert_eq!(numbers.len(), model.len());
+                    prop_assert!(numbers.slots().eq(model.values().copied()));
+                    prop_assert!(numbers.entries.len() <= 2 * model.len() + CLOSED_MAX);
                 }
-                prop_assert_eq!(numbers.find(some), model.get(&some).copied());
-                prop_assert_eq!(numbers.len(), model.len());
-                prop_assert!(numbers.slots().eq(model.values().copied()));
-                prop_assert!(numbers.entries.len() <= 2 * model.len() + CLOSED_MAX);
             }
         }
-    }
 }

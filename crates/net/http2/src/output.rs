@@ -49,7 +49,9 @@ impl Output {
 
     /// Fills `slices` with the next bytes to be written. Returns the number of slices used.
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let (mut at, mut filled, room) = (self.written, 0, slices.len());
+        let mut at = self.written;
+        let mut filled = 0;
+        let room = slices.len();
         let mut add = |bytes: &'a [u8]| {
             if !bytes.is_empty()
                 && let Some(slice) = slices.get_mut(filled)
@@ -149,7 +151,8 @@ impl Output {
         }
         let block = self.own.split_off(before + HEAD_LEN);
         self.own.truncate(before);
-        let (mut kind, mut flags) = (frame::HEADERS, end_stream);
+        let mut kind = frame::HEADERS;
+        let mut flags = end_stream;
         let mut pieces = block.chunks(payload_max).peekable();
         while let Some(piece) = pieces.next() {
             if pieces.peek().is_none() {
@@ -194,18 +197,20 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn bytes_leave_in_order(lens in prop::collection::vec(0..40_000_usize, 1..20), step in 1000..50_000_usize) {
-            let (mut output, mut copy, mut expected) = (Output::default(), Output::default(), Vec::new());
-            for (number, len) in lens.iter().enumerate() {
-                let data = Bytes::from(vec![number as u8; *len]);
-                output.data(1, data.clone(), false, 16_384);
-                copy.data(1, data, false, 16_384);
-                expected.extend(drain(&mut copy, usize::MAX));
+            #[test]
+            fn bytes_leave_in_order(lens in prop::collection::vec(0..40_000_usize, 1..20), step in 1000..50_000_usize) {
+    let mut output = Output::default();
+    let mut copy = Output::default();
+    let mut expected = Vec::new();
+                for (number, len) in lens.iter().enumerate() {
+                    let data = Bytes::from(vec![number as u8; *len]);
+                    output.data(1, data.clone(), false, 16_384);
+                    copy.data(1, data, false, 16_384);
+                    expected.extend(drain(&mut copy, usize::MAX));
+                }
+                prop_assert_eq!((output.len(), output.total()), (expected.len(), expected.len() as u64));
+                prop_assert!(drain(&mut output, step) == expected);
+                prop_assert!(output.own.capacity() <= KEPT_MAX && output.shared.is_empty());
             }
-            prop_assert_eq!((output.len(), output.total()), (expected.len(), expected.len() as u64));
-            prop_assert!(drain(&mut output, step) == expected);
-            prop_assert!(output.own.capacity() <= KEPT_MAX && output.shared.is_empty());
         }
-    }
 }

@@ -82,7 +82,8 @@ impl Client {
             output.advance(written);
         }
         self.0.make_room();
-        let (mut rest, mut frames) = (&bytes[..], Vec::new());
+        let mut rest = &bytes[..];
+        let mut frames = Vec::new();
         while let Some((head, after)) = rest.split_first_chunk() {
             let Head { len, kind, flags, stream } = Head::read(head);
             frames.push((kind, flags, stream, after[..len].to_vec()));
@@ -268,7 +269,8 @@ fn a_reused_position_gets_a_new_turn() {
         assert!(request.reply.poll_capacity(&mut Context::from_waker(&waker), 10).is_pending());
         wakes
     };
-    let (mut gone, mut second) = (client.ask(3, true), client.ask(5, true));
+    let mut gone = client.ask(3, true);
+    let mut second = client.ask(5, true);
     wait(&mut gone);
     let of_second = wait(&mut second);
     drop(gone);
@@ -374,7 +376,8 @@ fn an_orderly_shutdown() {
 
 #[test]
 fn serious_protocol_errors_end_the_connection() {
-    let (headers, ends) = (frame::HEADERS, frame::END_HEADERS);
+    let headers = frame::HEADERS;
+    let ends = frame::END_HEADERS;
     let cases: [(Vec<u8>, Code); 15] = [
         (frame(frame::DATA, 0, 0, b"a"), Code::PROTOCOL_ERROR),
         (frame(frame::DATA, 0, 1, b"a"), Code::PROTOCOL_ERROR),

@@ -219,7 +219,8 @@ mod tests {
     #[test]
     fn never_more_than_the_budget() {
         let budget = Budget::new(3 * SLAB);
-        let (one, two) = (Share::new(Arc::clone(&budget)), Share::new(Arc::clone(&budget)));
+        let one = Share::new(Arc::clone(&budget));
+        let two = Share::new(Arc::clone(&budget));
         let small = one.hold(10).unwrap();
         let mut large = two.hold(2 * SLAB).unwrap();
         assert!(two.hold(1).is_none(), "the first thread keeps one free slab, two are in use");

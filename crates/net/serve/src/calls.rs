@@ -291,10 +291,14 @@ mod tests {
 
     #[test]
     fn only_woken_calls_are_polled() {
-        let (wakers, polls, goal) = (Cell::new(None), Cell::new(0), Cell::new(3));
+        let wakers = Cell::new(None);
+        let polls = Cell::new(0);
+        let goal = Cell::new(3);
         // Here, a request is a flag: whether the call keeps its waker.
         let hire = |hand_over: Rc<HandOver<bool>>| {
-            let (wakers, polls, goal) = (&wakers, &polls, &goal);
+            let wakers = &wakers;
+            let polls = &polls;
+            let goal = &goal;
             async move {
                 loop {
                     let (keeps_waker, _) = hand_over.next(|_| true).await;
@@ -309,7 +313,9 @@ mod tests {
                 }
             }
         };
-        let (count, mut calls, clock) = (Arc::new(Count::default()), Calls::new(), Clock::default());
+        let count = Arc::new(Count::default());
+        let mut calls = Calls::new();
+        let clock = Clock::default();
         let waker = Waker::from(Arc::clone(&count));
         let poll_woken = |calls: &mut Calls<_, _>| {
             calls.poll_woken(&mut Context::from_waker(&waker), &clock);
@@ -333,7 +339,9 @@ mod tests {
 
     #[tokio::test]
     async fn calls_are_polled_at_their_deadlines() {
-        let (clock, mut calls, begin) = (Clock::default(), Calls::new(), Instant::now());
+        let clock = Clock::default();
+        let mut calls = Calls::new();
+        let begin = Instant::now();
         let hire = |hand_over: Rc<HandOver<Instant>>| {
             let clock = &clock;
             async move {

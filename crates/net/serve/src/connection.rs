@@ -64,7 +64,8 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         }
         tls => tls,
     };
-    let (secure, local) = (tls.is_some(), socket.local_address());
+    let secure = tls.is_some();
+    let local = socket.local_address();
     let (socket, identity) = match handshake(&thread, socket, &remote, tls).await {
         Ok(done) => done,
         Err(error) => {
@@ -169,16 +170,22 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
         // | less`.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let (open_pages, timeout) = (Rc::new(()), limits.reader_timeout);
+    let open_pages = Rc::new(());
+    let timeout = limits.reader_timeout;
     let takes_calls = !matches!(peer.traffic, Traffic::Metrics | Traffic::Http);
     let is_call = |request: &http2::Request<A::Note>| {
         takes_calls && (grpc_only || head::wants_grpc(&request.head.parts.headers))
     };
-    let (thread_of, app_of, peer_of, open_pages) = (&thread, &app, &peer, &open_pages);
+    let thread_of = &thread;
+    let app_of = &app;
+    let peer_of = &peer;
+    let open_pages = &open_pages;
     let hire = |hand_over: Rc<HandOver<http2::Request<A::Note>>>| async move {
         loop {
             let (request, is_call) = hand_over.next(is_call).await;
-            let (thread, app, peer) = (Rc::clone(thread_of), Rc::clone(app_of), Rc::clone(peer_of));
+            let thread = Rc::clone(thread_of);
+            let app = Rc::clone(app_of);
+            let peer = Rc::clone(peer_of);
             if is_call {
                 app.call(thread, peer, request).await;
             } else {

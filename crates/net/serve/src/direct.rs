@@ -103,7 +103,9 @@ type Chunk = Chain<Chain<Cursor<[u8; SIZE_LINE_BYTES]>, Bytes>, &'static [u8]>;
 /// A piece with its framing (RFC 9112, 7.1). An empty piece ends the body; `None` gives no bytes.
 fn chunk(piece: Option<Bytes>) -> Chunk {
     // The size line is filled in backwards; only `line[start..]` is sent.
-    let (mut line, mut start, mut end) = ([0; SIZE_LINE_BYTES], SIZE_LINE_BYTES, &[][..]);
+    let mut line = [0; SIZE_LINE_BYTES];
+    let mut start = SIZE_LINE_BYTES;
+    let mut end = &[][..];
     if let Some(piece) = &piece {
         (start, end) = (start - LINE_END.len(), LINE_END);
         line[start..].copy_from_slice(LINE_END);

@@ -56,7 +56,9 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     let time_limit = thread.limits().reader_timeout;
     let service = service_fn(|request: Request<Incoming>| {
         let serving = served.begin();
-        let (app, peer, upgrade) = (Rc::clone(&app), Rc::clone(&peer), Rc::clone(&upgrade));
+        let app = Rc::clone(&app);
+        let peer = Rc::clone(&peer);
+        let upgrade = Rc::clone(&upgrade);
         Box::pin(async move {
             Ok::<_, Infallible>(respond(app, peer, request, serving, &upgrade, time_limit).await)
         })

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn only_a_single_request_may_exceed_the_budget() {
-        let (share, open) = (Share::new(Budget::new(10)), Rc::new(()));
+        let share = Share::new(Budget::new(10));
+        let open = Rc::new(());
         let mut first = Memory::new(&share, &open);
         assert!(first.begin(100, 1) && first.resize(200));
         let mut second = Memory::new(&share, &open);

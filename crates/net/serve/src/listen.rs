@@ -347,7 +347,9 @@ mod tests {
     fn a_lack_of_file_descriptors_does_not_fill_the_log() {
         let start = Instant::now();
         let mut failures = Failures { pause: RETRY_PAUSE, reported: None };
-        let (mut time, mut reports, mut count) = (Duration::ZERO, 0, 0);
+        let mut time = Duration::ZERO;
+        let mut reports = 0;
+        let mut count = 0;
         while time < 2 * REPORT_INTERVAL {
             let (pause, is_reported) = failures.add(start + time);
             (time, reports, count) = (time + pause, reports + u32::from(is_reported), count + 1);

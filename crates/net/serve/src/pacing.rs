@@ -41,7 +41,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_later_request_overtakes_a_crowd_of_watches() {
-        let (tasks, begun) = (LocalSet::new(), Rc::new(Cell::new(0)));
+        let tasks = LocalSet::new();
+        let begun = Rc::new(Cell::new(0));
         let pacer = Pacer::new(4);
         for _ in 0..1000 {
             let pacer = pacer.clone();

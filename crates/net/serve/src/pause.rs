@@ -66,7 +66,8 @@ mod tests {
         let polls = Rc::new(Cell::new(0));
         let counted = Rc::clone(&polls);
         let work = async move {
-            let (mut pause, mut pauses) = (None::<Pause>, 0);
+            let mut pause = None::<Pause>;
+            let mut pauses = 0;
             poll_fn(|cx| {
                 counted.set(counted.get() + 1);
                 // Extra wake-ups, as from calls that were reset.

@@ -51,7 +51,8 @@ mod tests {
     async fn a_probe_is_answered_at_its_own_deadline() {
         let limits =
             http2::Limits { stream_window: 1, connection_window: 1, header_bytes_max: 1, streams_max: 1 };
-        let (mut frames, mut timer) = (http2::Connection::<()>::new(limits), ProbeTimer::default());
+        let mut frames = http2::Connection::<()>::new(limits);
+        let mut timer = ProbeTimer::default();
         frames.receive(&[SETTINGS, &PROBE.repeat(300)].concat()).unwrap();
         let begun = Instant::now();
         let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;

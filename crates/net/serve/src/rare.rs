@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn a_pending_event_is_polled_only_when_it_may_be_ready() {
-        let (mut rare, mut polls) = (Rare::default(), 0);
+        let mut rare = Rare::default();
+        let mut polls = 0;
         let mut event = pin!(poll_fn(|_| {
             polls += 1;
             if polls < 3 { Poll::Pending } else { Poll::Ready(polls) }

@@ -130,9 +130,13 @@ impl Server {
                 .on_thread_start(telemetry::scope::handed_on())
                 .build()
                 .map_err(StartError::Thread)?;
-            let (shared, queues, make_app) = (shared.clone(), queues.clone(), make_app.clone());
-            let (ended, sockets) = (ended.clone(), listening.take().unwrap_or_default());
-            let (stack_bytes, starting) = (shared.stack_bytes, starting.clone());
+            let shared = shared.clone();
+            let queues = queues.clone();
+            let make_app = make_app.clone();
+            let ended = ended.clone();
+            let sockets = listening.take().unwrap_or_default();
+            let stack_bytes = shared.stack_bytes;
+            let starting = starting.clone();
             let make_app = move |thread: &Rc<Thread>| {
                 let _starting = starting;
                 make_app(thread)
@@ -252,21 +256,22 @@ impl NetworkThread {
         // An error from `wait_for` means that the server has stopped, which we treat like draining.
         while !draining || !connections.is_empty() || !detached.is_empty() || !detached_new.is_empty() {
             tokio::select! {
-                _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => draining = true,
-                Some(accepted) = inbox.recv(), if !draining => {
-                    let purpose = shared.purposes[accepted.listener].clone();
-                    let guard = Load(Arc::clone(&load));
-                    let (thread, app) = (Rc::clone(&thread), Rc::clone(&app));
-                    connections.spawn_local(serve_one(thread, app, accepted, purpose, guard));
-                }
-                Some(_) = connections.join_next(), if !connections.is_empty() => {}
-                Some(task) = detached_new.recv() => drop(detached.spawn_local(task)),
-                Some(_) = detached.join_next(), if !detached.is_empty() => {}
-                // These tasks may finish normally. If one panics, connections or calls would go unserved, so
-                // the thread exits.
-                Some(ended) = helpers.join_next(), if !helpers.is_empty() => if ended.is_err() { break },
-                _ = shared_closing(shared.phase.clone()), if draining => break,
-            }
+                            _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => draining = true,
+                            Some(accepted) = inbox.recv(), if !draining => {
+                                let purpose = shared.purposes[accepted.listener].clone();
+                                let guard = Load(Arc::clone(&load));
+            let thread = Rc::clone(&thread);
+            let app = Rc::clone(&app);
+                                connections.spawn_local(serve_one(thread, app, accepted, purpose, guard));
+                            }
+                            Some(_) = connections.join_next(), if !connections.is_empty() => {}
+                            Some(task) = detached_new.recv() => drop(detached.spawn_local(task)),
+                            Some(_) = detached.join_next(), if !detached.is_empty() => {}
+                            // These tasks may finish normally. If one panics, connections or calls would go unserved, so
+                            // the thread exits.
+                            Some(ended) = helpers.join_next(), if !helpers.is_empty() => if ended.is_err() { break },
+                            _ = shared_closing(shared.phase.clone()), if draining => break,
+                        }
         }
     }
 }

@@ -66,8 +66,9 @@ mod tests {
 
     #[test]
     fn each_private_key_reads_what_was_written() {
-        let (one, other, third) =
-            (Identity::new().unwrap(), Identity::new().unwrap(), Identity::new().unwrap());
+        let one = Identity::new().unwrap();
+        let other = Identity::new().unwrap();
+        let third = Identity::new().unwrap();
         let recipients = [one.recipient(), other.recipient()];
         for length in [0, 1, 65_535, 65_536, 65_537, 131_072, 200_000] {
             let plain: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
@@ -119,7 +120,8 @@ mod tests {
             let path = entry.unwrap().path();
             let vector = std::fs::read(&path).unwrap();
             let Some(end) = vector.windows(2).position(|part| part == b"\n\n") else { continue };
-            let (head, file) = (String::from_utf8_lossy(&vector[..end]), &vector[end + 2..]);
+            let head = String::from_utf8_lossy(&vector[..end]);
+            let file = &vector[end + 2..];
             let value = |name: &str| head.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
             let (Some(wanted), Some(identity)) = (value("expect:"), value("identity:")) else { continue };
             let Ok(identity) = Identity::parse(identity) else { continue };

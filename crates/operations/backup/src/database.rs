@@ -67,7 +67,8 @@ pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, max: usize) -
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(damaged(path))?;
     cursor.seek_last().map_err(damaged(path))?;
     // `found` and `rows` are both in descending order.
-    let (mut found, mut rows) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut rows = Vec::new();
     let mut at = None;
     let told = |revision, rows: &mut Vec<(bool, Bytes)>| {
         let told =

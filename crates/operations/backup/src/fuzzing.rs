@@ -100,7 +100,8 @@ pub fn listing(text: &str) {
     });
     let listing = Listing::new(listed.collect(), &mut |object| Ok(objects[object.name.as_str()].into()));
     let archive = Archive::new(&target(false), listing).without_noted_damage();
-    let (contents, now) = (&BTreeMap::new(), Time(1_800_000_000_000));
+    let contents = &BTreeMap::new();
+    let now = Time(1_800_000_000_000);
     let given =
         CoverageInputs { contents, unread: 0, expected: None, now, lag_max: 1000, full_age_max: 1000 };
     let coverage = Coverage::of(&archive.catalogue, &given);

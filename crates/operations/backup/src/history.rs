@@ -205,7 +205,8 @@ struct Found {
 impl<E: From<Error>> Reader<'_, E> {
     /// Reads everything of a lineage that comes after the position.
     fn follow(&mut self, mut archive: Archive, mut history: History) -> std::result::Result<(), E> {
-        let (mut next, mut relists) = (0, 0);
+        let mut next = 0;
+        let mut relists = 0;
         loop {
             let reached = self.position.revision;
             let continues = |name: &&DeltaName| name.first <= reached + 1;

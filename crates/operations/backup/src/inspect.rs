@@ -230,7 +230,9 @@ impl Inspector {
         progress: &dyn Fn(&str, usize, usize),
     ) -> Result<bool> {
         let mut bytes = if depth == Depth::All { u64::MAX } else { self.limits.bytes };
-        let (names, mut failures, mut is_settled) = (Inspector::by_importance(archive), 0, true);
+        let names = Inspector::by_importance(archive);
+        let mut failures = 0;
+        let mut is_settled = true;
         for (at, name) in names.iter().enumerate() {
             let Some((object, finding)) = self.findings.get_mut(name) else { continue };
             let Some(left) = bytes.checked_sub(object.bytes) else { continue };

@@ -238,7 +238,9 @@ impl Target {
     fn call<T>(&self, what: &str, work: impl FnOnce(&dyn Store) -> io::Result<T>) -> Result<T> {
         let _call = Call::new(&self.calls);
         work(&*self.store).map_err(|error| {
-            let (url, action, reason) = (self.url.clone(), what.to_owned(), error.to_string());
+            let url = self.url.clone();
+            let action = what.to_owned();
+            let reason = error.to_string();
             match error.kind() {
                 io::ErrorKind::NotFound => Error::Gone { url, action, reason },
                 _ => Error::Target { url, action, reason },

@@ -193,7 +193,8 @@ fn of_snapshot(path: &Path, until: Until) -> Result<State> {
     };
     let db = open_snapshot(path)?;
     let extent = Extent::of(&db)?;
-    let (oldest, revision) = (extent.compacted.max(1), wanted.unwrap_or(extent.revision));
+    let oldest = extent.compacted.max(1);
+    let revision = wanted.unwrap_or(extent.revision);
     if !(oldest..=extent.revision).contains(&revision) {
         return Err(Error::Missing(format!(
             "revision {revision} is not in {}, which has revisions {oldest} to {}",

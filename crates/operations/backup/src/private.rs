@@ -144,8 +144,9 @@ mod tests {
     fn only_the_files_of_ended_processes_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let private = Private::within(dir.path()).unwrap();
-        let (running, left, journal) =
-            (private.scratch().unwrap(), private.0.join("scratch-1"), private.journal(1, b"a"));
+        let running = private.scratch().unwrap();
+        let left = private.0.join("scratch-1");
+        let journal = private.journal(1, b"a");
         fs::create_dir(&left).unwrap();
         for path in [&left.join("db"), &journal] {
             fs::write(path, "x").unwrap();

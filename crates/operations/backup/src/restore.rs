@@ -141,9 +141,11 @@ pub(crate) fn database(
 /// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
 /// object is damaged and other objects can restore the same state.
 fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
-    let (mut tries, mut damaged) = (1, Vec::new());
+    let mut tries = 1;
+    let mut damaged = Vec::new();
     // The revision that was chosen before any damage was found, and the damage that was found last.
-    let (mut wanted, mut last_damage) = (None, None::<String>);
+    let mut wanted = None;
+    let mut last_damage = None::<String>;
     loop {
         let attempt = Archive::read(&restore.target).and_then(|archive| {
             let archive = archive.without(damaged.clone());

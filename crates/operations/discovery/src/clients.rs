@@ -29,7 +29,8 @@ pub async fn client_endpoints(
     domain: &str,
     suffix: &str,
 ) -> Result<Vec<ClientEndpoint>, String> {
-    let (mut endpoints, mut problems) = (Vec::new(), Vec::new());
+    let mut endpoints = Vec::new();
+    let mut problems = Vec::new();
     for (secure, service) in [(true, "etcd-client-ssl"), (false, "etcd-client")] {
         let dash = if suffix.is_empty() { "" } else { "-" };
         let name = format!("_{service}{dash}{suffix}._tcp.{domain}");

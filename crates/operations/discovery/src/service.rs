@@ -99,7 +99,8 @@ impl Service<'_> {
 
     /// The inner error may be transient, and is subject to retries.
     async fn look_once(&mut self) -> Result<Result<Found, (&'static str, Error)>, DiscoveryError> {
-        let (size_key, prefix) = (self.keys.size(), self.keys.members());
+        let size_key = self.keys.size();
+        let prefix = self.keys.members();
         let client = match self.client().await {
             Ok(client) => client,
             Err(error) => return Ok(Err(("failed to get cluster size from discovery service", error))),

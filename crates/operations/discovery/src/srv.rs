@@ -152,7 +152,9 @@ async fn one_service(
         let (scheme, authority) = url.split_once("://").unwrap_or(("", url));
         mine.push((resolve(names, authority).await?, scheme));
     }
-    let (mut members, mut unnamed, mut problem) = (Vec::new(), 0, None);
+    let mut members = Vec::new();
+    let mut unnamed = 0;
+    let mut problem = None;
     for Service { target, port, .. } in names.services(&format!("_{service}._tcp.{domain}")).await? {
         let address = match resolve(names, &format!("{target}:{port}")).await {
             Ok(address) => address,

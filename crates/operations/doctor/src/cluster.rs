@@ -41,7 +41,8 @@ pub fn of_backup(backup: &Summary) -> Option<Finding> {
         _ => (Weight::Warn, "a restore may fail when it is needed"),
     };
     let what = [&backup.headline].into_iter().chain(&backup.details).map(|text| shown(text.as_bytes()));
-    let (what, next) = (what.collect::<Vec<_>>().join("; "), shown(backup.next.as_bytes()));
+    let what = what.collect::<Vec<_>>().join("; ");
+    let next = shown(backup.next.as_bytes());
     Some(Finding { weight, what, at: Vec::new(), why, next })
 }
 

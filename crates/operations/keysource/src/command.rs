@@ -31,7 +31,8 @@ pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
     shell.args(["-c", line]).process_group(0);
     let child = shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = child.map_err(|error| format!("cannot be started: {error}"))?;
-    let (stdout, stderr) = (collect(child.stdout.take(), false), collect(child.stderr.take(), true));
+    let stdout = collect(child.stdout.take(), false);
+    let stderr = collect(child.stderr.take(), true);
     let printed = stdout.recv_timeout(timeout).ok();
     let is_too_long = printed.as_ref().is_some_and(|bytes| bytes.len() > INPUT_BYTES_MAX);
     let status = loop {

@@ -35,7 +35,9 @@ pub fn from_flags(flags: &Flags) -> Result<Option<KeySource>, String> {
         Some("") => Err(format!("--{name} is empty")),
         text => Ok(text),
     };
-    let (file, command, socket) = (given(FILE)?, given(COMMAND)?, given(SOCKET)?);
+    let file = given(FILE)?;
+    let command = given(COMMAND)?;
+    let socket = given(SOCKET)?;
     if [file, command, socket] == [None; 3] {
         return Ok(None);
     }

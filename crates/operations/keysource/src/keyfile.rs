@@ -52,7 +52,8 @@ pub fn add_key(path: &Path) -> io::Result<String> {
     let (key, id) = random()?;
     // The new file also acts as a lock, so that concurrent calls cannot lose a key.
     let written = write_new(&part, |mut file| {
-        let (about, old) = (fs::metadata(&path)?, read_file(&path)?);
+        let about = fs::metadata(&path)?;
+        let old = read_file(&path)?;
         let keys = parse::keys(&old).map_err(|why| io::Error::other(format!("it {why}")))?;
         let mut text = Zeroizing::new([&line(&key)[..], &usertext::encoding::to_utf8(&old)].concat());
         // Comments are kept, unless the old key is raw bytes or spans several lines.

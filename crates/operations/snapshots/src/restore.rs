@@ -152,7 +152,8 @@ impl Restore {
 
     /// Checks the snapshot and returns the digest of its database.
     pub fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
-        let (path, file) = (&snapshot.path, SnapshotFile::open_to_restore(snapshot)?);
+        let path = &snapshot.path;
+        let file = SnapshotFile::open_to_restore(snapshot)?;
         if !file.has_digest && !self.skip_hash_check {
             let text = "snapshot missing hash but --skip-hash-check=false";
             return Err(Failure::new(kind::explain(text, path)));

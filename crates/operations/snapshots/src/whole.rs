@@ -23,7 +23,8 @@ pub struct Whole {
 /// # Errors
 /// With etcdutl's message.
 pub fn check_whole(snapshot: &LocalFile) -> Result<Whole, Failure> {
-    let (path, file) = (&snapshot.path, SnapshotFile::open(snapshot)?);
+    let path = &snapshot.path;
+    let file = SnapshotFile::open(snapshot)?;
     if !file.has_digest {
         return Err(Failure::new(kind::explain("snapshot missing hash", path)));
     }

@@ -113,7 +113,8 @@ impl Context {
 
     /// The name and the password; `None` if no user is given.
     fn login(&self) -> Done<Option<(String, String)>> {
-        let (user, password) = (self.flags.get(flag::USER), self.flags.get(flag::PASSWORD));
+        let user = self.flags.get(flag::USER);
+        let password = self.flags.get(flag::PASSWORD);
         if user.is_empty() {
             return Ok(None);
         }
@@ -140,7 +141,8 @@ impl Context {
     /// The valid endpoints. Invalid endpoints cause only a warning, as long as at least one is valid.
     fn endpoints(&self) -> Done<Vec<String>> {
         let listed = endpoint_entries(self.flags.get(flag::ENDPOINTS));
-        let (mut good, mut bad) = (Vec::new(), Vec::new());
+        let mut good = Vec::new();
+        let mut bad = Vec::new();
         for entry in listed.iter().map(|entry| with_usual_port(entry)) {
             match Endpoint::parse(&entry, false) {
                 Ok(_) => good.push(entry),

@@ -69,7 +69,8 @@ impl Screen {
     pub(crate) fn hang(self, head: &str, text: &str) -> String {
         let indent = head.chars().count();
         let room = self.width.unwrap_or(usize::MAX).max(indent + 2 * CELL_MIN);
-        let (mut lines, mut column) = (head.to_owned(), indent);
+        let mut lines = head.to_owned();
+        let mut column = indent;
         for (place, word) in text.split(' ').enumerate() {
             let length = word.chars().count();
             if place > 0 && column.saturating_add(1 + length) > room {

@@ -71,7 +71,8 @@ pub(crate) fn explain_waiting(client: &Client) {
 
 /// Returns the valid endpoints. Invalid endpoints are skipped with a warning, as long as at least one is valid.
 fn usable(endpoints: &[String]) -> Result<Vec<String>, Failed> {
-    let (mut good, mut bad) = (Vec::new(), Vec::new());
+    let mut good = Vec::new();
+    let mut bad = Vec::new();
     for endpoint in endpoints {
         match Endpoint::parse(endpoint, false) {
             Ok(_) => good.push(endpoint.clone()),
@@ -95,7 +96,8 @@ fn check_files(tls: &Tls) -> Result<(), Failed> {
         path.as_deref().map(|path| path.display().to_string()).unwrap_or_default()
     };
     if tls.cert.is_some() != tls.key.is_some() {
-        let (key, cert) = (shown(&tls.key), shown(&tls.cert));
+        let key = shown(&tls.key);
+        let cert = shown(&tls.cert);
         let text = format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]");
         return Err(Failed::args(text));
     }
@@ -181,7 +183,8 @@ impl Context {
             request_bytes_max: limit(flag::MAX_REQUEST_BYTES, defaults.request_bytes_max),
             reply_bytes_max: limit(flag::MAX_RECV_BYTES, defaults.reply_bytes_max),
         };
-        let (send, receive) = (self.flags.get(flag::MAX_REQUEST_BYTES), self.flags.get(flag::MAX_RECV_BYTES));
+        let send = self.flags.get(flag::MAX_REQUEST_BYTES);
+        let receive = self.flags.get(flag::MAX_RECV_BYTES);
         if receive > 0 && send > receive {
             let text = format!(
                 "gRPC message recv limit ({receive} bytes) must be greater than send limit ({send} bytes)"

@@ -89,7 +89,8 @@ pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
 /// Escapes line breaks. Go does not accept them inside quotes, but here a value can span several lines. A line break
 /// after a backslash is left as is, and is later rejected as an unknown escape sequence.
 fn one_line(word: &str) -> String {
-    let (mut line, mut escaped) = (String::with_capacity(word.len()), false);
+    let mut line = String::with_capacity(word.len());
+    let mut escaped = false;
     for c in word.chars() {
         match c {
             '\n' if !escaped => line.push_str("\\n"),
@@ -187,7 +188,8 @@ fn unescape<'a>(escape: char, rest: &'a str, bytes: &mut Vec<u8>) -> Option<&'a 
             return Some(rest);
         }
         '0'..='7' => {
-            let (high, rest) = (escape.to_digit(8)?, rest);
+            let high = escape.to_digit(8)?;
+            let rest = rest;
             let (low, rest) = digits(2, 8, rest)?;
             bytes.push(u8::try_from(high * 64 + low).ok()?);
             return Some(rest);

@@ -48,7 +48,8 @@ fn replace(disk: Arc<dyn Disk>, path: &Path, lock_timeout: LockTimeout, log: Log
     let begun = Instant::now();
     let failed = |e: BoltError| Failure::new(text_of(&e));
     let old = dbfile::open(&LocalFile::on(Arc::clone(&disk), path), For::Writing, lock_timeout)?;
-    let (size, in_use) = (old.size(), old.size_in_use());
+    let size = old.size();
+    let in_use = old.size_in_use();
     log_begin(path, size, in_use, log);
     let dir = path.parent().unwrap_or(Path::new("."));
     let building = dir.join(BUILDING);
@@ -110,7 +111,8 @@ fn fill(disk: &Arc<dyn Disk>, old: &Db, path: &Path, page_size: usize) -> Result
     let options = Options { page_size, ..Options::default() };
     let mut new = Db::open(Arc::clone(disk), path, options)?;
     let mut progress = Progress::new("defragmenting", old.size_in_use());
-    let (mut waiting, mut copied) = (0, 0);
+    let mut waiting = 0;
+    let mut copied = 0;
     let mut buckets = old.snapshot().top().elements();
     while let Some(element) = buckets.next()? {
         let (name, bucket) = match element {
@@ -126,7 +128,8 @@ fn fill(disk: &Arc<dyn Disk>, old: &Db, path: &Path, page_size: usize) -> Result
             };
             waiting += (key.len() + value.len()) as u64;
             // The bytes are copied, since a slice would keep the whole page in memory until the commit.
-            let (key, value) = (bytes::Bytes::copy_from_slice(&key), bytes::Bytes::copy_from_slice(&value));
+            let key = bytes::Bytes::copy_from_slice(&key);
+            let value = bytes::Bytes::copy_from_slice(&value);
             new.change(&name, key, Some(value))?;
             if waiting >= COMMIT_BYTES {
                 new.commit()?;

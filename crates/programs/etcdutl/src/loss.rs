@@ -116,7 +116,8 @@ impl Loss {
         log: &Recovered,
         applied: Option<u64>,
     ) -> Result<(), Failure> {
-        let (start, entries) = (log.start.index, log.entries.len());
+        let start = log.start.index;
+        let entries = log.entries.len();
         let last = log.entries.last().map_or(start, |entry| entry.index);
         // If the applied index is unknown, everything before the log's start has already been reported as
         // lost.

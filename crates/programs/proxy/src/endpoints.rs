@@ -110,7 +110,8 @@ async fn validate(
             Err(error) => return (Vec::new(), vec![error]),
         },
     };
-    let (mut valid, mut problems) = (Vec::new(), Vec::new());
+    let mut valid = Vec::new();
+    let mut problems = Vec::new();
     for endpoint in found {
         if !endpoint.secure {
             problems.push(format!("\"{endpoint}\" is insecure"));

@@ -106,7 +106,8 @@ async fn check_loop(listen_addr: &str, targets: &[Target]) -> Result<(), Failure
             continue;
         }
         if let Some(same) = theirs.iter().find(|theirs| own.iter().any(|own| reaches(**theirs, *own))) {
-            let (host, port) = (&target.host, target.port);
+            let host = &target.host;
+            let port = target.port;
             return Err(Failure::stdout(format!(
                 "SRV or endpoint ({host}:{port}->{same}:{port}) should not resolve to the gateway listen addr ({listen_addr})"
             )));

@@ -83,7 +83,8 @@ pub fn table(headline: &[&str], rows: &[Vec<String>]) -> String {
     let mut text = rule("┌", "┬", "┐");
     for (name, column) in headline.iter().zip(&widths) {
         let room = column - width(name);
-        let (left, right) = (room / 2, room - room / 2);
+        let left = room / 2;
+        let right = room - room / 2;
         text.push_str(&format!("│ {}{}{} ", " ".repeat(left), name.to_uppercase(), " ".repeat(right)));
     }
     text.push_str("│\n");

@@ -105,7 +105,8 @@ impl Keys {
             return Err(format!("cannot parse revision key: {} err: invalid length", quote_bytes(key)));
         };
         let Some(row) = mvcc::KeyValue::decode(value) else {
-            let (key, value) = (quote_bytes(key), quote_bytes(value));
+            let key = quote_bytes(key);
+            let value = quote_bytes(value);
             return Err(format!("cannot unmarshal value, key: {key} value: {value}"));
         };
         if tombstone {

@@ -27,7 +27,8 @@ pub fn same_addresses(
     if normal(a) == normal(b) {
         return Ok(());
     }
-    let (a, b) = (resolved(a, resolve)?, resolved(b, resolve)?);
+    let a = resolved(a, resolve)?;
+    let b = resolved(b, resolve)?;
     match a.iter().zip(&b).find(|(a, b)| a != b) {
         Some((a, b)) => Err(format!("resolved urls: {} != {}", quote(a), quote(b))),
         None => Ok(()),

@@ -89,7 +89,8 @@ mod tests {
         variables: &[(&str, &str)],
     ) -> (Result<(), EnvError>, Given, Vec<String>) {
         let variables: Vec<_> = variables.iter().map(|(k, v)| ((*k).to_string(), (*v).to_string())).collect();
-        let (mut given, mut notices) = (Given::default(), Vec::new());
+        let mut given = Given::default();
+        let mut notices = Vec::new();
         let result = super::apply(&mut given, &names.iter().copied().collect(), &variables, &mut notices);
         (result, given, notices.into_iter().map(|notice| notice.message).collect())
     }
@@ -126,7 +127,8 @@ mod tests {
             ("ETCD_DISCOVERY_USER", "ann:p3"),
         ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let (mut given, mut notices) = (Given::default(), Vec::new());
+        let mut given = Given::default();
+        let mut notices = Vec::new();
         super::apply(&mut given, &BTreeSet::new(), &variables, &mut notices).unwrap();
         let told = format!("{notices:?}");
         assert!(notices.len() == 3 && !["p1", "p2", "p3"].iter().any(|word| told.contains(word)), "{told}");

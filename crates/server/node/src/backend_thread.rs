@@ -150,7 +150,9 @@ impl BackendThread {
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
         let mut handle = begun;
-        let (mut ops, mut deletes, mut deleting_since) = (list.drain(..), Deletes::default(), None);
+        let mut ops = list.drain(..);
+        let mut deletes = Deletes::default();
+        let mut deleting_since = None;
         while let Some(op) = ops.next() {
             if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
                 os::prefetch::value(&*later.key);

@@ -428,7 +428,8 @@ fn resume(
 }
 
 fn report_starting(state: &State, release: Release, member_id: MemberId, cluster_id: ClusterId) {
-    let (member, release) = (member_id.to_string(), release.text());
+    let member = member_id.to_string();
+    let release = release.text();
     match state.cluster().version() {
         Some(version) => log!(Info, "starting etcd server",
             "local-member-id" => member, "local-server-version" => release,
@@ -478,7 +479,8 @@ fn assemble(
     let raft = RawNode::new(raft_config, log).map_err(|e| BootError::Raft(e.to_string()))?;
     let inbox = Arc::new(Inbox::default());
     let install: Install = {
-        let (config, disk) = (config.clone(), Arc::clone(&disk));
+        let config = config.clone();
+        let disk = Arc::clone(&disk);
         Box::new(move |index| {
             let (mut db, mut state) = take_received(&config, &disk, index).map_err(|e| e.to_string())?;
             if state.applied() == index {
@@ -494,7 +496,8 @@ fn assemble(
         })
     };
     let base = {
-        let (index, term) = (state.applied(), state.term());
+        let index = state.applied();
+        let term = state.term();
         let meta = SnapshotMeta { index, term, conf_state: state.cluster().conf_state() };
         SnapshotBase { meta, membership: state.membership() }
     };
@@ -549,7 +552,8 @@ fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
     parts.log.start("log", log).map_err(failed)?;
     parts.backend.start("backend", backend).map_err(failed)?;
     parts.reader.start("reader", reader).map_err(failed)?;
-    let (kept, inbox) = (Arc::clone(&space), Arc::clone(&handle.inbox));
+    let kept = Arc::clone(&space);
+    let inbox = Arc::clone(&handle.inbox);
     let body = move || {
         let _keeper = Keeper::start(Arc::clone(&kept));
         Core::new(parts).run(&inbox, &kept)

@@ -68,7 +68,8 @@ struct Time {
 
 impl Default for ManualClock {
     fn default() -> Self {
-        let (nanos, unix_ms) = (AtomicU64::default(), AtomicU64::default());
+        let nanos = AtomicU64::default();
+        let unix_ms = AtomicU64::default();
         ManualClock(Arc::new(Time { zero: Instant::now(), nanos, unix_ms }))
     }
 }

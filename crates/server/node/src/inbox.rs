@@ -62,7 +62,8 @@ struct Queue<T> {
 
 impl<T> Default for Inbox<T> {
     fn default() -> Self {
-        let (items, spare) = (Vec::new(), Vec::new());
+        let items = Vec::new();
+        let spare = Vec::new();
         Inbox {
             queue: Mutex::new(Queue {
                 items,

@@ -180,7 +180,8 @@ impl LogThread {
         let mut timing = LogTiming::default();
         let must_sync = must_sync && !(mutant::is_on(Mutant::VoteNotSynced) && entries.is_empty());
         if must_sync {
-            let (begun, before) = (Instant::now(), self.wal.size());
+            let begun = Instant::now();
+            let before = self.wal.size();
             self.wal.append(entries, hard_state).map_err(|e| e.to_string())?;
             let written = Instant::now();
             if !mutant::is_on(Mutant::AckBeforeSync) {

@@ -259,7 +259,8 @@ mod tests {
 
     #[test]
     fn a_lost_member_is_removed_and_added_with_another_id() {
-        let (a, b) = (member(1, "a", false), member(2, "b", false));
+        let a = member(1, "a", false);
+        let b = member(2, "b", false);
         let others = [a.clone(), b.clone()];
         let with = |own| [a.clone(), b.clone(), own];
         assert_eq!(next(&[], &with(member(11, "c", false))), Step::Remove(MemberId(11)));
@@ -274,7 +275,8 @@ mod tests {
 
     #[test]
     fn a_note_on_a_new_disk_survives_a_power_loss() {
-        let (config, disk) = (config(), SimDisk::new());
+        let config = config();
+        let disk = SimDisk::new();
         Note::of(&config, &disk).add(MemberId(11)).unwrap();
         let disk = disk.crash(vfs::CrashPlan::LoseUnsynced);
         assert_eq!(Note::of(&config, &disk).ids().unwrap(), [MemberId(11)]);
@@ -282,7 +284,8 @@ mod tests {
 
     #[test]
     fn unclear_cases_are_refused() {
-        let (a, b) = (member(1, "a", false), member(2, "b", false));
+        let a = member(1, "a", false);
+        let b = member(2, "b", false);
         assert!(matches!(next(&[], &[member(11, "c", false)]), Step::Refuse(_)), "a cluster of one");
         assert!(matches!(next(&[], &[a.clone(), b.clone()]), Step::Refuse(_)), "it was removed already");
         let coming = [a.clone(), b.clone(), member(3, "", true), member(11, "c", false)];

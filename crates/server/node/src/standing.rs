@@ -53,11 +53,13 @@ mod tests {
         for (better, worse) in
             [((1, Some(90)), (0, Some(1))), ((0, None), (-1, Some(1))), ((0, Some(1)), (0, Some(8)))]
         {
-            let (better, worse) = (standing(better.0, better.1), standing(worse.0, worse.1));
+            let better = standing(better.0, better.1);
+            let worse = standing(worse.0, worse.1);
             assert!(better.outranks(worse) && !worse.outranks(better), "{better:?} {worse:?}");
         }
         for (one, other) in [(Some(1), Some(5)), (Some(60), Some(75)), (Some(1), None), (None, None)] {
-            let (one, other) = (standing(0, one), standing(0, other));
+            let one = standing(0, one);
+            let other = standing(0, other);
             assert!(!one.outranks(other) && !other.outranks(one), "{one:?} {other:?}");
         }
     }

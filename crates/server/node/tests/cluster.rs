@@ -69,7 +69,8 @@ fn a_minority_acknowledges_nothing_until_it_is_connected_again() {
     let mut members = start_cluster(&network, &NAMES);
     let old = leader(&members);
     network.cut(members[old].id);
-    let (b, c) = ((old + 1) % 3, (old + 2) % 3);
+    let b = (old + 1) % 3;
+    let c = (old + 2) % 3;
     wait_for("a write of the majority", || put(&members[b].port, "k", "majority").ok());
     wait_for("the old leader to step down", || (members[old].status().leader == 0).then_some(()));
     let request = PutRequest { key: "late".into(), value: "v".into(), ..Default::default() };
@@ -94,7 +95,8 @@ fn no_write_is_lost_while_leadership_moves() {
     let mut members = start_cluster(&network, &NAMES);
     let over = AtomicBool::new(false);
     let write = |handle: NodeHandle| {
-        let (port, mut written) = (handle.port(), 0);
+        let port = handle.port();
+        let mut written = 0;
         while !over.load(Ordering::Relaxed) {
             match put(&port, "k", "1") {
                 Ok(_) => written += 1,
@@ -226,7 +228,8 @@ fn changes_that_endanger_the_quorum_are_refused() {
     let network = Network::default();
     let mut members = start_cluster(&network, &NAMES);
     let lead = leader(&members);
-    let (down, other) = ((lead + 1) % 3, (lead + 2) % 3);
+    let down = (lead + 1) % 3;
+    let other = (lead + 2) % 3;
     network.cut(members[down].id);
     assert_eq!(members[lead].add(&url("d"), false), Err(Error::Unhealthy));
     assert_eq!(members[lead].add(&url("d"), true), Err(Error::Unhealthy), "for learners, too");

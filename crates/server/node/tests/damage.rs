@@ -25,7 +25,8 @@ fn prepared() -> (SimDisk, BTreeMap<String, String>) {
     let port = member.handle().port();
     let mut pairs = BTreeMap::new();
     for n in 0..400 {
-        let (key, value) = (format!("key-{:03}", n % 150), format!("{n}-").repeat(100));
+        let key = format!("key-{:03}", n % 150);
+        let value = format!("{n}-").repeat(100);
         put(&port, &key, &value).unwrap();
         pairs.insert(key, value);
     }

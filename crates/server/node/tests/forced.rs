@@ -45,7 +45,8 @@ fn revision_of(member: &TestMember) -> i64 {
 fn a_forced_single_member_cluster_continues_and_can_be_extended() {
     let network = Network::default();
     let mut alone = survivor(&network);
-    let (id, cluster) = (alone.id, alone.config.initial_cluster.clone());
+    let id = alone.id;
+    let cluster = alone.config.initial_cluster.clone();
     alone.restart(&network);
     alone.published();
     assert_eq!(alone.id, id, "it keeps its id");

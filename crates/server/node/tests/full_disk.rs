@@ -96,7 +96,8 @@ impl Rig {
     }
 
     fn put(&mut self) -> Result<(), Error> {
-        let (key, value) = (format!("key-{:05}", self.written), format!("{}-", self.written).repeat(800));
+        let key = format!("key-{:05}", self.written);
+        let value = format!("{}-", self.written).repeat(800);
         self.written += 1;
         put(&self.port, &key, &value)?;
         self.pairs.insert(key, value);
@@ -148,7 +149,8 @@ impl Rig {
         let handle = self.member.as_ref().unwrap().handle();
         let waiting = thread::spawn(move || {
             // If the backend has used up the reserve first, the delete is refused for as long as that lasts.
-            let (port, mut answer) = (handle.port(), Err(NO_SPACE));
+            let port = handle.port();
+            let mut answer = Err(NO_SPACE);
             until("the delete is taken", || {
                 answer = delete(&port, &key);
                 answer != Err(NO_SPACE)
@@ -491,7 +493,8 @@ impl Disk for TwoDisks {
 
 #[test]
 fn a_log_on_another_disk_does_not_use_the_reserve() {
-    let (data, log) = (SimDisk::new(), SimDisk::new());
+    let data = SimDisk::new();
+    let log = SimDisk::new();
     log.create_dir_all(Path::new("/fast")).unwrap();
     log.set_capacity(Some(CAPACITY));
     let config = Config { wal_dir: Some("/fast/wal".into()), ..config() };
@@ -594,9 +597,11 @@ fn the_power_fails_while_the_disk_is_full() {
     rig.fill();
     rig.hog();
     let _ = rig.member.take().unwrap().stop();
-    let (full, pairs) = (rig.disk.clone(), rig.pairs.clone());
+    let full = rig.disk.clone();
+    let pairs = rig.pairs.clone();
     let step = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 1 } else { 23 };
-    let (mut images, mut waited) = (0, 0);
+    let mut images = 0;
+    let mut waited = 0;
     for number in (0..460).step_by(step) {
         let disk = full.crash(CrashPlan::KeepUnsynced);
         disk.fail_at(number, Fault::Crash);

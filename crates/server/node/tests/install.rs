@@ -153,7 +153,8 @@ fn writes_continue_while_a_member_installs() {
     let mut members: Vec<TestMember> = (0..3).map(start).collect();
     members.iter().for_each(TestMember::published);
     let ahead = leader(&members);
-    let (behind, other) = ((ahead + 1) % 3, (ahead + 2) % 3);
+    let behind = (ahead + 1) % 3;
+    let other = (ahead + 2) % 3;
     network.cut(members[behind].id);
     let missed = go_ahead(&members[ahead]);
     stalling[behind].stall_replacing(true);
@@ -219,7 +220,8 @@ fn power_loss_at_any_point_of_the_installation() {
     let third = 3 - ahead - behind;
     wait_for("the third", || (own_revision(&members[third]) == last).then_some(()));
     go_ahead_in_file(&members[third]);
-    let (mut number, mut images) = (0, 0);
+    let mut number = 0;
+    let mut images = 0;
     loop {
         let disk = old.crash(CrashPlan::KeepUnsynced);
         disk.fail_at(number, Fault::Crash);

@@ -36,7 +36,8 @@ fn flush(port: &Port) {
 }
 
 fn put_op(key: &str, value: &str, prev_kv: bool) -> Request {
-    let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value.as_bytes()));
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let value = Bytes::copy_from_slice(value.as_bytes());
     Request::RequestPut(PutRequest { key, value, prev_kv, ..PutRequest::default() })
 }
 
@@ -47,7 +48,8 @@ fn txn(port: &Port, ops: Vec<Request>) -> Vec<ResponseOp> {
 }
 
 fn of_keys(from: &str, to: &str) -> RangeRequest {
-    let (key, range_end) = (Bytes::copy_from_slice(from.as_bytes()), Bytes::copy_from_slice(to.as_bytes()));
+    let key = Bytes::copy_from_slice(from.as_bytes());
+    let range_end = Bytes::copy_from_slice(to.as_bytes());
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 

@@ -96,7 +96,8 @@ impl Hurt {
 
 fn write(member: &TestMember, pairs: &mut BTreeMap<String, String>, numbers: std::ops::Range<usize>) {
     for n in numbers {
-        let (key, value) = (format!("key-{:02}", n % 70), format!("{n}-").repeat(60));
+        let key = format!("key-{:02}", n % 70);
+        let value = format!("{n}-").repeat(60);
         put(&member.port, &key, &value).unwrap();
         pairs.insert(key, value);
     }
@@ -179,7 +180,8 @@ fn a_damaged_log_is_mended_to_the_byte() {
             assert_eq!(hurt.start_damaged(zero), Ok(()), "sector {place}");
             let unreadable = |disk: &SimDisk| disk.break_sector(&log, (place * SECTOR) as u64).unwrap();
             assert_eq!(hurt.start_damaged(unreadable), Ok(()), "sector {place}, which cannot be read");
-            let (one, other) = (place, len / SECTOR - 1 - place);
+            let one = place;
+            let other = len / SECTOR - 1 - place;
             let swap = |disk: &SimDisk| {
                 let change = |bytes: &mut Vec<u8>| {
                     for at in 0..SECTOR {
@@ -211,8 +213,10 @@ fn damaged_length_words_of_the_log_are_restored() {
 #[test]
 fn log_and_database_at_once() {
     let mut hurt = Hurt::new(true, true);
-    let (log, db) = (hurt.file(".wal"), hurt.file("snap/db"));
-    let (log_len, db_len) = (used(&hurt.victim.disk, &log), used(&hurt.victim.disk, &db));
+    let log = hurt.file(".wal");
+    let db = hurt.file("snap/db");
+    let log_len = used(&hurt.victim.disk, &log);
+    let db_len = used(&hurt.victim.disk, &db);
     let healed = hurt.start_damaged(|disk| {
         disk.flip_bit(&log, log_len as u64 * 4).unwrap();
         disk.flip_bit(&db, db_len as u64 * 4).unwrap();

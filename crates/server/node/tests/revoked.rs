@@ -50,7 +50,9 @@ fn grant(port: &Port, key: &str, end: &str) {
 }
 
 fn revoke(port: &Port, key: &str, end: &str) {
-    let (role, key, range_end) = ("reader".into(), key.to_owned().into(), end.to_owned().into());
+    let role = "reader".into();
+    let key = key.to_owned().into();
+    let range_end = end.to_owned().into();
     change(port, AuthCall::RoleRevokePermission(AuthRoleRevokePermissionRequest { role, key, range_end }));
 }
 
@@ -79,7 +81,8 @@ fn world(end_revoked_watches: bool) -> node::RunningMember {
 fn watch(port: &Port, caller: Caller) -> (WatchInput, WatchOutput) {
     let (input, mut output) = port.open_watch(caller);
     for (watch_id, key, end) in [(1, "a", "c"), (2, "x", "")] {
-        let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+        let key = key.to_owned().into();
+        let range_end = end.to_owned().into();
         let create = WatchCreateRequest { key, range_end, watch_id, ..WatchCreateRequest::default() };
         input.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
         assert!(next(port, &mut output).created);

@@ -150,7 +150,8 @@ fn a_physical_compaction_is_answered_on_an_idle_member() {
 /// An operator has restored an old copy of the database file.
 #[test]
 fn an_older_database_catches_up_from_the_log() {
-    let (disk, path) = (SimDisk::new(), Path::new("/data/member/snap/db"));
+    let disk = SimDisk::new();
+    let path = Path::new("/data/member/snap/db");
     let live = |key: &str| {
         let member = start(Path::new("/data"), Arc::new(disk.clone()));
         put(&member.handle().port(), key, "1").unwrap();

@@ -79,7 +79,9 @@ fn answer(message: &Message) -> Option<Message> {
         _ => return None,
     };
     let index = message.index + message.entries.len() as u64;
-    let (from, to, term) = (message.to, message.from, message.term);
+    let from = message.to;
+    let to = message.from;
+    let term = message.term;
     Some(Message { kind, from, to, term, index, context: message.context.clone(), ..Message::default() })
 }
 

@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn only_a_lasting_delay_changes_the_round_trip() {
-        let (near, far) = (Duration::from_millis(1), Duration::from_millis(60));
+        let near = Duration::from_millis(1);
+        let far = Duration::from_millis(60);
         let mut location = Location::default();
         location.measured(far);
         location.measured(near);

@@ -35,7 +35,8 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
     };
     let writing = shared.runtime.spawn_blocking(move || file.write(index, pieces));
     let received = async {
-        let (mut len, mut sum) = (first.len() as u64, crc32c::crc32c(&first));
+        let mut len = first.len() as u64;
+        let mut sum = crc32c::crc32c(&first);
         sender.send(first).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
         loop {
             let frame = match timeout(TIMEOUT, body.frame()).await {

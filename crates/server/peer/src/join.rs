@@ -229,7 +229,9 @@ mod tests {
             learners: Vec::new(),
             client_urls: Vec::new(),
         };
-        let (before, added, lost) = (listing(7, &[1, 7]), listing(8, &[1]), listing(8, &[1, 8]));
+        let before = listing(7, &[1, 7]);
+        let added = listing(8, &[1]);
+        let lost = listing(8, &[1, 8]);
         assert_eq!(to_join(vec![before, listing(9, &[]), added.clone()], &own), Some(added.clone()));
         assert_eq!(to_join(vec![added, lost.clone()], &own), Some(lost));
     }

@@ -75,7 +75,9 @@ fn read_pieces(image: &impl Image, head: Bytes, pieces: &mpsc::Sender<io::Result
     if !head.is_empty() && pieces.blocking_send(Ok(Frame::data(head))).is_err() {
         return;
     }
-    let (len, mut offset, mut sum) = (image.len(), 0, 0);
+    let len = image.len();
+    let mut offset = 0;
+    let mut sum = 0;
     while offset < len {
         let want = usize::try_from(len - offset).unwrap_or(usize::MAX).min(PIECE_BYTES);
         let mut piece = BytesMut::zeroed(want);

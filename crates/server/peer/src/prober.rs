@@ -61,7 +61,8 @@ pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, id: MemberId, name: &'st
     probes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut look = Instant::now() + SICK_INTERVAL;
     let mut health = Health::default();
-    let (mut pinned, mut link) = (0, None);
+    let mut pinned = 0;
+    let mut link = None;
     loop {
         tokio::select! {
             _ = probes.tick() => {

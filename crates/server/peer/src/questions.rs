@@ -106,7 +106,9 @@ impl Questions {
             request.headers_mut().insert(compat::SERVER_FROM, own);
             request.headers_mut().insert(compat::PROOF, config.secret.proof(receiver));
         }
-        let (shared, lane, url) = (Arc::clone(&self.shared), Arc::clone(lane), url.clone());
+        let shared = Arc::clone(&self.shared);
+        let lane = Arc::clone(lane);
+        let url = url.clone();
         self.on_thread(async move {
             let _permit = lane.under_way.acquire().await.map_err(io::Error::other)?;
             let mut link = lane.take_idle(&url);

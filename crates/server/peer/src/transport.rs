@@ -94,7 +94,8 @@ impl Transport {
 
 impl Peers for Transport {
     fn send(&mut self, messages: Vec<Message>) {
-        let (receivers, mut dropped) = (&mut self.receivers, Vec::new());
+        let receivers = &mut self.receivers;
+        let mut dropped = Vec::new();
         for message in messages {
             let to = MemberId(message.to);
             if message.kind == MessageKind::Snapshot {

@@ -24,7 +24,9 @@ const ANSWER_BYTES_MAX: usize = 4 << 10;
 
 /// Asks continuously, and switches to the next URL after a failure.
 pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, peer: Arc<Peer>) {
-    let (mut pinned, mut link, mut failures) = (0, None, 0u32);
+    let mut pinned = 0;
+    let mut link = None;
+    let mut failures = 0u32;
     loop {
         let answer = match timeout(READ_TIMEOUT, ask(&dialer, &mut link, &urls[pinned])).await {
             Ok(answer) => answer,

@@ -62,7 +62,8 @@ pub(crate) struct Writing {
 impl Writing {
     pub(crate) fn begin(shared: &Arc<Shared>, peer: Arc<Peer>, stream: Stream) -> Writing {
         let (holder, replaced) = peer.queue(stream).attach();
-        let (local, remote) = (shared.config.id.to_string(), peer.id.to_string());
+        let local = shared.config.id.to_string();
+        let remote = peer.id.to_string();
         if let Some(lost) = replaced {
             log!(Warn, "closed TCP streaming connection with remote peer", "stream-writer-type" => stream.name(),
                 "local-member-id" => local.clone(), "remote-peer-id" => remote.clone());

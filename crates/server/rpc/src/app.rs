@@ -110,7 +110,8 @@ mod tests {
     /// A process is paused when its machine is suspended, for example. The member may then briefly have no leader.
     #[tokio::test]
     async fn a_pause_of_the_process_counts_as_one_check() {
-        let (timeout, lost) = (Duration::from_millis(20), watch::Sender::new(0));
+        let timeout = Duration::from_millis(20);
+        let lost = watch::Sender::new(0);
         let paused = async {
             std::thread::sleep(5 * timeout);
             sleep(Duration::from_millis(1)).await;

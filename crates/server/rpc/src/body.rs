@@ -173,7 +173,8 @@ mod tests {
         let reply = LeaseTimeToLiveResponse { id: 7, ttl: 5, granted_ttl: 9, keys, ..Default::default() };
         let whole = reply.encode_to_vec();
         for size in [1, 3, 100, 5000] {
-            let (mut body, mut joined) = (LeaseKeys::new(reply.clone()), Vec::new());
+            let mut body = LeaseKeys::new(reply.clone());
+            let mut joined = Vec::new();
             assert_eq!(body.for_log().len, whole.len());
             for _ in 0..whole.len().div_ceil(size) {
                 let full = joined.len() + size;

@@ -171,7 +171,8 @@ pub enum Notice {
 impl Config {
     /// The configuration of the connections.
     pub(crate) fn network(&self) -> serve::Config {
-        let (limits, notify) = (&self.limits, Arc::clone(&self.notify));
+        let limits = &self.limits;
+        let notify = Arc::clone(&self.notify);
         serve::Config {
             limits: serve::Limits {
                 streams_max: limits.streams_max,

@@ -314,7 +314,8 @@ impl Metrics {
         to.server_health_success.raise_to(self.health_success.load(Relaxed));
         to.server_health_failures.raise_to(self.health_failures.load(Relaxed));
         for ((kind, name), counts) in CHECKS.iter().zip(&self.checks) {
-            let (success, error) = (counts.success.load(Relaxed), counts.error.load(Relaxed));
+            let success = counts.success.load(Relaxed);
+            let error = counts.error.load(Relaxed);
             if success + error > 0 {
                 to.server_healthcheck.with(&[kind, name]).set(i64::from(counts.ok.load(Relaxed) == 1));
                 to.server_healthchecks_total.with(&[kind, name, "success"]).raise_to(success);

@@ -216,7 +216,8 @@ mod tests {
         let stored = async |password: &str| {
             Bytes::from(STANDARD.decode(passwords.hash(password.into()).await.unwrap()).unwrap())
         };
-        let (first, second) = (stored("pw").await, stored("other").await);
+        let first = stored("pw").await;
+        let second = stored("other").await;
         assert!(first.starts_with(b"$2a$04$"));
         for _ in 0..2 {
             assert!(passwords.verify("pw", first.clone()).await.unwrap());
@@ -255,8 +256,9 @@ mod tests {
         let mut calls = Vec::new();
         let begun = Arc::new(AtomicUsize::new(0));
         for _ in 0..QUEUE_MAX + 256 {
-            let (passwords, closed, begun) =
-                (Arc::clone(&passwords), Arc::clone(&closed), Arc::clone(&begun));
+            let passwords = Arc::clone(&passwords);
+            let closed = Arc::clone(&closed);
+            let begun = Arc::clone(&begun);
             calls.push(tokio::spawn(async move {
                 let wait = move || closed.lock().unwrap().recv().is_err();
                 begun.fetch_add(1, Ordering::Relaxed);

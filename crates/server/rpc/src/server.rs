@@ -50,7 +50,8 @@ fn serve_member(
         return Err(ServeError::BcryptCost);
     }
     let metrics = Arc::new(Metrics::new(config.network_threads));
-    let (network, common) = (config.network(), Arc::new(Common::new(config, &metrics)));
+    let network = config.network();
+    let common = Arc::new(Common::new(config, &metrics));
     let make_app = move |net: &_| Thread::new(make_member(), Arc::clone(&common), net);
     Ok(Server { network: serve::start(network, sockets, make_app)?, metrics })
 }

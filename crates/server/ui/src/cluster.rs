@@ -130,7 +130,8 @@ mod tests {
 
     #[tokio::test]
     async fn members_are_asked_once_for_several_pages() {
-        let (gatherer, others) = (Gatherer::default(), Three::default());
+        let gatherer = Gatherer::default();
+        let others = Three::default();
         let own = || Facts { id: "1".into(), ..Facts::default() };
         let seen = gatherer.gather(own, Some(&others)).await;
         assert_eq!(seen[1].facts.as_ref().map(|facts| facts.applied), Some(7));

@@ -33,7 +33,8 @@ pub struct Event {
 impl Event {
     pub(crate) fn of(event: &node::Event, witness: MemberId) -> Event {
         let member = event.member;
-        let (mut cause, mut term) = (None, None);
+        let mut cause = None;
+        let mut term = None;
         let (kind, text) = match event.kind {
             EventKind::Elected { term: begun, previous, cause: why } => {
                 (cause, term) = (why.map(name), Some(begun));
@@ -193,7 +194,8 @@ mod tests {
 
     #[test]
     fn repeated_failures_stay_separate() {
-        let (ended, silent) = (EventKind::Down(Cause::ProcessEnded), EventKind::Down(Cause::Silent));
+        let ended = EventKind::Down(Cause::ProcessEnded);
+        let silent = EventKind::Down(Cause::Silent);
         let reports = [(2, 1, 1, silent), (3, 2, 1, ended), (2, 3, 1, silent), (3, 60, 1, silent)];
         let expected = [
             "1 is down: it refuses connections (seen by 2, 3)",

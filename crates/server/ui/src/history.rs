@@ -113,7 +113,8 @@ pub(crate) fn slowest_of_100(before: &(Vec<(f64, u64)>, u64), now: &(Vec<(f64, u
         return 0.0;
     }
     let rank = 0.99 * all as f64;
-    let (mut bound_below, mut count_below) = (0.0, 0.0);
+    let mut bound_below = 0.0;
+    let mut count_below = 0.0;
     for (place, (bound, count)) in now.0.iter().enumerate() {
         let earlier = before.0.get(place).map_or(0, |(_, count)| *count);
         let count = count.saturating_sub(earlier) as f64;
@@ -142,7 +143,8 @@ impl History {
     pub(crate) fn start(sample: impl Fn() + Send + 'static) -> io::Result<History> {
         let ring = Arc::new(Mutex::new(Ring { before: Totals::now(), ..Ring::default() }));
         let over = Arc::new(AtomicBool::new(false));
-        let (own, ends) = (Arc::clone(&ring), Arc::clone(&over));
+        let own = Arc::clone(&ring);
+        let ends = Arc::clone(&over);
         let work = move || {
             loop {
                 // `drop` ends the wait early. A spurious wakeup only makes a step shorter.

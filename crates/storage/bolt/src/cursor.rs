@@ -81,14 +81,16 @@ impl Cursor {
             path.push(Step { page: self.snapshot.root_page(root)?, index: 0 });
         }
         // Pages that are also on the previous path are not looked up again.
-        let (mut depth, mut part) = (0, 0.0);
+        let mut depth = 0;
+        let mut part = 0.0;
         while !path[depth].page.is_leaf() {
             let step = &mut path[depth];
             check_depth(depth, &step.page)?;
             let (index, span) = step.page.child_near(key);
             part = part_below(span, key);
             let last = std::mem::replace(&mut step.index, index);
-            let (child, is_same) = (step.page.child(step.index), step.index == last);
+            let child = step.page.child(step.index);
+            let is_same = step.index == last;
             if !is_same || depth + 1 == path.len() {
                 path.truncate(depth + 1);
                 path.push(Step { page: self.snapshot.page(child)?, index: 0 });
@@ -203,7 +205,8 @@ impl Cursor {
             let Some(branch) = (0..self.path.len() - 1).rev().find(|at| self.path[*at].index > 0) else {
                 return Ok(None);
             };
-            let (page, index) = (&self.path[branch].page, self.path[branch].index - 1);
+            let page = &self.path[branch].page;
+            let index = self.path[branch].index - 1;
             let child = self.snapshot.page(page.child(index))?;
             self.enter(branch, index, child, End::Last)?;
             self.leaves_in_row = 0;

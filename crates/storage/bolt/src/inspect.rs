@@ -236,7 +236,8 @@ impl Elements {
 }
 
 fn element(snapshot: &Snapshot, leaf: &Page, index: usize) -> Result<Element, BoltError> {
-    let (key, value) = (leaf.key_bytes(index), leaf.value_bytes(index));
+    let key = leaf.key_bytes(index);
+    let value = leaf.value_bytes(index);
     if !leaf.is_bucket(index) {
         return Ok(Element::Key(key, value));
     }

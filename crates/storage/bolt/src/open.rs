@@ -171,7 +171,8 @@ fn initial_image(page_size: usize) -> Vec<u8> {
 /// would have been overwritten by then.
 fn write_again(file: &PageFile, newest: &Newest) -> Result<(), BoltError> {
     let size = newest.meta.page_size as usize;
-    let (mut page, offset) = (vec![0; size], newest.slot * size as u64);
+    let mut page = vec![0; size];
+    let offset = newest.slot * size as u64;
     let written = match file.encrypted() {
         // The first block holds all fields; the remaining blocks of a large page contain only zeros.
         Some(encrypted) => encrypted.write_again(offset / cipher::BLOCK_BYTES as u64, 1),

@@ -116,14 +116,16 @@ impl Page {
     pub(crate) fn trusted(id: PageId, bytes: Bytes) -> Page {
         let header = PageHeader::read(&bytes);
         debug_assert_eq!(header.id, id);
-        let (leaf, count) = (header.flags == LEAF_FLAG, usize::from(header.count));
+        let leaf = header.flags == LEAF_FLAG;
+        let count = usize::from(header.count);
         Page { id, leaf, count, bytes, keys: OnceLock::new() }
     }
 
     /// The page must not be empty.
     fn prefixes(&self) -> KeyPrefixes {
         // The keys are sorted, so a common prefix of the first and the last is common to all.
-        let (first, last) = (self.key(0), self.key(self.count - 1));
+        let first = self.key(0);
+        let last = self.key(self.count - 1);
         let pairs = first.iter().zip(last).take(SHARED_LEN_MAX);
         let shared_len = pairs.take_while(|(a, b)| a == b).count();
         let mut shared = [0; SHARED_LEN_MAX];

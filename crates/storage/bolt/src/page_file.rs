@@ -81,7 +81,8 @@ impl PageFile {
 
     /// Reads pages. For an encrypted file, also returns their versions.
     pub(crate) fn read_run(&self, run: Run, page_size: usize) -> io::Result<(Vec<u8>, Vec<u32>)> {
-        let (len, offset) = (run.len as usize * page_size, run.start * page_size as u64);
+        let len = run.len as usize * page_size;
+        let offset = run.start * page_size as u64;
         let Some(file) = self.encrypted() else { return Ok((self.read_vec_at(len, offset)?, Vec::new())) };
         let mut versions = Vec::with_capacity(len / BLOCK_BYTES);
         let bytes = file.read_blocks(offset / BLOCK, len / BLOCK_BYTES, |version| versions.push(version))?;
@@ -90,7 +91,8 @@ impl PageFile {
 
     /// Like [`PageFile::read_run`], but fails with `WouldBlock` instead of waiting for the disk.
     pub(crate) fn read_cached_run(&self, run: Run, page_size: usize) -> io::Result<(Vec<u8>, Vec<u32>)> {
-        let (len, offset) = (run.len as usize * page_size, run.start * page_size as u64);
+        let len = run.len as usize * page_size;
+        let offset = run.start * page_size as u64;
         let Some(file) = self.encrypted() else { return Ok((self.read_cached_at(len, offset)?, Vec::new())) };
         file.check_cached(offset / BLOCK, len / BLOCK_BYTES)?;
         self.read_run(run, page_size)
@@ -114,7 +116,9 @@ impl PageFile {
     /// Up to `len` bytes from the start, with zeros for blocks that fail authentication. Also returns whether
     /// all blocks passed.
     pub(crate) fn read_start(&self, len: usize) -> io::Result<(Vec<u8>, bool)> {
-        let (mut bytes, mut filled, mut is_authentic) = (vec![0; len], 0, true);
+        let mut bytes = vec![0; len];
+        let mut filled = 0;
+        let mut is_authentic = true;
         let piece = if self.encrypted().is_some() { BLOCK_BYTES } else { len };
         while filled < len {
             match self.read_at(&mut bytes[filled..len.min(filled + piece)], filled as u64) {

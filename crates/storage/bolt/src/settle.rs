@@ -130,7 +130,8 @@ impl Settler<'_> {
 
     /// Merges children `left` and `left + 1` if both fit on one page. Skipped if one of them cannot be read.
     fn merge_if_fits(&mut self, edges: &mut Vec<Edge>, left: usize) -> Result<bool, BoltError> {
-        let (a, b) = (self.size_of(&edges[left].child)?, self.size_of(&edges[left + 1].child)?);
+        let a = self.size_of(&edges[left].child)?;
+        let b = self.size_of(&edges[left + 1].child)?;
         let fits = a.0 == b.0 && a.1 + b.1 - PAGE_HEADER_LEN <= self.page_size;
         if fits {
             self.merge(edges, left)?;

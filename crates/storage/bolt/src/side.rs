@@ -273,7 +273,8 @@ impl SideFile {
 
     /// Records that the checksums of the pages `start .. start + len` have changed in the table.
     pub(crate) fn touch(&mut self, start: PageId, len: u64) {
-        let (first, last) = (place(start).0, place(start + len - 1).0);
+        let first = place(start).0;
+        let last = place(start + len - 1).0;
         if self.blocks.len() <= last {
             self.blocks.resize(last + 1, BlockState::NEW);
         }

@@ -52,7 +52,8 @@ fn append_rows(db: &mut Db) -> u64 {
     let ops: Vec<Op> = (0..ROWS)
         .map(|n| Op { bucket: "key", key: row_key(n), value: Some(Bytes::from(vec![n as u8; ROW_LEN])) })
         .collect();
-    let (mut applying, mut committing) = (0, 0);
+    let mut applying = 0;
+    let mut committing = 0;
     let put = per_item("put and commit, per row", ROWS, || {
         for batch in ops.chunks(ROWS_PER_COMMIT as usize) {
             let start = cpu_ns();

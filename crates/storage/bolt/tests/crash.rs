@@ -292,7 +292,8 @@ fn killed_and_then_power_cut() {
         let killed = KilledAt { disk: first.clone(), calls_left: Arc::new(AtomicU64::new(kill_at)) };
         let outcome = work(&killed, &options, &Model::new(), 5, 6);
         let left = first.kill();
-        let (whole, cut) = (CrashPlan::KeepUnsynced, CrashPlan::LoseUnsynced);
+        let whole = CrashPlan::KeepUnsynced;
+        let cut = CrashPlan::LoseUnsynced;
         let found = contents(&try_open(&left.crash(whole.clone()), &options).unwrap().snapshot());
         // For each point of power loss, repeat the run and the kill, to get a disk with the same unsynced data.
         for cut_at in [1, 2, 4, 6, 8, 11] {

@@ -54,7 +54,8 @@ fn side_path() -> std::path::PathBuf {
 fn no_flipped_bit_gives_a_wrong_answer() {
     let (disk, [before, last]) = sample();
     let len = disk.contents(Path::new(DB_PATH)).unwrap().len() as u64;
-    let (mut found_out, mut harmless) = (0, 0);
+    let mut found_out = 0;
+    let mut harmless = 0;
     for bit in (0..len * 8).step_by(37) {
         let copy = copy_of(&disk);
         copy.flip_bit(Path::new(DB_PATH), bit).unwrap();
@@ -90,7 +91,8 @@ fn no_zeroed_sector_gives_a_wrong_answer() {
 
 #[test]
 fn branches_that_refer_to_wrong_pages_are_gaps() {
-    let (disk, unprotected) = (disk(), options(PAGE_SIZE, 0, false));
+    let disk = disk();
+    let unprotected = options(PAGE_SIZE, 0, false);
     let mut db = open(&disk, &unprotected);
     let mut model = Model::new();
     (0..300).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 100)));
@@ -139,7 +141,8 @@ fn damage_of_the_side_file_only_removes_protection() {
 #[test]
 fn one_damaged_block_of_checksums_needs_a_commit() {
     let disk = disk();
-    let (mut db, mut model) = (open(&disk, &opts()), Model::new());
+    let mut db = open(&disk, &opts());
+    let mut model = Model::new();
     // A block has the checksums of 1,016 pages, so this needs a second block.
     (0..1100).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 900)));
     db.commit().unwrap();

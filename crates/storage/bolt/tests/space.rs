@@ -95,7 +95,8 @@ fn the_file_can_shrink_after_a_reader_has_ended() {
     let mut model = Model::new();
     (0..500).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 200)));
     db.commit().unwrap();
-    let (snapshot, seen) = (db.snapshot(), model.clone());
+    let snapshot = db.snapshot();
+    let seen = model.clone();
     let long = db.size();
     (0..490).for_each(|n| delete(&mut db, &mut model, "key", &appended_key(n)));
     db.commit().unwrap();
@@ -133,7 +134,8 @@ fn a_long_snapshot_keeps_only_its_own_pages() {
     let mut model = Model::new();
     (0..200).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 100)));
     db.commit().unwrap();
-    let (snapshot, seen) = (db.snapshot(), model.clone());
+    let snapshot = db.snapshot();
+    let seen = model.clone();
     let before = db.size();
     for round in 0..300_u64 {
         (0..5).for_each(|n| put(&mut db, &mut model, "lease", &[n], &value(round, 300)));

@@ -100,7 +100,8 @@ impl EncryptedFile {
             }
             next_nonce = Some(Mutex::new(u128::from_le_bytes(draw(keys.random())?) >> 32));
         }
-        let (path, ciphers) = (path.to_owned(), RwLock::default());
+        let path = path.to_owned();
+        let ciphers = RwLock::default();
         Ok(EncryptedFile { raw, path, keys, id: header.file, ciphers, next_nonce })
     }
 
@@ -129,7 +130,8 @@ impl EncryptedFile {
         let len = raw_len(first + count as u64).saturating_sub(start);
         let mut bytes = self.raw.read_vec_at(len as usize, start)?;
         for (position, block) in (first..).take(count).enumerate() {
-            let (to, from) = (position * BLOCK_BYTES, (offset_of(block) - start) as usize);
+            let to = position * BLOCK_BYTES;
+            let from = (offset_of(block) - start) as usize;
             each(self.decrypt(block, &mut bytes[to..from + STRIDE], from - to, &mut cipher)?);
         }
         bytes.truncate(count * BLOCK_BYTES);

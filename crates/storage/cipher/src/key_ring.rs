@@ -171,15 +171,19 @@ struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
     fn ring(mut self) -> Option<KeyRing> {
-        let (id, generation) = (self.array()?, u64::from_le_bytes(self.array()?));
+        let id = self.array()?;
+        let generation = u64::from_le_bytes(self.array()?);
         let keys: Vec<StoredKey> = (0..self.u32()?).map(|_| self.key()).collect::<Option<_>>()?;
         let is_valid = self.0.is_empty() && !keys.is_empty() && keys.is_sorted_by(|a, b| a.number < b.number);
         is_valid.then_some(KeyRing { id, generation, keys })
     }
 
     fn key(&mut self) -> Option<StoredKey> {
-        let (number, created, check) = (self.u32()?, u64::from_le_bytes(self.array()?), self.array()?);
-        let (key_id, ciphertext) = (self.text()?, self.bytes()?);
+        let number = self.u32()?;
+        let created = u64::from_le_bytes(self.array()?);
+        let check = self.array()?;
+        let key_id = self.text()?;
+        let ciphertext = self.bytes()?;
         let annotations: Option<BTreeMap<_, _>> =
             (0..self.u32()?).map(|_| Some((self.text()?, self.bytes()?))).collect();
         let wrapped = WrappedKey { key_id, ciphertext, annotations: annotations? };

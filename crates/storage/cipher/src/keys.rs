@@ -315,7 +315,8 @@ impl fmt::Debug for Keys {
 impl Held {
     /// A ring whose only key is not wrapped yet.
     fn generate(random: &dyn Randomness, now: u64) -> io::Result<Held> {
-        let (id, key) = (draw(random)?, draw(random)?);
+        let id = draw(random)?;
+        let key = draw(random)?;
         let check = check_of(&key, id, 1);
         let stored = StoredKey { number: 1, created: now, check, wrapped: WrappedKey::default() };
         let ring = KeyRing { id, generation: 1, keys: vec![stored] };
@@ -368,7 +369,8 @@ fn check_of(key: &KeyBytes, ring_id: [u8; 8], number: u32) -> [u8; 16] {
 }
 
 fn status_of(ring: &KeyRing, progress: Rotation) -> Status {
-    let (newest, old_data_keys) = (ring.newest(), ring.keys.len() - 1);
+    let newest = ring.newest();
+    let old_data_keys = ring.keys.len() - 1;
     Status {
         key_id: newest.wrapped.key_id.clone(),
         data_key: newest.number,

@@ -56,7 +56,8 @@ fn an_encrypted_file_behaves_like_a_clear_one() {
         (if state >> 63 == 0 { number } else { number - number % 4096 }) as usize
     };
     for step in 0..400 {
-        let (offset, len) = (next(30_000), next(if step % 50 == 0 { 300_000 } else { 14_000 }));
+        let offset = next(30_000);
+        let len = next(if step % 50 == 0 { 300_000 } else { 14_000 });
         if step % 5 == 4 {
             file.set_len(offset as u64).unwrap();
             model.resize(offset, 0);
@@ -80,8 +81,10 @@ fn changed_moved_and_foreign_blocks_are_refused() {
     let clear = vec![7; 5 * BLOCK_BYTES];
     store(&disk, &keys, "/a", &clear);
     store(&disk, &keys, "/b", &clear);
-    let (a, b) = (disk.contents(Path::new("/a")).unwrap(), disk.contents(Path::new("/b")).unwrap());
-    let (third, stride) = (24_576, BLOCK_BYTES + 36);
+    let a = disk.contents(Path::new("/a")).unwrap();
+    let b = disk.contents(Path::new("/b")).unwrap();
+    let third = 24_576;
+    let stride = BLOCK_BYTES + 36;
     let refuses = |bytes: &[u8], at: usize| {
         overwrite(&disk, "/a", bytes, at as u64);
         let error = content(&disk, &keys, "/a").unwrap_err();
@@ -194,7 +197,8 @@ fn a_retired_key_is_gone_after_a_restart() {
 
 #[test]
 fn one_copy_of_the_ring_is_enough_and_restores_the_other() {
-    let (first, second) = ("/data/member/keyring", "/data/member/mainstay/keyring");
+    let first = "/data/member/keyring";
+    let second = "/data/member/mainstay/keyring";
     let (disk, _) = saved();
     let good = disk.contents(Path::new(first)).unwrap();
     for (at, byte) in good.iter().enumerate() {

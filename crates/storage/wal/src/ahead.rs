@@ -69,7 +69,9 @@ mod tests {
     fn run(batch: u64) -> u64 {
         let disk = SimDisk::new();
         let file = disk.open(Path::new("/f"), OpenMode::Create).unwrap();
-        let (mut ahead, mut end, mut zeros) = (Ahead::default(), 0, 0);
+        let mut ahead = Ahead::default();
+        let mut end = 0;
+        let mut zeros = 0;
         ahead.begin(0);
         while end < 8 << 20 {
             let calls = disk.io_count();
@@ -89,7 +91,8 @@ mod tests {
 
     #[test]
     fn small_batches_get_zeros_and_large_ones_only_space() {
-        let (small, large) = (run(1000), run(30_000));
+        let small = run(1000);
+        let large = run(30_000);
         assert!((480..540).contains(&small), "{small} writes of 16 KiB for 8 MiB");
         // The first batches raise the mean.
         assert!(large <= 20, "{large}");

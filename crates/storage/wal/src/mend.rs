@@ -147,7 +147,9 @@ impl<'a> Mending<'a> {
         let file = segment.file.clone();
         let mut window = Window::new(file.clone()).doing("open", &segment.path)?;
         self.collect_votes(&mut window)?;
-        let (mut offset, mut chain, mut mended) = (0, None, 0);
+        let mut offset = 0;
+        let mut chain = None;
+        let mut mended = 0;
         let rows = std::mem::take(&mut self.rows);
         for row in &rows {
             // There are no rows up to here, so the frames are parsed.

@@ -308,7 +308,8 @@ fn repair(disk: &dyn Disk, last: &Segment, walked: &Walked) -> Result<Option<Tor
 /// the disk now returns different data than during the walk, nothing is written, so that the damage does not
 /// become permanent.
 fn rewrite(file: &dyn File, records: &[Row]) -> io::Result<()> {
-    let (mut piece, mut at) = (Vec::new(), records.first().map_or(0, |row| row.offset));
+    let mut piece = Vec::new();
+    let mut at = records.first().map_or(0, |row| row.offset);
     for row in records {
         let from = piece.len();
         piece.resize(from + row.length as usize, 0);

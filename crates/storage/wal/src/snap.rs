@@ -90,7 +90,8 @@ pub fn write_encoded(
     name: SnapName,
     encoded: &[u8],
 ) -> Result<SnapName, SnapError> {
-    let (path, building) = (dir.join(name.file_name()), dir.join(format!("{TEMPORARY}{}", name.file_name())));
+    let path = dir.join(name.file_name());
+    let building = dir.join(format!("{TEMPORARY}{}", name.file_name()));
     let written = (|| {
         let file = disk.open(&building, OpenMode::Create)?;
         file.set_len(0)?;
@@ -127,7 +128,8 @@ pub fn read(disk: &dyn Disk, path: &Path) -> Result<Snapshot, SnapError> {
 
 fn decode(bytes: Bytes) -> Result<Snapshot, String> {
     let file = snappb::Snapshot::decode(bytes).map_err(|e| e.to_string())?;
-    let (data, crc) = (file.data.unwrap_or_default(), file.crc.unwrap_or(0));
+    let data = file.data.unwrap_or_default();
+    let crc = file.crc.unwrap_or(0);
     if data.is_empty() || crc == 0 {
         return Err("it is empty".to_owned());
     }

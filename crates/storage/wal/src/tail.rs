@@ -104,7 +104,8 @@ fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Re
         if !budget.take(SEARCH_CANDIDATE_BYTES) {
             return Ok(None);
         }
-        let (mut previous, mut chained) = (anchor, false);
+        let mut previous = anchor;
+        let mut chained = false;
         while let Some(next) = candidate(window, previous.end)? {
             if !budget.take(next.word.frame()) {
                 return Ok(None);

@@ -275,7 +275,8 @@ impl Wal {
     pub(crate) fn name_record(&mut self, start: usize, kind: RecordKind, (index, term): (u64, u64)) {
         if let Some(side) = &mut self.side {
             let frame = &self.encoder.buffer[start..];
-            let (length, crc) = (frame.len() as u32, crc32c::crc32c(frame));
+            let length = frame.len() as u32;
+            let crc = crc32c::crc32c(frame);
             side.push(&Row { offset: self.end + start as u64, kind, length, crc, index, term });
         }
     }

@@ -348,7 +348,8 @@ impl RowCursor {
     /// The row of the next frame, if the previous frame has a row too. Otherwise the next frame's running checksum must
     /// be verified, because it is the only proof that the previous frame is not stale.
     fn expected(&self) -> Option<&Row> {
-        let (before, row) = (self.rows.rows.get(self.next.checked_sub(1)?)?, self.rows.rows.get(self.next)?);
+        let before = self.rows.rows.get(self.next.checked_sub(1)?)?;
+        let row = self.rows.rows.get(self.next)?;
         (before.offset + u64::from(before.length) == row.offset).then_some(row)
     }
 
@@ -397,7 +398,8 @@ pub(crate) fn lost<'a>(
 pub(crate) fn has_retired_key(disk: &dyn Disk, segment: &Segment) -> bool {
     let Some(keys) = cipher::keys_of(disk) else { return false };
     let Ok(mut window) = Window::new(segment.file.clone()) else { return false };
-    let (mut offset, mut chain) = (0, None);
+    let mut offset = 0;
+    let mut chain = None;
     while let Ok(Next::Frame(frame)) = next(&mut window, offset, chain, None) {
         match frame.record {
             Record::Key(name) => return keys.has_retired(name),

@@ -117,7 +117,8 @@ fn read(file: &dyn File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         Err(error) if is_unreadable(&error) => {}
         read => return read,
     }
-    let (mut at, end) = (offset, offset + buffer.len() as u64);
+    let mut at = offset;
+    let end = offset + buffer.len() as u64;
     while at < end {
         let next = (at / SECTOR_BYTES + 1).saturating_mul(SECTOR_BYTES).min(end);
         let sector = &mut buffer[(at - offset) as usize..(next - offset) as usize];

@@ -21,7 +21,8 @@ const MARGINS: (f64, f64, f64, f64) = (60.0, 130.0, 20.0, 50.0);
 pub(crate) fn svg(lines: &[Line]) -> String {
     let (left, right, top, bottom) = MARGINS;
     let all = || lines.iter().flat_map(|line| &line.points).map(|point| point.1.max(1e-3).log10());
-    let (low, high) = (all().fold(f64::MAX, f64::min).floor(), all().fold(f64::MIN, f64::max).ceil());
+    let low = all().fold(f64::MAX, f64::min).floor();
+    let high = all().fold(f64::MIN, f64::max).ceil();
     let (low, high) = if low < high { (low, high) } else { (-1.0, 1.0) };
     let x = |percent: f64| left + (WIDTH - left - right) * percent / 100.0;
     let y = |millis: f64| {
@@ -32,7 +33,8 @@ pub(crate) fn svg(lines: &[Line]) -> String {
     );
     for decade in low as i32..=high as i32 {
         let millis = 10f64.powi(decade);
-        let (at, end) = (y(millis), WIDTH - right);
+        let at = y(millis);
+        let end = WIDTH - right;
         let _ = writeln!(
             out,
             "<line x1=\"{left}\" y1=\"{at:.1}\" x2=\"{end}\" y2=\"{at:.1}\" stroke=\"#ddd\"/><text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{millis} ms</text>",

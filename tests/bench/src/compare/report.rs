@@ -110,7 +110,8 @@ impl Report {
         let mut text = format!("{}; median (least–most)\n\n", self.heading);
         text += "| work | figure | mainstay | etcd | ratio | floor |\n|---|---|---|---|---|---|\n";
         for row in &self.rows {
-            let (ours, theirs) = (row.spread(Side::Mainstay).text(), row.spread(Side::Etcd).text());
+            let ours = row.spread(Side::Mainstay).text();
+            let theirs = row.spread(Side::Etcd).text();
             let floor = row.floor().map(|floor| floor.text()).unwrap_or_default();
             let _ = writeln!(
                 text,

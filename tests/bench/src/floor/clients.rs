@@ -121,7 +121,8 @@ impl Client {
         let mut output = self.frames.output_mut();
         while !output.is_empty() {
             let mut slices = [IoSlice::new(&[]); 16];
-            let (filled, before) = (output.slices(&mut slices), self.wire.output.len());
+            let filled = output.slices(&mut slices);
+            let before = self.wire.output.len();
             slices[..filled].iter().for_each(|slice| self.wire.output.put_slice(slice));
             output.advance(self.wire.output.len() - before);
         }

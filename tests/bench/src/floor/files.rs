@@ -31,7 +31,8 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn create(dir: &Path) -> Result<Files> {
         fs::create_dir_all(dir)?;
-        let (log, database) = (File::create(dir.join("log"))?, File::create(dir.join("database"))?);
+        let log = File::create(dir.join("log"))?;
+        let database = File::create(dir.join("database"))?;
         // Page by page: after a large write, the kernel would cache the file in large chunks, and sync each
         // chunk as a whole.
         (0..LOG_BYTES).step_by(PAGE.len()).try_for_each(|at| log.write_all_at(&PAGE, at))?;

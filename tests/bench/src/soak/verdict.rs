@@ -99,7 +99,8 @@ fn missed(minutes: &[Minute]) -> Vec<&'static str> {
 
 /// Prints the figures, and fails if a target was missed. `database` is the database size at the end, in bytes.
 pub(super) fn print(mut minutes: Vec<Minute>, database: f64, backup: Duration) -> Result<()> {
-    let (missed, all) = (missed(&minutes), whole(&minutes).json());
+    let missed = missed(&minutes);
+    let all = whole(&minutes).json();
     let minutes: Vec<Value> = minutes.iter_mut().map(Minute::json).collect();
     println!(
         "{}",

@@ -116,7 +116,8 @@ pub fn store(release: &str, packing: Packing) {
     client.ok(make::put("after/leased", "with a lease that the full backup lacks", 9));
     client.ok(make::put("app/05", vec![255, 0, 13], 0));
     states.push(backup.catch_up(&client));
-    let (key, range_end) = (b"app/0".to_vec().into(), b"app/1".to_vec().into());
+    let key = b"app/0".to_vec().into();
+    let range_end = b"app/1".to_vec().into();
     client.ok(pb::DeleteRangeRequest { key, range_end, ..Default::default() });
     client.ok(make::put("after/last", vec![b'y'; 5000], 0));
     states.push(backup.catch_up(&client));

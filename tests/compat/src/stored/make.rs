@@ -70,7 +70,8 @@ fn stop(server: Server) -> String {
 }
 
 pub(super) fn put(key: &str, value: impl Into<Vec<u8>>, lease: i64) -> pb::PutRequest {
-    let (key, value) = (key.as_bytes().to_vec().into(), value.into().into());
+    let key = key.as_bytes().to_vec().into();
+    let value = value.into().into();
     pb::PutRequest { key, value, lease, ..Default::default() }
 }
 
@@ -110,7 +111,8 @@ fn people(client: &Client) {
     for role in [ROOT, "reader"] {
         client.ok(pb::AuthRoleAddRequest { name: role.into() });
     }
-    let (key, range_end) = (b"app/".to_vec().into(), b"app0".to_vec().into());
+    let key = b"app/".to_vec().into();
+    let range_end = b"app0".to_vec().into();
     let perm = Permission { perm_type: permission::Type::Read.into(), key, range_end };
     client.ok(pb::AuthRoleGrantPermissionRequest { name: "reader".into(), perm: Some(perm) });
     for (name, role) in [(ROOT, ROOT), ("ann", "reader")] {

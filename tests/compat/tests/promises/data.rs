@@ -58,7 +58,8 @@ fn opens(kind: Kind) {
             is_of_version_1(&dir.path().join("data/member/mainstay"));
         }
         let server = stored::open(kind, dir.path());
-        let (was, is) = (stored.expected(), stored::facts(&server.client()));
+        let was = stored.expected();
+        let is = stored::facts(&server.client());
         let missing: Vec<&str> = was.lines().filter(|fact| !is.lines().any(|now| now == *fact)).collect();
         assert!(missing.is_empty(), "{release}, {kind:?}: stored and not found:\n{}", missing.join("\n"));
         assert_eq!(

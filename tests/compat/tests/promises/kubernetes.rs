@@ -15,7 +15,8 @@ fn stored_objects_are_read_whole() {
         kubernetes::store(&release);
     }
     for (release, stored) in kubernetes::of_all_releases() {
-        let (dir, expected) = (stored.unpack(), stored.expected());
+        let dir = stored.unpack();
+        let expected = stored.expected();
         assert!(expected.contains("CustomResourceDefinition"), "{release}: the description is incomplete");
         let api = Api::start(dir.path());
         for (path, was) in expected.lines().map(|line| line.split_once(' ').unwrap()) {
@@ -78,7 +79,8 @@ fn stored_invalid_objects_can_be_read_changed_and_deleted() {
         // That release accepts the invalid objects, so it cannot pass the rest of the test.
         return kubernetes::store_objects(&stored, invalid_objects());
     }
-    let (dir, expected) = (stored.unpack(), stored.expected());
+    let dir = stored.unpack();
+    let expected = stored.expected();
     let api = Api::start(dir.path());
     assert_eq!(expected.lines().count(), invalid_objects().len());
     // In reverse order, so that the custom resource comes before its definition.

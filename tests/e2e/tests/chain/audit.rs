@@ -56,11 +56,17 @@ async fn list(client: &Client) -> (BTreeMap<Key, mainstay_client::Value>, Candid
 
 impl Audit {
     pub(crate) async fn begin(client: &Client) -> Audit {
-        let (position, over) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
-        let (client, told, ends) = (client.clone(), Arc::clone(&position), Arc::clone(&over));
+        let position = Arc::new(AtomicI64::new(0));
+        let over = Arc::new(AtomicBool::new(false));
+        let client = client.clone();
+        let told = Arc::clone(&position);
+        let ends = Arc::clone(&over);
         let (mut state, mut candidates, mut watch) = list(&client).await;
         let task = tokio::spawn(async move {
-            let (mut done, mut terms, mut anew, mut last) = (0, 0, 0, Revision(0));
+            let mut done = 0;
+            let mut terms = 0;
+            let mut anew = 0;
+            let mut last = Revision(0);
             while !ends.load(Ordering::Relaxed) {
                 let next = timeout(Duration::from_millis(100), watch.next()).await;
                 let changes = match next {
@@ -117,7 +123,8 @@ impl Audit {
         mut random: Random,
         over: Arc<AtomicBool>,
     ) -> JoinHandle<()> {
-        let (client, position) = (client.clone(), Arc::clone(&self.position));
+        let client = client.clone();
+        let position = Arc::clone(&self.position);
         tokio::spawn(async move {
             while !over.load(Ordering::Relaxed) {
                 sleep(random.millis(200, 2000)).await;
@@ -169,7 +176,8 @@ pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
                 |entry: &Entry| entry.value.to_string().split(' ').next().unwrap_or_default().to_owned();
             found.map(|entry| (entry.key[kind.len()..].to_vec(), value(entry))).collect::<Vec<_>>()
         };
-        let (specs, done) = (of("spec"), of("done"));
+        let specs = of("spec");
+        let done = of("done");
         if specs == done {
             println!("{} specs fulfilled after {:?}", specs.len(), begun.elapsed());
             break;
@@ -178,7 +186,8 @@ pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
         sleep(Duration::from_millis(20)).await;
     }
     for controller in controllers {
-        let (specs, done) = (latest(&controller.specs).await, latest(&controller.done).await);
+        let specs = latest(&controller.specs).await;
+        let done = latest(&controller.done).await;
         let specs: Vec<_> = specs.iter().map(|spec| spec.value).collect();
         let done: Vec<_> = done.iter().map(|done| done.value.0).collect();
         assert_eq!(specs, done, "an informer is behind");

@@ -31,8 +31,10 @@ impl Reconcile for Fulfil {
     async fn reconcile(&self, work: &Work) -> Result<Next, Failure> {
         let number = work.key().to_str()?.trim_start_matches("chain/spec/");
         let key = Key::from(format!("chain/done/{number}"));
-        let (specs, done) = (self.specs.view(), self.done.view());
-        let (spec, done) = (specs.get(work.key())?, done.get(&key)?);
+        let specs = self.specs.view();
+        let done = self.done.view();
+        let spec = specs.get(work.key())?;
+        let done = done.get(&key)?;
         if let Some(spec) = spec {
             self.delays.sees(number.parse()?, spec.value);
         }

@@ -13,7 +13,8 @@ const SHORT: (u64, u64) = (200, 2000);
 
 /// Causes faults for the duration `time`. Returns after the last fault has ended.
 pub(crate) fn make(members: &mut Members, mut random: Random, time: Duration) {
-    let (begun, mut restored) = (Instant::now(), false);
+    let begun = Instant::now();
+    let mut restored = false;
     while begun.elapsed() < time {
         if !restored && begun.elapsed() > time / 2 {
             restored = true;

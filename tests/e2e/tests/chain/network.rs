@@ -62,7 +62,8 @@ impl Ends {
 
 impl Network {
     pub(crate) async fn new() -> Arc<Network> {
-        let (mut listeners, mut peer_urls) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
+        let mut peer_urls = Vec::new();
         for _ in 0..MEMBERS {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             peer_urls.push(format!("http://{}", listener.local_addr().unwrap()));

@@ -60,7 +60,9 @@ pub(crate) async fn begin(
 
 async fn read(cache: Cache, slowness: u64, mut random: Random, over: Arc<AtomicBool>) {
     let mut all = cache.any();
-    let (mut seen, mut changed, mut anew) = (state(&all), 0, 0);
+    let mut seen = state(&all);
+    let mut changed = 0;
+    let mut anew = 0;
     let mut follower = cache.follow(all.revision());
     let mut at = all.revision();
     while !over.load(Ordering::Relaxed) {

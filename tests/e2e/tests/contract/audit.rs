@@ -26,12 +26,14 @@ fn told(line: &Value) -> (&str, &str, &str) {
 #[test]
 fn calls_are_logged_with_user_and_result() {
     let dir = TempDir::new().unwrap();
-    let (path, moved) = (dir.path().join("audit.log"), dir.path().join("audit.log.1"));
+    let path = dir.path().join("audit.log");
+    let moved = dir.path().join("audit.log.1");
     let flag = format!("--mainstay-audit-log={}", path.display());
     let server = Server::start(&[&flag, "--bcrypt-cost=4"]);
     let client = server.client();
     people(&client);
-    let (ann, bob) = (login(&client, "ann"), login(&client, "bob"));
+    let ann = login(&client, "ann");
+    let bob = login(&client, "bob");
     assert!(client.call(authenticate("ann", "wrong")).is_err());
     bob.ok(put("key", "hidden"));
     ann.ok(range("key"));
@@ -45,7 +47,8 @@ fn calls_are_logged_with_user_and_result() {
     });
     assert!(reopened.is_some(), "the file was not opened again");
     server.stop();
-    let (before, after) = (lines(&moved), lines(&path));
+    let before = lines(&moved);
+    let after = lines(&path);
     let of = |user: &str, method: &str, code: &str| {
         let found = before.iter().find(|line| told(line) == (user, method, code));
         found.unwrap_or_else(|| panic!("{user} {method} {code} is not in {before:#?}")).clone()

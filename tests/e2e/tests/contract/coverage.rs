@@ -97,7 +97,8 @@ fn in_doubt(table: &str) -> Vec<&'static str> {
 }
 
 fn figures(table: &str) -> Figures {
-    let (covered, gaps) = (covered(table), gaps(table));
+    let covered = covered(table);
+    let gaps = gaps(table);
     let mut figures = Figures { rows: 0, covered: 0, by_kind: [0; 2], faulty: 0 };
     let in_doubt = in_doubt(table);
     let mut neither = Vec::new();

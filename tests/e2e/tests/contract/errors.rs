@@ -173,7 +173,8 @@ fn sort_options() {
         sort_target: target as i32,
         ..range("k")
     };
-    let (ascend, descend) = (SortOrder::Ascend, SortOrder::Descend);
+    let ascend = SortOrder::Ascend;
+    let descend = SortOrder::Descend;
     for request in [sorted(descend, SortTarget::Key), sorted(ascend, SortTarget::Mod)] {
         assert_eq!(stream_range(&server, request), Err(promised("RangeStream sort")));
     }
@@ -436,8 +437,9 @@ fn downgrades() {
         action: action as i32,
         version: version.into(),
     };
-    let (validate, enable, cancel) =
-        (DowngradeAction::Validate, DowngradeAction::Enable, DowngradeAction::Cancel);
+    let validate = DowngradeAction::Validate;
+    let enable = DowngradeAction::Enable;
+    let cancel = DowngradeAction::Cancel;
     for version in ["", "3", "x.y", "3.6.x"] {
         for action in [validate, enable] {
             let status = client.fails(ask(action, version));

@@ -310,7 +310,8 @@ fn bad_value(kind: &str) -> Option<&'static str> {
 fn bad_values_are_refused() {
     let mut tried = 0;
     for row in flag_rows() {
-        let (name, kind) = (row.cell("flag"), row.cell("type"));
+        let name = row.cell("flag");
+        let kind = row.cell("type");
         let Some(bad) = bad_value(kind) else { continue };
         tried += 1;
         let exit = run(&[&format!("--{name}={bad}")], &[]);
@@ -434,7 +435,8 @@ fn gates() {
     let server = Server::start(&[]);
     let page = server.metrics();
     for row in rows {
-        let (name, default) = (row.cell("flag"), row.cell("default") == "true");
+        let name = row.cell("flag");
+        let default = row.cell("default") == "true";
         let flipped = !default;
         let needs = if name == "LeaseCheckpointPersist" { ",LeaseCheckpoint=true" } else { "" };
         // `AllAlpha` would also enable `LeaseCheckpointPersist`, which requires another gate.
@@ -546,7 +548,8 @@ fn joining_forms_no_new_cluster() {
 
 fn directories() {
     let dir = tempfile::TempDir::new().unwrap();
-    let (data, wal) = (dir.path().join("d"), dir.path().join("w"));
+    let data = dir.path().join("d");
+    let wal = dir.path().join("w");
     let wal_flag = format!("--wal-dir={}", wal.display());
     let server = Server::start_on(&data, &[&wal_flag]).unwrap();
     put_ok(&server.client(), "k", "v");

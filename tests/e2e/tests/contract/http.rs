@@ -353,8 +353,9 @@ fn listeners_apart() {
         "--listen-metrics-urls=http://127.0.0.3:0",
     ]);
     let all = server.listeners();
-    let (grpc, http, metrics) =
-        (all.grpc.unwrap(), all.http.unwrap(), all.metrics.expect("the log contains the address"));
+    let grpc = all.grpc.unwrap();
+    let http = all.http.unwrap();
+    let metrics = all.metrics.expect("the log contains the address");
     put_ok(&e2e::client::Client::connect(grpc), "k", "v");
     let refused = http1::get(grpc, "/version").map(|answer| answer.status);
     assert!(refused.is_err() || refused.as_ref().is_ok_and(|status| *status >= 400), "{refused:?}");

@@ -127,7 +127,8 @@ fn calls_are_traced_on_request() {
     let address = format!("--distributed-tracing-address={address}");
     let server = Server::start(&["--enable-distributed-tracing", &address]);
     server.client().ok(put("unseen", "v"));
-    let (trace, parent) = ([0x0a; 16], [0xb7; 8]);
+    let trace = [0x0a; 16];
+    let parent = [0xb7; 8];
     let header = format!("00-{}-{}-01", "0a".repeat(16), "b7".repeat(8));
     server.client().with("traceparent", header.as_bytes()).ok(put("traced", "v"));
     // Batches are sent every five seconds.

@@ -411,7 +411,8 @@ fn a_second_server_waits_for_the_first() {
 
 /// Startup fails if the log belongs to one cluster and the database to another.
 fn another_cluster_is_refused() {
-    let (one, other) = (damage::used(), damage::used_with(&["--initial-cluster-token=another"]));
+    let one = damage::used();
+    let other = damage::used_with(&["--initial-cluster-token=another"]);
     for data in [&one, &other] {
         damage::forget_sums(data.path());
     }

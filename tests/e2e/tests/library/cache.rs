@@ -46,7 +46,8 @@ fn readers_see_each_state() {
 #[test]
 fn the_latest_state_contains_all_writes() {
     with_server(&[], async |address| {
-        let (client, other) = (connect(&address).await, connect(&address).await);
+        let client = connect(&address).await;
+        let other = connect(&address).await;
         let cache = Cache::open(&client, "app/").await.unwrap();
         for round in 0..20 {
             let written = other.put("app/a", round.to_string()).await.unwrap();
@@ -81,7 +82,8 @@ fn old_servers_receive_no_progress_requests() {
 fn compacted_changes_are_reported_as_a_difference() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
         for key in ["app/a", "app/b"] {
             direct.put(key, "1").await.unwrap();
         }

@@ -92,7 +92,8 @@ fn transactions_execute_one_branch() {
 fn a_write_is_repeated_only_if_its_result_can_be_determined() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
         let first = client.put("a", "1").await.unwrap();
 
         // The server executes the request, but its reply is lost with the connection.

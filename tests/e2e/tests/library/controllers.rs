@@ -67,9 +67,11 @@ fn keys_that_change_during_a_call_are_handled_again() {
     with_server(&[], async |address| {
         let client = connect(&address).await;
         client.put("n/a", "1").await.unwrap();
-        let (keys, counts) = (numbers(&client, "n/").await, numbers(&client, "counts/").await);
-        let (failures, done, permits) =
-            (Arc::<Mutex<Vec<String>>>::default(), Arc::new(Notify::new()), Arc::new(Semaphore::new(0)));
+        let keys = numbers(&client, "n/").await;
+        let counts = numbers(&client, "counts/").await;
+        let failures = Arc::<Mutex<Vec<String>>>::default();
+        let done = Arc::new(Notify::new());
+        let permits = Arc::new(Semaphore::new(0));
         let count = Count {
             counts: counts.clone(),
             failures: Arc::clone(&failures),
@@ -111,9 +113,11 @@ fn keys_that_change_during_a_call_are_handled_again() {
 fn failed_calls_are_repeated_and_invalid_values_hide_no_others() {
     with_server(&[], async |address| {
         let client = connect(&address).await;
-        let (keys, counts) = (numbers(&client, "n/").await, numbers(&client, "counts/").await);
+        let keys = numbers(&client, "n/").await;
+        let counts = numbers(&client, "counts/").await;
         client.put("counts/a", "many").await.unwrap();
-        let (failures, done) = (Arc::<Mutex<Vec<String>>>::default(), Arc::new(Notify::new()));
+        let failures = Arc::<Mutex<Vec<String>>>::default();
+        let done = Arc::new(Notify::new());
         let count = Count {
             counts: counts.clone(),
             failures: Arc::clone(&failures),
@@ -186,7 +190,8 @@ fn another_controller_continues_when_the_leader_fails() {
         direct.put("n/a", "1").await.unwrap();
         let begin = async |client: Client, me: &'static str| {
             let keys = numbers(&client, "n/").await;
-            let (leads, tried) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+            let leads = Arc::new(Notify::new());
+            let tried = Arc::new(Notify::new());
             let sign = Sign { me, leads: Arc::clone(&leads), tried: Arc::clone(&tried) };
             let controller = Controller::new(&keys).elected("lead", me).takeover(Duration::from_secs(2));
             let task = tokio::spawn(controller.run(sign, std::future::pending()));

@@ -40,7 +40,8 @@ fn the_latest_state_comes_through_our_proxy() {
     }
     with_server(&[], async |address| {
         let proxy = Proxy::start(e2e::binary::mainstay(), &address).await;
-        let (client, other) = (connect(&proxy.address).await, connect(&address).await);
+        let client = connect(&proxy.address).await;
+        let other = connect(&address).await;
         let cache = Options::new().open(&client, "app/").await.unwrap();
         for round in 0..5 {
             other.put("app/a", round.to_string()).await.unwrap();
@@ -57,7 +58,8 @@ fn a_proxy_without_progress_is_reported() {
     let Some(binary) = upstream("etcd-3.7") else { return };
     with_server(&[], async |address| {
         let proxy = Proxy::start(&binary, &address).await;
-        let (client, other) = (connect(&proxy.address).await, connect(&address).await);
+        let client = connect(&proxy.address).await;
+        let other = connect(&address).await;
         let cache = Options::new().wait_max(Duration::from_millis(500)).open(&client, "app/").await.unwrap();
         other.put("other", "1").await.unwrap();
         // Only the first read has to wait to learn that the proxy forwards no progress.

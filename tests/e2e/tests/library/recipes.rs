@@ -36,7 +36,8 @@ fn a_lock_has_one_owner_at_a_time() {
         let sessions = [client.session(TTL).await.unwrap(), client.session(TTL).await.unwrap()];
         // Tasks with the same session exclude each other, too.
         let tasks = (0..12).map(|task: usize| {
-            let (client, session) = (client.clone(), sessions[task % 2].clone());
+            let client = client.clone();
+            let session = sessions[task % 2].clone();
             tokio::spawn(async move {
                 let lock = session.lock("m").await.unwrap();
                 add(&client).await;
@@ -93,7 +94,8 @@ fn a_disconnected_owner_notices_before_the_lock_is_granted_again() {
 fn a_dropped_future_leaves_the_queue() {
     with_server(&[], async |address| {
         let client = connect(&address).await;
-        let (first, second) = (client.session(TTL).await.unwrap(), client.session(TTL).await.unwrap());
+        let first = client.session(TTL).await.unwrap();
+        let second = client.session(TTL).await.unwrap();
         let held = first.lock("m").await.unwrap();
         for micros in (0..40).map(|step| step * 100) {
             assert!(timeout(Duration::from_micros(micros), second.lock("m")).await.is_err());
@@ -109,8 +111,10 @@ fn a_dropped_future_leaves_the_queue() {
 fn a_late_lock_request_blocks_no_others() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
-        let (session, other) = (client.session(TTL).await.unwrap(), direct.session(TTL).await.unwrap());
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
+        let session = client.session(TTL).await.unwrap();
+        let other = direct.session(TTL).await.unwrap();
         relay.lose_next_answer();
         let lock = session.lock("m").await.unwrap();
         assert_eq!(relay.lost(), 1);
@@ -147,7 +151,8 @@ fn a_dropped_second_attempt_leaves_the_lock_alone() {
 fn leaders_are_elected_in_order() {
     with_server(&[], async |address| {
         let client = connect(&address).await;
-        let (a, b) = (client.session(TTL).await.unwrap(), client.session(TTL).await.unwrap());
+        let a = client.session(TTL).await.unwrap();
+        let b = client.session(TTL).await.unwrap();
         let mut observer = client.observe("e");
         let mut sees = async |value: Option<&str>| {
             let seen = observer.next().await.unwrap().map(|entry| entry.value.to_string());

@@ -80,7 +80,8 @@ fn a_revoked_lease_is_reported_as_lost() {
 #[test]
 fn a_refused_lock_does_not_keep_its_session_alive() {
     with_server(&["--bcrypt-cost=4"], async |address| {
-        let (name, password) = ("guest".to_owned(), "p".to_owned());
+        let name = "guest".to_owned();
+        let password = "p".to_owned();
         let guest = pb::AuthUserAddRequest { name, password, ..Default::default() };
         beside(&address, |direct| direct.ok(guest));
         enable_users(&address, "root", "p");
@@ -125,7 +126,9 @@ fn a_dropped_future_leaves_no_lease() {
 
 /// Enables authentication.
 pub(crate) fn enable_users(address: &str, name: &str, password: &str) {
-    let (user, role, password) = (name.to_owned(), "root".to_owned(), password.to_owned());
+    let user = name.to_owned();
+    let role = "root".to_owned();
+    let password = password.to_owned();
     beside(address, |direct| {
         direct.ok(pb::AuthUserAddRequest { name: user.clone(), password, ..Default::default() });
         direct.ok(pb::AuthRoleAddRequest { name: role.clone() });

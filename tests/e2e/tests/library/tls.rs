@@ -91,7 +91,8 @@ fn the_next_connection_reads_the_files_again() {
 
 #[test]
 fn a_members_certificate_is_root_only_with_a_directory_of_certificates() {
-    let (files, trusted) = (Files(tempfile::tempdir().unwrap()), root("root"));
+    let files = Files(tempfile::tempdir().unwrap());
+    let trusted = root("root");
     let own = leaf(&trusted, |params| {
         params.distinguished_name.push(rcgen::DnType::OrganizationName, "mainstay:members");
     });
@@ -116,7 +117,8 @@ fn a_members_certificate_is_root_only_with_a_directory_of_certificates() {
 
     let secure = config(&plain.replace("http:", "https:"));
     let put = |config: Config| {
-        let (member, mut result) = (Member::start(config).unwrap(), None);
+        let member = Member::start(config).unwrap();
+        let mut result = None;
         run(async {
             let client = Client::connect(member.client_settings().timeout(TIMEOUT)).await.unwrap();
             result = Some(client.put("a", "1").await);

@@ -14,7 +14,8 @@ use crate::{
 fn watches_survive_broken_connections() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
         let client = client.namespace("ns/");
         let mut watch = client.watch(Keys::prefix("a")).with_previous().await.unwrap();
         for round in 0..5 {
@@ -56,7 +57,8 @@ fn watches_leave_streams_for_other_calls() {
 fn an_interrupted_wait_loses_no_events() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
         let mut watch = client.watch("a").await.unwrap();
         relay.refuse(true);
         let written = direct.put("a", "1").await.unwrap();
@@ -97,7 +99,8 @@ fn a_large_revision_is_not_split() {
 fn a_watch_ends_at_compacted_history() {
     with_server(&[], async |address| {
         let relay = Relay::to(&address).await;
-        let (client, direct) = (connect(relay.address()).await, connect(&address).await);
+        let client = connect(relay.address()).await;
+        let direct = connect(&address).await;
         let first = direct.put("a", "1").await.unwrap();
         let mut watch = client.watch("a").from(first).await.unwrap();
         watch.next().await.unwrap();

@@ -35,7 +35,9 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let served: Vec<Arc<AtomicU64>> = listeners.iter().map(|_| Arc::default()).collect();
         let threads = listeners.iter().zip(&served).map(|(&listener, served)| {
-            let (stop, served, client) = (Arc::clone(&stop), Arc::clone(served), client(Some(identity)));
+            let stop = Arc::clone(&stop);
+            let served = Arc::clone(served);
+            let client = client(Some(identity));
             thread::spawn(move || {
                 let mut failed = Vec::new();
                 while !stop.load(SeqCst) {

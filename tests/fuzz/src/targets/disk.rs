@@ -78,7 +78,8 @@ fn run_wal(input: &[u8]) {
         if mode & 1 == 0 {
             segment.extend_from_slice(content);
         } else {
-            let (mut content, mut crc) = (Input(content), 0);
+            let mut content = Input(content);
+            let mut crc = 0;
             while !content.is_empty() {
                 let kind = content.byte();
                 segment.extend(frame(i64::from(kind), content.long(), &mut crc));
@@ -91,7 +92,8 @@ fn run_wal(input: &[u8]) {
         }
         disk(&files)
     });
-    let (dir, side) = (Path::new("/m/wal"), Path::new("/m/mainstay/wal"));
+    let dir = Path::new("/m/wal");
+    let side = Path::new("/m/mainstay/wal");
     let with_side = disk.exists(side).unwrap_or(false).then_some(side);
     let read = wal::read(&disk, dir, with_side);
     let _ = wal::scan(&disk, dir, with_side, drop);
@@ -126,7 +128,9 @@ fn records() -> Vec<(u8, Vec<u8>)> {
 }
 
 fn wal_seeds() -> Vec<Vec<u8>> {
-    let (mut crc, mut raw, mut framed) = (0, vec![0], vec![1]);
+    let mut crc = 0;
+    let mut raw = vec![0];
+    let mut framed = vec![1];
     for (kind, data) in records() {
         raw.extend(frame(i64::from(kind), &data, &mut crc));
         framed.extend([&[kind][..], &long(&data)].concat());
@@ -374,7 +378,8 @@ fn run_rows(input: &[u8]) {
         let mut input = Input(input);
         while !input.is_empty() {
             let bucket = bucket::ALL[input.choice(bucket::ALL.len())];
-            let (key, value) = (input.bytes(), Bytes::copy_from_slice(input.long()));
+            let key = input.bytes();
+            let value = Bytes::copy_from_slice(input.long());
             if !key.is_empty() {
                 db.apply(&Write { bucket, key, value: Some(value) }).unwrap();
             }

@@ -28,7 +28,8 @@ fn frames(bytes: &[u8]) {
     let limits =
         Limits { stream_window: 1000, connection_window: 100_000, header_bytes_max: 1000, streams_max: 50 };
     let mut connection = Connection::<()>::new(limits);
-    let (mut calls, mut cx) = (Vec::new(), Context::from_waker(Waker::noop()));
+    let mut calls = Vec::new();
+    let mut cx = Context::from_waker(Waker::noop());
     for piece in input.0.chunks(step) {
         if connection.receive(piece).is_err() {
             break;

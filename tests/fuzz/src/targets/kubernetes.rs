@@ -125,7 +125,8 @@ pub(crate) const CEL: Target = Target {
 };
 
 fn expression(input: &[u8]) {
-    let (text, names) = (String::from_utf8_lossy(input), [("self", Form::Any)]);
+    let text = String::from_utf8_lossy(input);
+    let names = [("self", Form::Any)];
     let Ok(program) = Program::compile(&text, &names, "") else { return };
     let _ = program.cost_max(&names, &json!({"type": "object"}));
     let object = json!({"l": [3, 1, 2], "m": {"x": "1", "y": "y"}, "t": "tëxt", "n": null});
@@ -149,10 +150,12 @@ pub(crate) const SELECTOR: Target = Target {
 };
 
 fn selectors(input: &[u8]) {
-    let (text, pods) = (String::from_utf8_lossy(input), CATALOG.resource("", "v1", "pods").unwrap());
+    let text = String::from_utf8_lossy(input);
+    let pods = CATALOG.resource("", "v1", "pods").unwrap();
     let pod = json!({"metadata": {"name": "a", "labels": {"a": "b", "l": "2"}}});
     let of_object = serde_json::from_slice::<Value>(input).ok().and_then(|tree| Selector::of_object(&tree));
-    let (labels, fields) = (Selector::read(pods, Some(&text), None), Selector::read(pods, None, Some(&text)));
+    let labels = Selector::read(pods, Some(&text), None);
+    let fields = Selector::read(pods, None, Some(&text));
     for selector in labels.into_iter().chain(fields).chain(of_object) {
         let _ = selector.fits(&pod);
     }

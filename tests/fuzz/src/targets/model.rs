@@ -159,7 +159,8 @@ fn op(input: &mut Input<'_>, depth: usize) -> pb::RequestOp {
     let request = match input.choice(8) {
         0..=2 => {
             let flags = input.byte();
-            let (ignore_value, ignore_lease) = (flags & 0x60 == 0x60, flags & 0x18 == 0x18);
+            let ignore_value = flags & 0x60 == 0x60;
+            let ignore_lease = flags & 0x18 == 0x18;
             Op::RequestPut(pb::PutRequest {
                 key: key(input),
                 value: if ignore_value { Bytes::new() } else { vec![flags & 7].into() },

@@ -45,7 +45,8 @@ fn run(input: &[u8]) {
         assert_eq!(node.raw.fault(), None);
         node.raw.take_log_lines();
         let status = node.raw.basic_status();
-        let (commit, last) = (status.hard_state.commit, status.last_index);
+        let commit = status.hard_state.commit;
+        let last = status.last_index;
         assert!(status.applied <= commit && commit <= last, "{} {commit} {last}", status.applied);
     }
     meter::unmeasured(|| drop(node));
@@ -57,7 +58,9 @@ fn ids(input: &mut Input<'_>) -> Vec<u64> {
 
 fn entries(input: &mut Input<'_>) -> Vec<Entry> {
     let kinds = [EntryKind::Normal, EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2];
-    let (in_order, term, first) = (input.flag(), input.number(), input.number());
+    let in_order = input.flag();
+    let term = input.number();
+    let first = input.number();
     let entry = |number: u64, input: &mut Input<'_>| {
         let kind = kinds[input.choice(kinds.len())];
         if in_order {
@@ -154,7 +157,8 @@ impl Node {
             13 => raw.forget_leader(),
             14 => raw.report_unreachable(input.number()),
             15 => {
-                let (id, delivered) = (input.number(), input.flag());
+                let id = input.number();
+                let delivered = input.flag();
                 raw.report_snapshot(id, delivered);
             }
             16 => {
@@ -185,7 +189,8 @@ impl Node {
     /// A leader appends to the log, or a follower acknowledges all of it.
     fn continue_log(&mut self, input: &mut Input<'_>) {
         let status = self.raw.basic_status();
-        let (term, last) = (status.hard_state.term, status.last_index);
+        let term = status.hard_state.term;
+        let last = status.last_index;
         let log_term = self.raw.term(last).unwrap_or(0);
         let term = term.max(log_term).max(1);
         let message = match input.choice(3) {

@@ -131,7 +131,8 @@ fn signing_keys(input: &[u8]) {
 }
 
 fn signing_key_seeds() -> Vec<Vec<u8>> {
-    let (public, private) = (FILES.public_pem.as_bytes(), FILES.key_pem.as_bytes());
+    let public = FILES.public_pem.as_bytes();
+    let private = FILES.key_pem.as_bytes();
     let pair = [crate::input::long(public), private.to_vec()].concat();
     let certificate = [crate::input::long(FILES.certificate.pem().as_bytes()), private.to_vec()].concat();
     let mut seeds: Vec<_> = [0, 1, 3, 5, 6, 7].map(|method| [&[method][..], &pair].concat()).to_vec();

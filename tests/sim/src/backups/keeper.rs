@@ -286,7 +286,8 @@ fn read(image: &SnapshotImage) -> Option<Vec<u8>> {
 impl World {
     /// Processes pending input, and does the work that the writer requests.
     pub(super) fn keep(&mut self) {
-        let (time, now) = (self.backup_time(), self.now);
+        let time = self.backup_time();
+        let now = self.now;
         let frames = self.backup_frames();
         let image = self.backup_image();
         let Some(backups) = &mut self.backups else { return };
@@ -320,7 +321,8 @@ impl World {
     }
 
     fn begin_work(&mut self, work: Work, time: Time) {
-        let (machine_index, now) = (self.any_machine(), self.now);
+        let machine_index = self.any_machine();
+        let now = self.now;
         match work {
             Work::Ask(question) => {
                 if let Some(keeper) = self.backup_keeper() {

@@ -199,7 +199,8 @@ fn run_twice(args: &Args) -> ExitCode {
     let mut total = Total::default();
     for seed in (0..args.twice).map(|number| first.wrapping_add(number)) {
         let once = || sim::run_with(seed, options(args, seed), args.each, false);
-        let (one, other) = (once(), once());
+        let one = once();
+        let other = once();
         if one != other {
             println!("seed {seed} does not replay: {one:?}\n{other:?}");
             return ExitCode::FAILURE;

@@ -58,7 +58,8 @@ impl History {
     /// Records the beginning of a call.
     pub(crate) fn called(&self, ask: &Ask, at: u64, applied: u64) -> Called {
         let had_lease = leases_of(ask).iter().all(|id| self.model.leases.contains_key(id));
-        let (acked, compacted) = (self.acked, self.acked_compaction);
+        let acked = self.acked;
+        let compacted = self.acked_compaction;
         Called { at, acked, compacted, index: self.model.index, applied, had_lease }
     }
 

@@ -247,7 +247,8 @@ mod tests {
 
         let add = Ask::Add(pb::MemberAddRequest { peer_ur_ls: vec!["b".to_owned()], is_learner: false });
         let added = |members: &Vec<_>| {
-            let (members, member) = (members.clone(), Some(member(2, "b")));
+            let members = members.clone();
+            let member = Some(member(2, "b"));
             Answer::Add(pb::MemberAddResponse { members, member, header: None })
         };
         assert!(log.check(1, &add, &added(&lists[1])).is_ok());

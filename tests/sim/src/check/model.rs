@@ -267,7 +267,8 @@ impl Model {
             Ask::Range(request) => Answer::Range(self.range(request, revision)),
             Ask::Delete(_) => Answer::Delete(pb::DeleteRangeResponse::default()),
             Ask::Txn(request) => {
-                let (now, back) = (self.revision, self.revision != revision);
+                let now = self.revision;
+                let back = self.revision != revision;
                 // An older state has the same versions, but a lower revision.
                 self.revision = revision;
                 let path = self.path(request);

@@ -209,7 +209,8 @@ proptest! {
 
 /// The nesting depth of a valid message.
 fn measured_by_hand(schema: &Schema, bytes: &[u8]) -> usize {
-    let (mut at, mut deepest) = (0, 0);
+    let mut at = 0;
+    let mut deepest = 0;
     while at < bytes.len() {
         let key = Key::read(bytes, &mut at).unwrap();
         let start = value_start(bytes, &mut at, &key).unwrap();

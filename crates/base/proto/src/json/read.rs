@@ -141,7 +141,8 @@ impl<'a> Reader<'a> {
             }
             Some(Scalar::Unknown) => {}
             None => {
-                let (kind, name) = (kind_name(field.kind), field.json_name);
+                let kind = kind_name(field.kind);
+                let name = field.json_name;
                 let text = format!("invalid value for {kind} field {name}: {}", token.shown());
                 return Err(self.tokens.error(token.start, &text));
             }

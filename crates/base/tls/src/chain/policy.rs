@@ -23,7 +23,9 @@ pub(super) fn allows(chain: &[Certificate<'_>]) -> bool {
 fn evaluate(chain: &[Certificate<'_>]) -> Option<bool> {
     let mut valid = BTreeSet::from([ANY_POLICY]);
     // How many more certificates until a policy is required, mappings are forbidden, and `ANY_POLICY` is ignored.
-    let (mut until_required, mut mappings_left, mut any_left) = (usize::MAX, usize::MAX, usize::MAX);
+    let mut until_required = usize::MAX;
+    let mut mappings_left = usize::MAX;
+    let mut any_left = usize::MAX;
     let mut all_have_policies = true;
     for (height, certificate) in chain.iter().enumerate().rev() {
         // A self-issued CA certificate (a key rollover) does not decrement these counters.
@@ -66,7 +68,8 @@ fn mapped<'a>(
     authority: &Certificate<'a>,
     allowed: bool,
 ) -> Option<BTreeSet<&'a [u8]>> {
-    let (mut kept, mut added) = (valid.clone(), Vec::new());
+    let mut kept = valid.clone();
+    let mut added = Vec::new();
     for (_, mapping) in authority.items(der::POLICY_MAPPINGS)? {
         let [(_, from), (_, to)] = der::elements(mapping)?[..] else { return None };
         if allowed && [from, to].contains(&ANY_POLICY) {

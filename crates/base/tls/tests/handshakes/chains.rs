@@ -253,7 +253,8 @@ fn an_address_equals_its_ipv6_form() {
     let chain =
         chain(&[(LEAF, |leaf| leaf.subject_alt_names = vec![SanType::IpAddress([192, 0, 2, 7].into())])]);
     let is_valid_for = |host: &str| {
-        let (leaf, others) = (chain[LEAF][..].into(), [chain[BETWEEN][..].into()]);
+        let leaf = chain[LEAF][..].into();
+        let others = [chain[BETWEEN][..].into()];
         verifier(&chain[ROOT])
             .verify_server_cert(&leaf, &others, &host.try_into().unwrap(), &[], UnixTime::now())
             .is_ok()

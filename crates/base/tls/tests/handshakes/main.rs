@@ -103,7 +103,8 @@ fn leaf() -> CertificateParams {
 
 impl Maker {
     fn new() -> Maker {
-        let (dir, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let key = KeyPair::generate().unwrap();
         let params = authority("root");
         fs::write(dir.path().join("ca"), params.self_signed(&key).unwrap().pem()).unwrap();
         Maker { dir, root: Issuer::new(params, key) }
@@ -208,7 +209,8 @@ fn authorities_sent_by_the_peer_are_checked_like_other_certificates() {
         assert_eq!(shake(&Case { ca: own.cert.clone(), ..own }), Ok(()), "trusted by itself");
     }
     // Issued by an unknown authority that has the trusted name and is part of the chain.
-    let (params, key) = (authority("root"), KeyPair::generate().unwrap());
+    let params = authority("root");
+    let key = KeyPair::generate().unwrap();
     let behind = params.self_signed(&key).unwrap().pem();
     let mut below = leaf();
     as_authority(&mut below);
@@ -262,7 +264,8 @@ fn the_path_length_of_a_trusted_authority_applies() {
     let key = KeyPair::generate().unwrap();
     let trusted = root.self_signed(&key).unwrap().pem();
     let root = Issuer::new(root, key);
-    let (between, key) = (authority("between"), KeyPair::generate().unwrap());
+    let between = authority("between");
+    let key = KeyPair::generate().unwrap();
     let behind = between.signed_by(&key, &root).unwrap().pem();
     let case = maker.below(&leaf(), &Issuer::new(between, key), &behind);
     fs::write(&case.ca, &trusted).unwrap();

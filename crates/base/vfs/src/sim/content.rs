@@ -106,7 +106,8 @@ impl Content {
         let numbers = offset / CHUNK_LEN as u64..end.div_ceil(CHUNK_LEN as u64);
         for (number, chunk) in self.chunks.range_mut(numbers) {
             let first = number * CHUNK_LEN as u64;
-            let (from, to) = (offset.max(first) - first, end.min(first + CHUNK_LEN as u64) - first);
+            let from = offset.max(first) - first;
+            let to = end.min(first + CHUNK_LEN as u64) - first;
             chunk.to_mut()[from as usize..to as usize].fill(0);
         }
         if len > 0 {
@@ -177,40 +178,41 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn behaves_like_a_vector(ops in proptest::collection::vec(op(), 0..12)) {
-            let (mut content, mut model) = (Content::default(), Vec::new());
-            for op in ops {
-                match op {
-                    Op::Write(offset, data) => {
-                        let end = offset as usize + data.len();
-                        if !data.is_empty() && model.len() < end {
-                            model.resize(end, 0);
+            #[test]
+            fn behaves_like_a_vector(ops in proptest::collection::vec(op(), 0..12)) {
+    let mut content = Content::default();
+    let mut model = Vec::new();
+                for op in ops {
+                    match op {
+                        Op::Write(offset, data) => {
+                            let end = offset as usize + data.len();
+                            if !data.is_empty() && model.len() < end {
+                                model.resize(end, 0);
+                            }
+                            if !data.is_empty() {
+                                model[offset as usize..end].copy_from_slice(&data);
+                            }
+                            content.write(&data.into(), offset);
                         }
-                        if !data.is_empty() {
-                            model[offset as usize..end].copy_from_slice(&data);
+                        Op::Zeros(offset, len) => {
+                            let end = (offset + len) as usize;
+                            if len > 0 {
+                                let size = model.len().max(end);
+                                model.resize(size, 0);
+                                model[offset as usize..end].fill(0);
+                            }
+                            content.write_zeros(len, offset);
                         }
-                        content.write(&data.into(), offset);
-                    }
-                    Op::Zeros(offset, len) => {
-                        let end = (offset + len) as usize;
-                        if len > 0 {
-                            let size = model.len().max(end);
-                            model.resize(size, 0);
-                            model[offset as usize..end].fill(0);
+                        Op::SetLen(len) => {
+                            model.resize(len as usize, 0);
+                            content.set_len(len);
                         }
-                        content.write_zeros(len, offset);
                     }
-                    Op::SetLen(len) => {
-                        model.resize(len as usize, 0);
-                        content.set_len(len);
-                    }
+                    prop_assert_eq!(content.to_vec(), model.clone());
                 }
-                prop_assert_eq!(content.to_vec(), model.clone());
+                let mut buf = [7; 100];
+                let n = content.read(&mut buf, 3000);
+                prop_assert_eq!(&buf[..n], model.get(3000..).map_or(&[][..], |m| &m[..m.len().min(100)]));
             }
-            let mut buf = [7; 100];
-            let n = content.read(&mut buf, 3000);
-            prop_assert_eq!(&buf[..n], model.get(3000..).map_or(&[][..], |m| &m[..m.len().min(100)]));
         }
-    }
 }

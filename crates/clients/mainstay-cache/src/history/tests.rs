@@ -9,7 +9,8 @@ const BOUNDS: Bounds = Bounds { age_max: Duration::from_secs(60), bytes_max: 10_
 
 fn entry(key: &str, value: &str, revision: i64) -> Entry {
     let revision = Revision(revision);
-    let (key, value) = (Key::from(key), Value::from(value));
+    let key = Key::from(key);
+    let value = Value::from(value);
     Entry { key, value, create_revision: revision, mod_revision: revision, version: 1, lease: None }
 }
 

@@ -51,7 +51,10 @@ mod tests {
     /// Lists keys with values of these sizes. Returns the number of requests and the size of the largest
     /// page.
     fn list(sizes: &[usize]) -> (usize, usize) {
-        let (mut pages, mut at, mut requests, mut largest) = (Pages::new(), 0, 0, 0);
+        let mut pages = Pages::new();
+        let mut at = 0;
+        let mut requests = 0;
+        let mut largest = 0;
         while at < sizes.len() {
             requests += 1;
             let page = &sizes[at..sizes.len().min(at + pages.keys())];

@@ -53,7 +53,8 @@ impl Renewal {
     /// The next action at the time `now`.
     #[must_use]
     pub fn step(&self, now: Duration) -> Step {
-        let (due, until) = (self.since + self.ttl / RENEWALS, self.until());
+        let due = self.since + self.ttl / RENEWALS;
+        let until = self.until();
         if now >= until {
             Step::Lost
         } else if now >= due {
@@ -84,7 +85,8 @@ mod tests {
     #[test]
     fn members_that_never_answer_leave_time_for_others() {
         let renewal = Renewal::new(Duration::ZERO, Duration::from_secs(30));
-        let (mut now, mut attempts) = (Duration::from_secs(10), Vec::new());
+        let mut now = Duration::from_secs(10);
+        let mut attempts = Vec::new();
         while let Step::Renew(limit) = renewal.step(now) {
             attempts.push(limit.as_millis());
             now += limit;

@@ -50,7 +50,8 @@ pub(crate) fn foreign(status: StatusCode) -> Failure {
 
 /// Decodes percent-encoding, such as `%41` for `A`.
 fn unescaped(text: &[u8]) -> String {
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text);
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text;
     while let Some((first, behind)) = rest.split_first() {
         let digits =
             behind.get(..2).filter(|_| *first == b'%').and_then(|digits| str::from_utf8(digits).ok());

@@ -120,7 +120,8 @@ impl Pool {
 
     /// The numbers of all members, in the order in which they are tried.
     pub(crate) fn all(&self) -> Vec<usize> {
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.members.len());
+        let first = self.preferred.load(Ordering::Relaxed);
+        let count = self.members.len();
         (0..count).map(|offset| (first + offset) % count).collect()
     }
 
@@ -311,7 +312,8 @@ impl Member {
     /// An open connection for the next call; `None` if a new one is needed.
     fn connection(&self) -> Option<Connection> {
         let mut kept = self.kept();
-        let (before, mut has_unused) = (kept.len(), false);
+        let before = kept.len();
+        let mut has_unused = false;
         kept.retain(|connection| !connection.has_ended());
         if kept.len() < before {
             self.needs_check.store(true, Ordering::Relaxed);

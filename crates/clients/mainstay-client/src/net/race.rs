@@ -18,7 +18,9 @@ where
     T: Send + 'static,
     E: Send + 'static,
 {
-    let (mut waiting, mut trying, mut failure) = (tries.into_iter().peekable(), JoinSet::new(), none);
+    let mut waiting = tries.into_iter().peekable();
+    let mut trying = JoinSet::new();
+    let mut failure = none;
     trying.extend(waiting.next());
     loop {
         tokio::select! {

@@ -19,8 +19,11 @@ const LATE_MAX: Duration = Duration::from_secs(600);
 
 /// Deletes the key whenever it appears. Does not keep the session alive.
 pub(super) fn delete(session: &Session, key: &Key) -> impl Future<Output = ()> + Send + use<> {
-    let (client, lease, key) = (session.client().clone(), session.id(), key.clone());
-    let (local_lock, lost) = (session.local_lock(&key), session.end());
+    let client = session.client().clone();
+    let lease = session.id();
+    let key = key.clone();
+    let local_lock = session.local_lock(&key);
+    let lost = session.end();
     async move {
         let deleting = async {
             let mut pause = Pause::default();

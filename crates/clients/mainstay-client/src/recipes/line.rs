@@ -69,7 +69,8 @@ impl Ticket {
         claim: Claim,
         local_lock: Option<OwnedMutexGuard<()>>,
     ) -> Result<Option<Ticket>, Error> {
-        let (session, what) = (session.clone(), claim.what);
+        let session = session.clone();
+        let what = claim.what;
         // The server may still accept the lease, although it is no longer renewed.
         if session.is_lost() {
             return Err(Error::Lost { what });
@@ -244,7 +245,9 @@ impl Drop for Ticket {
             self.runtime.spawn(late::delete(&self.session, &self.key));
         }
         let Some(local_lock) = self.local_lock.take() else { return };
-        let (session, key, since) = (self.session.clone(), self.key.clone(), self.since);
+        let session = self.session.clone();
+        let key = self.key.clone();
+        let since = self.since;
         self.runtime.spawn(async move {
             let mut pause = Pause::default();
             // Only transient errors are retried, because this task keeps the session alive for as long as it runs.

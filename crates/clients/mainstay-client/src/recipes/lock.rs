@@ -87,7 +87,9 @@ impl Session {
     /// Joins with a key that contains the time, because one session may hold several of these locks.
     async fn join_unique(&self, folder: &Key, others: Keys) -> Result<Ticket, Error> {
         loop {
-            let (key, value, others) = (unique(folder), Value::default(), others.clone());
+            let key = unique(folder);
+            let value = Value::default();
+            let others = others.clone();
             if let Some(ticket) = Ticket::take(self, Claim { key, value, others, what: LOCK }).await?
                 && !ticket.found
             {

@@ -192,7 +192,9 @@ mod tests {
 
     #[test]
     fn a_long_queue_needs_few_lists() {
-        let (mut listed, mut left, mut lists) = (Listed::default(), 100_000, 0);
+        let mut listed = Listed::default();
+        let mut left = 100_000;
+        let mut lists = 0;
         while left > 0 {
             left -= listed.next_limit();
             lists += 1;

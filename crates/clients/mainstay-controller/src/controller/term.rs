@@ -173,7 +173,8 @@ impl<'a, R: Reconcile> Term<'a, R> {
         while self.running.len() < self.controller.workers {
             let Some(key) = self.feed.queue().take(self.feed.begun.elapsed()) else { return };
             let work = Work::new(key.clone(), self.controller.client.clone(), self.fence.clone());
-            let (reconciler, sources) = (Arc::clone(&self.reconciler), self.controller.sources.clone());
+            let reconciler = Arc::clone(&self.reconciler);
+            let sources = self.controller.sources.clone();
             let mut stopping = self.stopping.subscribe();
             let limits = self.controller.limits;
             let last_deletion = lock(&self.controller.deletions).last();
@@ -209,7 +210,8 @@ impl<'a, R: Reconcile> Term<'a, R> {
         if matches!(done, Ok(Next::Change)) {
             lock(&self.controller.deletions).remove(&key, last_deletion);
         }
-        let (now, mut queue) = (self.feed.begun.elapsed(), self.feed.queue());
+        let now = self.feed.begun.elapsed();
+        let mut queue = self.feed.queue();
         match done {
             Ok(next) => {
                 queue.done(&key);

@@ -68,9 +68,11 @@ proptest! {
     /// Compares with a naive list that is searched each time.
     #[test]
     fn agrees_with_a_naive_list(steps in prop::collection::vec(step(), 1..200)) {
-        let (mut queue, mut now) = (Queue::new(BACKOFF), at(0));
+let mut queue = Queue::new(BACKOFF);
+let mut now = at(0);
         let mut added: Vec<(u8, Priority, Duration)> = Vec::new();
-        let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::<u8, u32>::new());
+let mut running = BTreeSet::new();
+let mut failures = BTreeMap::<u8, u32>::new();
         for step in steps {
             match step {
                 Step::Add(key, priority, due) => {

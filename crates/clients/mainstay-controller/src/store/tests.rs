@@ -7,7 +7,8 @@ use super::*;
 
 fn entry(key: &str, value: &str, revision: i64) -> Entry {
     let revision = Revision(revision);
-    let (create_revision, mod_revision) = (revision, revision);
+    let create_revision = revision;
+    let mod_revision = revision;
     Entry { key: key.into(), value: value.into(), create_revision, mod_revision, version: 1, lease: None }
 }
 
@@ -83,7 +84,8 @@ proptest! {
     fn an_index_finds_the_same_as_a_full_search(
         steps in prop::collection::vec(prop::collection::btree_map(0_u8..8, prop::option::of(0_i32..4), 0..4), 1..30),
     ) {
-        let (known, unknown) = (parity(), parity());
+let known = parity();
+let unknown = parity();
         let mut store = numbers(&[&known]);
         let mut naive = BTreeMap::new();
         for (revision, keys) in (2..).zip(steps) {

@@ -409,7 +409,8 @@ fn explore(cluster: &Cluster, model: &Model, depth: usize, visited: &mut usize) 
         return;
     }
     for step in STEPS {
-        let (mut cluster, mut model) = (cluster.clone(), model.clone());
+        let mut cluster = cluster.clone();
+        let mut model = model.clone();
         let accepted = apply(&mut cluster, change_of(step)).is_ok();
         assert_eq!(accepted, model.step(step), "{step:?} on {:?}", model.members);
         let mut expected: Vec<_> = model

@@ -9,7 +9,8 @@ use crate::{Error, LogStore, Message, MessageKind, journal::note, quorum::VoteRe
 impl Candidate {
     /// Messages from a leader of this term never arrive here, because they turn this node into a follower.
     pub(super) fn step<S: LogStore>(&mut self, core: &mut Core<S>, message: Message) -> Result<Next, Error> {
-        let (id, term) = (core.id(), core.term);
+        let id = core.id();
+        let term = core.term;
         match message.kind {
             // Responses to an earlier pre-vote in this term may still arrive. Only responses to the current campaign
             // count.
@@ -46,7 +47,8 @@ impl Candidate {
 
     fn count<S: LogStore>(&mut self, core: &mut Core<S>, message: &Message) -> Next {
         let Message { kind, from, reject, .. } = message;
-        let (id, rejection) = (core.id(), if *reject { " rejection" } else { "" });
+        let id = core.id();
+        let rejection = if *reject { " rejection" } else { "" };
         note!(core.journal, Info, "{id:x} received {kind}{rejection} from {from:x} at term {}", core.term);
         self.votes.entry(*from).or_insert(!reject);
         let (granted, refused, result) = core.tracker.tally(&self.votes);

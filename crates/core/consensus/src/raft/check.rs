@@ -80,6 +80,7 @@ fn entries_fit(message: &Message) -> bool {
 /// An empty snapshot is harmless. Any other snapshot must have an index and a term that are possible for the leader.
 fn snapshot_fits(message: &Message) -> bool {
     let Some(snapshot) = &message.snapshot else { return true };
-    let (index, term) = (snapshot.meta.index, snapshot.meta.term);
+    let index = snapshot.meta.index;
+    let term = snapshot.meta.term;
     index == 0 || index <= INDEX_MAX && (1..=message.term).contains(&term)
 }

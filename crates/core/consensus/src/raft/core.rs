@@ -53,7 +53,8 @@ impl<S: LogStore> Core<S> {
         }
         self.election_elapsed = 0;
         self.election_timeout = self.config.election_ticks + self.prng.below(self.config.election_ticks);
-        let (own, last) = (self.id(), self.log.last().index);
+        let own = self.id();
+        let last = self.log.last().index;
         for (&id, progress) in &mut self.tracker.progress {
             progress.reset(if id == own { last } else { 0 }, last + 1);
         }

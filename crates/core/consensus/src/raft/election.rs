@@ -56,7 +56,8 @@ impl<S: LogStore> Raft<S> {
     /// change must be applied first, or the term has reached its maximum value, which only a forged message can cause.
     fn hup(&mut self, campaign: Campaign) {
         let core = &mut self.core;
-        let (id, term) = (core.id(), core.term);
+        let id = core.id();
+        let term = core.term;
         if matches!(self.role, Role::Leader(_)) {
             note!(core.journal, Debug, "{id:x} ignoring MsgHup because already leader");
             return;
@@ -99,7 +100,8 @@ impl<S: LogStore> Raft<S> {
             Campaign::PreVote | Campaign::Election => Bytes::new(),
         };
         let core = &mut self.core;
-        let (id, last) = (core.id(), core.log.last());
+        let id = core.id();
+        let last = core.log.last();
         for voter in core.tracker.config.voters.ids() {
             if voter == id {
                 // The candidate's own vote, like any other, counts only once it is durable.
@@ -115,7 +117,8 @@ impl<S: LogStore> Raft<S> {
                 core.term
             );
             let request = Message::new(kind, voter);
-            let (index, log_term) = (last.index, last.term);
+            let index = last.index;
+            let log_term = last.term;
             core.send(Message { term, index, log_term, context: context.clone(), ..request });
         }
     }

@@ -65,7 +65,8 @@ impl Follower {
     }
 
     fn forward_proposal<S: LogStore>(&self, core: &mut Core<S>, message: Message) -> Result<(), Error> {
-        let (id, term) = (core.id(), core.term);
+        let id = core.id();
+        let term = core.term;
         if self.leader == NO_NODE {
             note!(core.journal, Info, "{id:x} no leader at term {term}; dropping proposal");
             return Err(Error::ProposalDropped);
@@ -85,7 +86,8 @@ impl Follower {
 
     fn forward<S: LogStore>(&self, core: &mut Core<S>, message: Message, what: &str) {
         if self.leader == NO_NODE {
-            let (id, term) = (core.id(), core.term);
+            let id = core.id();
+            let term = core.term;
             note!(core.journal, Info, "{id:x} no leader at term {term}; dropping {what}");
             return;
         }
@@ -119,7 +121,8 @@ fn append<S: LogStore>(core: &mut Core<S>, message: Message) -> Result<(), Error
         return Ok(());
     }
     let prev = EntryId { term: log_term, index };
-    let (is_empty, committed) = (message.entries.is_empty(), core.log.committed());
+    let is_empty = message.entries.is_empty();
+    let committed = core.log.committed();
     let taken = core.log.try_append(prev, message.entries, message.commit, &mut core.journal)?;
     if let Some(index) = taken {
         let only_commits = is_empty && core.log.committed() > committed;
@@ -158,14 +161,16 @@ fn take_read_state<S: LogStore>(core: &mut Core<S>, message: Message) {
 fn install<S: LogStore>(core: &mut Core<S>, message: Message) -> Result<(), Error> {
     let from = message.from;
     let snapshot = message.snapshot.map(|snapshot| *snapshot).unwrap_or_default();
-    let (sindex, sterm) = (snapshot.meta.index, snapshot.meta.term);
+    let sindex = snapshot.meta.index;
+    let sterm = snapshot.meta.term;
     let restored = restore(core, snapshot).map_err(|_| Error::Malformed {
         kind: MessageKind::Snapshot,
         from,
         what: "a conf state that contradicts itself",
     })?;
     let outcome = if restored { "restored" } else { "ignored" };
-    let (id, committed) = (core.id(), core.log.committed());
+    let id = core.id();
+    let committed = core.log.committed();
     note!(
         core.journal,
         Info,
@@ -178,7 +183,8 @@ fn install<S: LogStore>(core: &mut Core<S>, message: Message) -> Result<(), Erro
 
 /// Replaces the log with a snapshot, unless the log already contains its last entry.
 fn restore<S: LogStore>(core: &mut Core<S>, snapshot: Snapshot) -> Result<bool, ConfChangeError> {
-    let (own, meta) = (core.id(), &snapshot.meta);
+    let own = core.id();
+    let meta = &snapshot.meta;
     let id = EntryId { term: meta.term, index: meta.index };
     if id.index <= core.log.committed() {
         return Ok(false);

@@ -24,7 +24,8 @@ impl<S: LogStore> Raft<S> {
         if self.core.log.has_pending_snapshot() {
             return Ok(self.core.tracker.config.conf_state());
         }
-        let (tracker, last_index) = (&self.core.tracker, self.core.log.last().index);
+        let tracker = &self.core.tracker;
+        let last_index = self.core.log.last().index;
         let tracker = match change.plan() {
             Plan::LeaveJoint => tracker.leave_joint(),
             Plan::EnterJoint { auto_leave } => tracker.enter_joint(last_index, auto_leave, &change.changes),

@@ -24,8 +24,9 @@ impl<S: LogStore> Core<S> {
         if progress.is_paused() {
             return false;
         }
-        let (next, replicating, full) =
-            (progress.next, progress.flow == Flow::Replicate, progress.window_is_full());
+        let next = progress.next;
+        let replicating = progress.flow == Flow::Replicate;
+        let full = progress.window_is_full();
         let prev = next - 1;
         let log_term = match self.log.term(prev) {
             Ok(term) => term,
@@ -91,7 +92,8 @@ impl<S: LogStore> Core<S> {
                 return false;
             }
         };
-        let (index, term) = (snapshot.meta.index, snapshot.meta.term);
+        let index = snapshot.meta.index;
+        let term = snapshot.meta.term;
         note!(
             self.journal,
             Debug,

@@ -18,7 +18,8 @@ impl<S: LogStore> Raft<S> {
             return false;
         }
         let remaining = core.config.election_ticks - core.election_elapsed;
-        let (verdict, at) = ("ignored", core.term);
+        let verdict = "ignored";
+        let at = core.term;
         self.note_verdict(
             message,
             verdict,
@@ -67,7 +68,9 @@ impl<S: LogStore> Raft<S> {
 
     fn note_verdict(&mut self, message: &Message, verdict: &str, end: &std::fmt::Arguments<'_>) {
         let core = &mut self.core;
-        let (id, vote, last) = (core.id(), core.vote, core.log.last());
+        let id = core.id();
+        let vote = core.vote;
+        let last = core.log.last();
         let Message { kind, from, log_term, index, .. } = message;
         let preposition = if verdict == "cast" { "for" } else { "from" };
         note!(

@@ -38,7 +38,8 @@ impl<S: LogStore> RawNode<S> {
                 return Ready::default();
             }
         };
-        let (vote, term) = (self.known_hard_state.vote, self.known_hard_state.term);
+        let vote = self.known_hard_state.vote;
+        let term = self.known_hard_state.term;
         let mut append = self.take_append_work();
         let promises = append.hard_state.is_some_and(|state| (state.vote, state.term) != (vote, term));
         let must_sync = promises || !append.entries.is_empty();
@@ -93,7 +94,8 @@ impl<S: LogStore> RawNode<S> {
         let id = self.id();
         let responses = std::mem::take(&mut append.responses);
         let (own_messages, others) = responses.into_iter().partition(|message| message.to == id);
-        let (appended, applied) = (append.ack.take(), apply.and_then(|work| work.ack.take()));
+        let appended = append.ack.take();
+        let applied = apply.and_then(|work| work.ack.take());
         self.on_advance = Some(Advance { own_messages, appended, applied });
         others
     }

@@ -23,7 +23,8 @@ impl Tracker {
         }
         let mut next = self.clone();
         next.apply(last_index, changes)?;
-        let (before, after) = (&self.config.voters.incoming.0, &next.config.voters.incoming.0);
+        let before = &self.config.voters.incoming.0;
+        let after = &next.config.voters.incoming.0;
         if before.symmetric_difference(after).count() > 1 {
             return Err(ConfChangeError::ManyVoters);
         }
@@ -66,7 +67,8 @@ impl Tracker {
         }
         next.config.voters.outgoing.0.clear();
         next.config.auto_leave = false;
-        let (voters, learners) = (&next.config.voters.incoming.0, &next.config.learners);
+        let voters = &next.config.voters.incoming.0;
+        let learners = &next.config.learners;
         next.progress.retain(|id, _| voters.contains(id) || learners.contains(id));
         next.checked()
     }

@@ -44,7 +44,8 @@ pub(crate) fn parse_line(line: &str) -> Case {
 
 /// Replaces the recorded outputs of a script, one per command.
 pub(crate) fn with_outputs(text: &str, outputs: &[String]) -> String {
-    let (mut out, mut outputs) = (String::new(), outputs.iter());
+    let mut out = String::new();
+    let mut outputs = outputs.iter();
     let mut is_output = false;
     for line in text.lines() {
         is_output &= !line.is_empty();

@@ -311,7 +311,8 @@ impl Env {
 
     pub(crate) fn raft_log(&mut self, id: u64) -> Outcome {
         let log = &self.node(id).raw.store().log;
-        let (first, last) = (log.first_index(), log.last_index());
+        let first = log.first_index();
+        let last = log.last_index();
         if last < first {
             self.print(format!("log is empty: first index={first}, last index={last}"));
             return Ok(());

@@ -141,7 +141,8 @@ fn raft_state(env: &mut Env) -> Outcome {
         .iter()
         .map(|node| {
             let status = node.raw.status();
-            let (id, soft) = (status.basic.id, status.basic.soft_state);
+            let id = status.basic.id;
+            let soft = status.basic.soft_state;
             let voter = if status.config.voters.contains(id) { "(Voter)" } else { "(Non-Voter)" };
             let term = status.basic.hard_state.term;
             format!("{id}: {} {voter} Term:{term} Lead:{}", soft.role, soft.leader)

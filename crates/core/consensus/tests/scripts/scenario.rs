@@ -92,7 +92,8 @@ fn step(env: &mut Env, case: &Case) -> Outcome {
 /// payloads.
 fn summary(node: &Node) -> String {
     let status = node.raw.status();
-    let (basic, soft) = (status.basic, status.basic.soft_state);
+    let basic = status.basic;
+    let soft = status.basic.soft_state;
     let role = match soft.role {
         RoleKind::Leader => "leader",
         RoleKind::Candidate => "candidate",
@@ -107,7 +108,9 @@ fn summary(node: &Node) -> String {
     };
     let last_term = node.raw.term(basic.last_index).unwrap_or_default();
     let applied = golang::quote_bytes(&node.raw.store().newest.data);
-    let (id, term, last, commit) =
-        (basic.id, basic.hard_state.term, basic.last_index, basic.hard_state.commit);
+    let id = basic.id;
+    let term = basic.hard_state.term;
+    let last = basic.last_index;
+    let commit = basic.hard_state.commit;
     format!("{id}: {role}{of}, term {term}, log {last_term}/{last}, commit {commit}, applied {applied}\n")
 }

@@ -108,7 +108,8 @@ impl Cluster {
         let oldest = self.random.percent(70);
         let at = if oldest { 0 } else { self.random.below(self.network.len() as u64) as usize };
         let message = self.network.remove(at);
-        let (from, to) = (message.from as usize - 1, message.to as usize - 1);
+        let from = message.from as usize - 1;
+        let to = message.to as usize - 1;
         let cut = self.side.get(from) != self.side.get(to);
         if cut || self.members[to].node.is_none() || self.random.percent(4) {
             self.lose(&message);
@@ -264,7 +265,8 @@ impl Cluster {
             assert!(self.waits_for_removed_members(), "a healed cluster has a leader");
             return;
         };
-        let (applied, conf_state) = (self.members[leader].applied, self.members[leader].conf_state.clone());
+        let applied = self.members[leader].applied;
+        let conf_state = self.members[leader].conf_state.clone();
         assert_eq!(applied, self.checks.applied_max(), "the leader has applied everything");
         for id in conf_state.voters.iter().chain(&conf_state.learners) {
             assert_eq!(self.members[*id as usize - 1].applied, applied, "member {id} did not catch up");

@@ -150,7 +150,8 @@ impl Member {
     /// The applied state as a snapshot. As in etcd, it is sent instead of an older snapshot, whose configuration may
     /// not include the receiver yet.
     fn snapshot(&self) -> Option<Snapshot> {
-        let (index, conf_state) = (self.applied, self.conf_state.clone());
+        let index = self.applied;
+        let conf_state = self.conf_state.clone();
         let term = self.node.as_ref()?.term(index).ok()?;
         let data = Bytes::copy_from_slice(&self.digest.to_le_bytes());
         Some(Snapshot { meta: SnapshotMeta { index, term, conf_state }, data })

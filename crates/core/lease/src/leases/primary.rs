@@ -75,7 +75,8 @@ impl Leases {
     /// entries; [`Leases::expired`] also calls it. The delay can only extend a lease.
     pub fn arm(&mut self, now: Moment) {
         let Some(primary) = &mut self.primary else { return };
-        let (now, fresh) = (primary.own_time(now), std::mem::take(&mut primary.fresh));
+        let now = primary.own_time(now);
+        let fresh = std::mem::take(&mut primary.fresh);
         for id in fresh {
             self.arm_one(id, now, now);
         }

@@ -63,7 +63,8 @@ fn rows_equal_those_of_etcd() {
 #[test]
 fn revoke_returns_keys_in_byte_order_once() {
     let mut leases = Leases::new(Config::default());
-    let (one, two) = (LeaseId(1), LeaseId(2));
+    let one = LeaseId(1);
+    let two = LeaseId(2);
     leases.grant(one, 10).unwrap();
     leases.grant(two, 10).unwrap();
     for key in ["b", "a", "c\0", "c", "moved", "gone"] {

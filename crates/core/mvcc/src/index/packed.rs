@@ -265,7 +265,8 @@ impl Packed {
             *self = Packed::default();
             return;
         }
-        let (start, end) = (self.start(position), self.end(position));
+        let start = self.start(position);
+        let end = self.end(position);
         self.resize(start..end, 0);
         self.slots.remove(position);
         self.shift_ends(position, 0, end - start);
@@ -321,7 +322,8 @@ impl Packed {
         if prefix_len > self.prefix.len() + 1 {
             return self.copy(range, prefix_len);
         }
-        let (start, end) = (self.start(range.start), self.end(range.end - 1));
+        let start = self.start(range.start);
+        let end = self.end(range.end - 1);
         let mut part = Packed::with_room(self.prefix.clone(), range.len(), end - start);
         part.data.extend_from_slice(&self.data[start..end]);
         part.slots.extend(self.slots[range].iter().map(|slot| slot.moved(-(start as isize))));

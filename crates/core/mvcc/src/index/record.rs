@@ -109,10 +109,13 @@ impl Head {
     /// reverses.
     pub(super) fn encode(&self) -> Payload {
         let record = &self.record;
-        let (main, sub) = (record.rev.main as u64, record.rev.sub as u64);
+        let main = record.rev.main as u64;
+        let sub = record.rev.sub as u64;
         let age = main.wrapping_sub(record.create_revision as u64);
-        let (version, row_len) = (record.version as u64, u64::from(record.row_len));
-        let (main_width, age_width) = (width(main), width(age));
+        let version = record.version as u64;
+        let row_len = u64::from(record.row_len);
+        let main_width = width(main);
+        let age_width = width(age);
         let version_width = if version <= VERSION_MAX { 0 } else { width(version) };
         let version_field = if version <= VERSION_MAX { version } else { VERSION_MAX + version_width as u64 };
         let flag = |flag, is_set| if is_set { flag } else { 0 };

@@ -128,7 +128,8 @@ fn run(index: &mut KeyIndex, naive: &mut Naive, step: &Step) {
 
 fn check(index: &KeyIndex, naive: &Naive, low: u16, high: u16) {
     index.check();
-    let (low, high) = (key(low), key(high));
+    let low = key(low);
+    let high = key(high);
     let range = KeyRange::new(low.clone(), high.clone());
     for at in [naive.compacted, naive.revision - 300, naive.revision - 2, naive.revision] {
         if at < naive.compacted {

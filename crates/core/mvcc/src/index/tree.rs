@@ -340,7 +340,8 @@ impl Inner {
         let separators = self.separators.split_off(at);
         let separator = self.separators.key(at - 1);
         self.separators.remove(at - 1);
-        let (stats, children) = (self.stats.split_off(at), self.children.split_off(at));
+        let stats = self.stats.split_off(at);
+        let children = self.children.split_off(at);
         self.stats.shrink_to_fit();
         self.children.shrink_to_fit();
         (separator, Node::Inner(Box::new(Inner { separators, stats, children })))
@@ -422,7 +423,8 @@ fn split_leaf(leaf: &mut Packed, key: &[u8]) -> (Vec<u8>, Node) {
     let last = leaf.len() - 1;
     let at = if leaf.search(key) == Ok(last) { last } else { leaf.middle() };
     let right = leaf.split_off(at);
-    let (below, mut separator) = (leaf.key(leaf.len() - 1), right.key(0));
+    let below = leaf.key(leaf.len() - 1);
+    let mut separator = right.key(0);
     // The shortest separator greater than `below`. It is never longer than the first key of the right half.
     separator.truncate(common_len(&below, &separator) + 1);
     (separator, Node::Leaf(right))

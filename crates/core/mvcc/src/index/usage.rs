@@ -70,7 +70,8 @@ impl KeyIndex {
             }
             is_unchanged
         };
-        let (mut single, mut next) = (Usage::default(), None);
+        let mut single = Usage::default();
+        let mut next = None;
         let _ = self.walk(range, &mut take_unchanged, &mut |entry| {
             if *looks == 0 {
                 next = Some(Key { index: self, entry: &entry }.to_vec());
@@ -91,7 +92,8 @@ impl KeyIndex {
         looks: &mut usize,
         mut each: impl FnMut(&[u8], Usage, usize) -> ControlFlow<T>,
     ) -> Option<T> {
-        let (mut key, mut stopped) = (Vec::new(), None);
+        let mut key = Vec::new();
+        let mut stopped = None;
         let _ = self.walk(range, &mut |_| false, &mut |entry| {
             entry.read_key(&mut key);
             let left = *looks;
@@ -107,7 +109,8 @@ impl KeyIndex {
         let mut summed = 0;
         if head.record.rev.main > since {
             let changes = self.changes(head);
-            let (old, all) = (changes.count_up_to(since), changes.older_len() + 1);
+            let old = changes.count_up_to(since);
+            let all = changes.older_len() + 1;
             let bytes = |position| stored_len(changes.record(position).row_len);
             // The total is known, so only the shorter part of a long history is read.
             summed = old.min(all - old);

@@ -139,7 +139,8 @@ fn compaction_keeps_a_put_after_a_tombstone_of_the_same_revision() {
     harness.compact(3).unwrap();
     harness.settle();
     let keys: Vec<_> = harness.rows_on_disk().into_keys().collect();
-    let (tombstone, put) = (Revision::new(3, 0), Revision::new(3, 1));
+    let tombstone = Revision::new(3, 0);
+    let put = Revision::new(3, 1);
     assert_eq!(keys, [tombstone.encode_tombstone().to_vec(), put.encode().to_vec()]);
     let row = harness.store.current(b"k").unwrap();
     assert_eq!((row.create_revision, row.version), (3, 1));
@@ -454,7 +455,8 @@ fn a_lost_or_cut_row_is_noticed() {
     let mut rows = harness.rows_on_disk();
     rows.remove(&Revision::new(2, 0).encode()[..]);
     rows.insert(Revision::new(3, 0).encode().to_vec(), b"\x0a\x01b".to_vec());
-    let (a, b) = (harness.store.current(b"a").unwrap(), harness.store.current(b"b").unwrap());
+    let a = harness.store.current(b"a").unwrap();
+    let b = harness.store.current(b"b").unwrap();
     let detached = harness.store.detach(&[a.clone(), b.clone()]);
     assert!(detached.fetch(0).is_ok());
     harness.store.committed(harness.store.ops_emitted(), db_with(&rows).snapshot());

@@ -35,7 +35,8 @@ fn check(folder: &Path, name: &str) {
         serde_json::from_slice(&fs::read(folder.join(format!("{name}.json"))).unwrap()).unwrap();
     let mut harness = load(&folder.join(name).join("member/snap/db"));
     let number = |value: &Value| value.as_i64().unwrap_or(0);
-    let (revision, compacted) = (number(&described["revision"]), number(&described["compact_revision"]));
+    let revision = number(&described["revision"]);
+    let compacted = number(&described["compact_revision"]);
     let complete =
         harness.store.revision() == revision && harness.store.compacted().max(0) == compacted.max(0);
     while harness.store.compaction_finished() < harness.store.compacted() {
@@ -43,7 +44,8 @@ fn check(folder: &Path, name: &str) {
     }
     let mut compared = 0;
     for hash in described["hashes"].as_array().unwrap() {
-        let (at, expected) = (number(&hash["revision"]), number(&hash["hash"]));
+        let at = number(&hash["revision"]);
+        let expected = number(&hash["hash"]);
         let same_compaction = number(&hash["compact_revision"]).max(-1) == harness.store.compacted();
         if at <= harness.store.revision() && same_compaction {
             assert_eq!(i64::from(harness.hash(at)), expected, "{name} at {at}");
@@ -85,7 +87,9 @@ fn list(harness: &Harness) -> String {
             (&row.key[..], row.create_revision, row.rev.main, row.version)
         );
         let key: String = row.key.iter().map(|byte| format!("{byte:02x}")).collect();
-        let (create, version, lease) = (row.create_revision, row.version, pair.lease);
+        let create = row.create_revision;
+        let version = row.version;
+        let lease = pair.lease;
         format!("{key}\t{create}\t{}\t{version}\t{lease}\t{}", row.rev.main, pair.value.len())
     });
     lines.collect::<Vec<_>>().join("\n")

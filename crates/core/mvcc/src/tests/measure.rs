@@ -38,7 +38,8 @@ fn cpu() -> Option<u64> {
 /// Runs `work` and returns its duration in nanoseconds. CPU time varies less than elapsed time, but its clock
 /// is coarse.
 fn spent(work: impl FnOnce()) -> u64 {
-    let (start, cpu_start) = (Instant::now(), cpu());
+    let start = Instant::now();
+    let cpu_start = cpu();
     work();
     let wall = start.elapsed().as_nanos() as u64;
     match (cpu_start, cpu()) {
@@ -148,7 +149,8 @@ fn store_on_a_backend() {
     let (mut store, _) = Store::open(db.snapshot()).unwrap();
     let value = [7; 512];
     let batch = 10_000;
-    let (mut puts, mut commits) = (0, 0);
+    let mut puts = 0;
+    let mut commits = 0;
     for first in (0..KEYS).step_by(batch) {
         puts += spent(|| {
             for i in first..first + batch as u64 {
@@ -196,7 +198,9 @@ fn store_on_a_backend() {
 
 fn compact(store: &mut Store, db: &mut Db) {
     store.compact(store.revision()).unwrap();
-    let (mut worst, mut steps, mut total) = (0, 0, 0);
+    let mut worst = 0;
+    let mut steps = 0;
+    let mut total = 0;
     loop {
         let mut step = CompactStep::Idle;
         let spent_here = spent(|| step = store.compact_step(1000).unwrap());

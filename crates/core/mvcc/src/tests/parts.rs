@@ -28,14 +28,16 @@ fn visible(store: &mut Store) -> (i64, Vec<RowRef>, u64, KvHash) {
 #[test]
 fn parts_are_invisible_until_the_end_and_add_up_to_one_step() {
     for max in [1, 7, 1000] {
-        let (mut parts, mut whole) = (filled(), filled());
+        let mut parts = filled();
+        let mut whole = filled();
         let range = KeyRange::new("k1", "k9");
         let before = visible(&mut parts.store);
         let paused = parts.store.begin_parts(3);
         let mut txn = parts.store.resume(paused);
         txn.put(b"a", b"new key", LeaseId::NONE);
         let mut paused = txn.pause();
-        let (mut deleted, mut rest) = (Vec::new(), Some(range.clone()));
+        let mut deleted = Vec::new();
+        let mut rest = Some(range.clone());
         while let Some(range) = rest {
             let mut txn = parts.store.resume(paused);
             let (rows, next) = txn.delete_part(&range, max);

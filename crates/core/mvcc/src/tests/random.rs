@@ -114,7 +114,8 @@ pub(super) fn run(harness: &mut Harness, held: &mut Held, act: Act) {
         }
         Act::Compact(part) => {
             let at = pick(harness, part);
-            let (compacted, revision) = (harness.model.compacted(), harness.model.revision);
+            let compacted = harness.model.compacted();
+            let revision = harness.model.revision;
             match harness.compact(at) {
                 Ok(()) => assert!(at > compacted && at <= revision),
                 Err(MvccError::Compacted { .. }) => assert!(at <= compacted),

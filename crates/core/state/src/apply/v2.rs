@@ -24,7 +24,8 @@ impl State {
         match self.set_v2(metadata) {
             Ok(Execution::Complete(reply, changes, effect)) => {
                 let unread = Unread::default();
-                let (request_id, outcome) = (request.id, Ok(reply));
+                let request_id = request.id;
+                let outcome = Ok(reply);
                 Ok(Applied { request_id, outcome, changes, effect, operation: "", unread })
             }
             Ok(Execution::InParts(_)) => unreachable!("only requests for keys and leases have parts"),

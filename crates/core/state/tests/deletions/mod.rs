@@ -39,7 +39,8 @@ fn apply_unseen(machine: &mut Machine, request: InternalRaftRequest) -> state::A
 
 #[test]
 fn a_range_is_deleted_in_parts_as_in_one_step() {
-    let (mut parts, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
+    let mut parts = filled(Limits::default());
+    let mut whole = filled(AT_ONCE);
     let range = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
     let request = InternalRaftRequest { delete_range: Some(range), ..Default::default() };
     let applied = apply_unseen(&mut parts, request).complete(&parts.state).unwrap();
@@ -55,7 +56,8 @@ fn a_range_is_deleted_in_parts_as_in_one_step() {
 
 #[test]
 fn a_lease_with_many_keys_ends_in_parts() {
-    let (mut parts, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
+    let mut parts = filled(Limits::default());
+    let mut whole = filled(AT_ONCE);
     let applied = apply_unseen(&mut parts, revoke(7));
     let expected = whole.apply(txn(vec![], vec![delete("k", "l")], vec![]));
     assert_eq!(applied.changes, expected.changes);
@@ -69,7 +71,8 @@ fn a_lease_with_many_keys_ends_in_parts() {
 
 #[test]
 fn a_deletion_begins_again_after_a_crash() {
-    let (mut crashed, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
+    let mut crashed = filled(Limits::default());
+    let mut whole = filled(AT_ONCE);
     let mut crashes = 0;
     crashed.apply_in_parts(single(delete("k", "l")), |machine| {
         if crashes == 0 {

@@ -156,7 +156,8 @@ proptest! {
 
     #[test]
     fn entries_in_parts_equal_whole_ones(limits in small_limits(), entries in prop::collection::vec(entry(), 1..8)) {
-        let (mut parts, mut whole) = (filled(limits), filled(AT_ONCE));
+let mut parts = filled(limits);
+let mut whole = filled(AT_ONCE);
         let mut replies = Vec::new();
         for entry in entries {
             let before = whole.rows();
@@ -184,7 +185,8 @@ proptest! {
 fn an_entry_waits_for_its_job_and_ignores_those_of_others() {
     let mut machine = filled(Limits { inline_rows: 0, ..AT_ONCE });
     let index = machine.state.applied() + 1;
-    let (mut waited, mut taken) = (0, None);
+    let mut waited = 0;
+    let mut taken = None;
     let applied =
         machine.apply_in_parts(txn(vec![compare_value("k", "x")], vec![put("k", "z")], vec![]), |machine| {
             waited += 1;

@@ -185,7 +185,8 @@ impl Hub {
     /// Begins the replies for the watchers that need a large revision next.
     pub(super) fn begin_large(&mut self, main: i64) {
         self.registry.lagging.wake_needy(&mut self.registry.watchers);
-        let (mut index, mut groups) = (Index::default(), BTreeMap::new());
+        let mut index = Index::default();
+        let mut groups = BTreeMap::new();
         let mut replies: BTreeMap<GroupId, Vec<Reply>> = BTreeMap::new();
         let mut ranges = 0;
         for slot in self.ready_at(main) {
@@ -196,7 +197,8 @@ impl Hub {
                 break;
             }
             let group = *groups.entry(range.clone()).or_insert_with(|| index.group_for(range.clone()));
-            let (replies, options) = (replies.entry(group).or_default(), watcher.options);
+            let replies = replies.entry(group).or_default();
+            let options = watcher.options;
             if replies.iter().all(|reply| reply.options != options) {
                 replies.push(Reply { options, len: 0, body: Some(Vec::new()), events: 0, marks: Vec::new() });
             }
@@ -220,7 +222,8 @@ impl Hub {
         let Some(last_sub) = chunk.last_sub else {
             let limits = self.outbox.limits;
             let unsent: usize = self.large_replies.iter().map(Bytes::len).sum();
-            let (max, small) = (limits.large_replies_bytes_max, limits.stream_bytes_max);
+            let max = limits.large_replies_bytes_max;
+            let small = limits.stream_bytes_max;
             if !large.is_measured && large.allocate(max, max.saturating_sub(unsent), small) {
                 return self.read_part(large);
             }
@@ -263,13 +266,14 @@ impl Hub {
     }
 
     fn read_part(&mut self, large: Box<Large>) {
-        let (main, extent) = (large.main, Extent::Part { from_sub: large.next_sub });
+        let main = large.main;
+        let extent = Extent::Part { from_sub: large.next_sub };
         if self.ready_at(main).next().is_none() {
             // The watchers of this revision were cancelled.
             return self.registry.lagging.wake_needy(&mut self.registry.watchers);
         }
-        let (bytes_max, rows_max) =
-            (self.outbox.limits.slice_bytes_max, self.outbox.limits.large_rows.max(1));
+        let bytes_max = self.outbox.limits.slice_bytes_max;
+        let rows_max = self.outbox.limits.large_rows.max(1);
         let job = self.new_job(Job::Large(large));
         let query = HistoryQuery { job, from: main, to: main, bytes_max, rows_max, extent };
         self.outbox.effects.push(Effect::ReadHistory(query));

@@ -101,7 +101,8 @@ impl Hub {
         self.head = main;
         self.gathering.count(bytes);
         let Fresh { batches, replaced, hits, bytes: gathered, .. } = &mut self.fresh;
-        let (batch_index, before) = (batches.len() as u32, hits.len());
+        let batch_index = batches.len() as u32;
+        let before = hits.len();
         for (number, event) in (0..).zip(&batch.events) {
             self.registry.index.matches(event.key(), |group, watchers| {
                 if !watchers.synced.is_empty() {
@@ -237,9 +238,11 @@ impl Fresh {
         let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else {
             return Ok(GroupEvents::None);
         };
-        let (first, last) = (self.main(first), self.main(last));
+        let first = self.main(first);
+        let last = self.main(last);
         let count = u32::try_from(wanted.len()).expect("events are numbered with 32 bits");
-        let (with_prev, header) = (options.prev_kv(), outbox.header(last));
+        let with_prev = options.prev_kv();
+        let header = outbox.header(last);
         if let Some((same, same_prev, body)) = &self.encoded
             && (same, *same_prev) == (&wanted, with_prev)
         {

@@ -75,7 +75,8 @@ impl IntervalTree {
     /// Adds a new range, which must contain more than one key.
     pub(crate) fn insert(&mut self, range: &KeyRange, value: u32) {
         assert!(!range.is_single() && !range.is_empty(), "{range:?} belongs elsewhere");
-        let (start, end) = (range.key.clone(), end_of(range));
+        let start = range.key.clone();
+        let end = end_of(range);
         let new = self.nodes.insert(Node { start, end, value, left: NIL, right: NIL, height: 1, reach: NIL });
         self.nodes[new].reach = new;
         self.root = self.insert_below(self.root, new);
@@ -185,7 +186,8 @@ impl IntervalTree {
 
     /// Updates the fields of `at` that depend on its children.
     fn refresh(&mut self, at: Slot) {
-        let (left, right) = (self.nodes[at].left, self.nodes[at].right);
+        let left = self.nodes[at].left;
+        let right = self.nodes[at].right;
         let height = 1 + self.height(left).max(self.height(right));
         let mut reach = at;
         for child in [left, right] {
@@ -204,7 +206,8 @@ impl IntervalTree {
     /// Restores the balance at `at`. Its subtrees must be balanced, with heights that differ by at most two.
     fn rebalance(&mut self, at: Slot) -> Slot {
         self.refresh(at);
-        let (left, right) = (self.nodes[at].left, self.nodes[at].right);
+        let left = self.nodes[at].left;
+        let right = self.nodes[at].right;
         if self.height(left) > self.height(right) + 1 {
             if self.height(self.nodes[left].right) > self.height(self.nodes[left].left) {
                 self.nodes[at].left = self.rotate_left(left);
@@ -252,7 +255,8 @@ mod tests {
             return 0;
         }
         let node = &tree.nodes[at];
-        let (left, right) = (check_below(tree, node.left), check_below(tree, node.right));
+        let left = check_below(tree, node.left);
+        let right = check_below(tree, node.right);
         assert!(left.abs_diff(right) <= 1, "out of balance");
         assert_eq!(node.height, 1 + left.max(right));
         node.height

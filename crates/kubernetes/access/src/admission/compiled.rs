@@ -47,7 +47,8 @@ impl<T> Compiled<T> {
         // Read this before the objects, so that the next call reloads them if they change in between.
         let change = Some(cluster.last_change(resource));
         if state.change != change {
-            let (mut all, mut known) = (Vec::new(), HashMap::new());
+            let mut all = Vec::new();
+            let mut known = HashMap::new();
             let mut unreadable = None;
             for version in cluster.versions(resource, "") {
                 let compiled = match state.known.get(&version) {
@@ -81,8 +82,8 @@ mod tests {
     #[test]
     fn only_a_changed_object_is_compiled_again() {
         const PLURAL: &str = "validatingadmissionpolicies";
-        let (objects, compiled) =
-            (Objects::default(), Compiled::new(BuiltIn(GROUP, PLURAL), |object| object["spec"].to_string()));
+        let objects = Objects::default();
+        let compiled = Compiled::new(BuiltIn(GROUP, PLURAL), |object| object["spec"].to_string());
         let put =
             |name: &str, spec: i64| objects.put(PLURAL, json!({"metadata": {"name": name}, "spec": spec}));
         put("b", 2);

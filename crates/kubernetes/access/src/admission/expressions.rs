@@ -66,7 +66,8 @@ impl Conditions {
     /// Whether all conditions are true. If one is false, errors in the others do not matter.
     pub(super) fn hold(&self, facts: &Facts<'_>, params: &Value) -> std::result::Result<bool, String> {
         facts.with(params, |names| {
-            let (mut failures, mut budget) = (Vec::new(), COST_MAX / 4);
+            let mut failures = Vec::new();
+            let mut budget = COST_MAX / 4;
             for condition in &self.0 {
                 match condition.run(&names, &mut budget) {
                     Ok(Val::Bool(true)) => {}

@@ -92,7 +92,8 @@ impl<K: Kind> Policies<K> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Vec<Result<Invocation<K>>>> {
-        let (bindings, mut found) = (self.bindings.get(attributes.cluster)?, Vec::new());
+        let bindings = self.bindings.get(attributes.cluster)?;
+        let mut found = Vec::new();
         if bindings.is_empty() {
             return Ok(found);
         }
@@ -165,7 +166,8 @@ fn refusal(attributes: &Attributes<'_>, message: &str) -> Status {
 impl Common {
     /// Mutating policies have the same fields.
     fn read(policy: ValidatingAdmissionPolicy<'_>) -> Common {
-        let (spec, kind) = (policy.spec(), policy.spec().param_kind().given());
+        let spec = policy.spec();
+        let kind = policy.spec().param_kind().given();
         let variables =
             spec.variables().iter().map(|own| (own.name().to_string(), Expression::new(own.expression())));
         Common {

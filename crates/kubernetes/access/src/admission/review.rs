@@ -73,7 +73,8 @@ pub(super) fn question(versioned: &Versioned<'_>, uid: &str, review: &str) -> Va
 
 /// The `request` of a review, without the objects.
 pub(super) fn request(versioned: &Versioned<'_>) -> Value {
-    let (attributes, version) = (versioned.attributes(), versioned.resource());
+    let attributes = versioned.attributes();
+    let version = versioned.resource();
     let own = attributes.resource;
     let mut request = json!({
         "kind": kind_of(version, attributes.subresource()),
@@ -121,14 +122,16 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
         if given != uid {
             return Err(format!("expected response.uid={}, got {}", quote(uid), quote(given)));
         }
-        let (version, kind) = (text(answer, "apiVersion"), text(answer, "kind"));
+        let version = text(answer, "apiVersion");
+        let kind = text(answer, "kind");
         if (version, kind) != ("admission.k8s.io/v1", "AdmissionReview") {
             return Err(format!(
                 "expected webhook response of admission.k8s.io/v1, Kind=AdmissionReview, got {version}, Kind={kind}"
             ));
         }
     }
-    let (patch, patch_type) = (text(response, "patch"), text(response, "patchType"));
+    let patch = text(response, "patch");
+    let patch_type = text(response, "patchType");
     match (mutates, patch.is_empty(), patch_type) {
         (false, false, _) if is_strict => {
             return Err("validating webhook may not return response.patch".into());
@@ -169,8 +172,8 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
 
 /// The error for a write that a webhook has refused.
 pub(super) fn denial(webhook: &str, status: &Value) -> Status {
-    let (denied, status) =
-        (format!("admission webhook {} denied the request", quote(webhook)), meta_v1::Status::of(status));
+    let denied = format!("admission webhook {} denied the request", quote(webhook));
+    let status = meta_v1::Status::of(status);
     let reason = status.reason().get();
     let message = match (status.message().get(), reason) {
         ("", "") => format!("{denied} without explanation"),

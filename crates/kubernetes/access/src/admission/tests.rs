@@ -29,8 +29,8 @@ fn admit(
     spec: Value,
 ) -> std::result::Result<(Value, Vec<String>), String> {
     let disabled: Vec<String> = disabled.iter().chain(&OPTIONAL).map(|name| (*name).to_owned()).collect();
-    let (admission, notes) =
-        (Admission::new(&disabled, PluginSettings::new(true, [300; 2]), Arc::default()), Noted::default());
+    let admission = Admission::new(&disabled, PluginSettings::new(true, [300; 2]), Arc::default());
+    let notes = Noted::default();
     let request = Request {
         cluster: objects,
         authorizers: &Authorizers::new(&[Mode::Rbac]).unwrap(),
@@ -53,7 +53,8 @@ fn admit(
 
 #[test]
 fn a_pod_needs_the_labels_of_its_namespace() {
-    let (objects, spec) = (Objects::default(), json!({"hostPID": true}));
+    let objects = Objects::default();
+    let spec = json!({"hostPID": true});
     assert!(admit(&objects, &[], spec.clone()).unwrap_err().contains("not found"));
     objects.put(
         "namespaces",

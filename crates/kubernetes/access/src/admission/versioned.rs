@@ -46,7 +46,8 @@ impl<'a> Versioned<'a> {
         object: Option<&'a Value>,
         old: Option<&'a Value>,
     ) -> Result<Versioned<'a>> {
-        let (given, mut converted) = ([object, old], [None, None]);
+        let given = [object, old];
+        let mut converted = [None, None];
         if let Some(version) = &version {
             for (converted, given) in converted.iter_mut().zip(given) {
                 // Other kinds, such as `Scale`, are the same in all versions.

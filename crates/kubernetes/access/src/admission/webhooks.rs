@@ -111,7 +111,8 @@ impl Webhooks {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let (all, mut wanting) = (self.validating.get(attributes.cluster)?, Vec::new());
+        let all = self.validating.get(attributes.cluster)?;
+        let mut wanting = Vec::new();
         for hook in all.iter().flat_map(|hooks| hooks.iter()) {
             wanting.extend(hook.wants(attributes, object, old).await?.map(|versioned| (hook, versioned)));
         }
@@ -123,7 +124,9 @@ impl Webhooks {
 
     /// Returns the patch of a webhook that allows the write.
     async fn call(&self, hook: &Webhook, versioned: &Versioned<'_>, mutating: bool) -> Result<Option<Value>> {
-        let (attributes, begun, name) = (versioned.attributes(), Instant::now(), hook.name.as_str());
+        let attributes = versioned.attributes();
+        let begun = Instant::now();
+        let name = hook.name.as_str();
         if attributes.dry_run && hook.has_side_effects {
             return Err(Status::bad_request(format!("admission webhook {name:?} does not support dry run")));
         }

@@ -239,7 +239,8 @@ impl Resources {
             }
             other => return Err(format!("{other} is not the name of a group, such as \"apps\"")),
         };
-        let (resources, names) = (strings(entry, "resources")?, strings(entry, "resourceNames")?);
+        let resources = strings(entry, "resources")?;
+        let names = strings(entry, "resourceNames")?;
         if resources.is_empty() && !names.is_empty() {
             return Err("using resourceNames requires at least one resource".to_owned());
         }

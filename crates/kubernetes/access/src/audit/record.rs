@@ -208,7 +208,8 @@ impl Record {
 
     /// Records that the response headers were sent.
     pub fn responds(&self, code: u16) {
-        let (mut state, target) = (self.state(), &self.0.target);
+        let mut state = self.state();
+        let target = &self.0.target;
         state.status["code"] = code.into();
         if state.user.is_none()
             || target.verb == Verb::Watch
@@ -338,7 +339,8 @@ mod tests {
     #[test]
     fn an_abandoned_request_is_recorded() {
         let dir = tempfile::tempdir().unwrap();
-        let (policy, log) = (dir.path().join("policy"), dir.path().join("log"));
+        let policy = dir.path().join("policy");
+        let log = dir.path().join("log");
         let rules = "[{level: Metadata, omitStages: [RequestReceived]}]";
         fs::write(&policy, format!("{{kind: Policy, apiVersion: audit.k8s.io/v1, rules: {rules}}}")).unwrap();
         let settings = AuditSettings { policy: Some(policy), log: Some(log.clone()), ..Default::default() };

@@ -38,7 +38,8 @@ impl TokenAuthenticator for BootstrapTokens {
 fn user_of(secret: &Value, id: &str, password: &str, now: Moment) -> Option<User> {
     let secret = Secret::of(secret);
     let entry = |key| String::from_utf8_lossy(&secret.data().get(key).get()).into_owned();
-    let (expiration, extra) = (entry("expiration"), entry("auth-extra-groups"));
+    let expiration = entry("expiration");
+    let extra = entry("auth-extra-groups");
     let is_valid = secret.r#type() == "bootstrap.kubernetes.io/token"
         && !secret.metadata().deletion_timestamp().is_set()
         && hash(entry("token-secret").as_bytes()) == hash(password.as_bytes())

@@ -111,7 +111,8 @@ impl Claims {
     /// valid for `audiences`.
     pub(super) fn legacy(claims: &Value, audiences: Vec<String>) -> Option<Claims> {
         let claim = |name: &str| claims[format!("{LEGACY_CLAIMS}{name}")].as_str().map(str::to_owned);
-        let (namespace, secret) = (claim("namespace")?, claim("secret.name")?);
+        let namespace = claim("namespace")?;
+        let secret = claim("secret.name")?;
         let account = Reference { name: claim("service-account.name")?, uid: claim("service-account.uid")? };
         let fits = claims["sub"] == account_name(&namespace, &account.name) && !audiences.is_empty();
         fits.then_some(Claims {

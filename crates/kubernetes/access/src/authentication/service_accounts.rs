@@ -87,7 +87,8 @@ impl ServiceAccounts {
             None => Signer::own(&dir.join("service-accounts.key"))?,
         };
         let own = signer.public.clone();
-        let (signer_id, mut known) = (own.id(), vec![own]);
+        let signer_id = own.id();
+        let mut known = vec![own];
         for path in &settings.public_keys {
             known.extend(public_keys(path)?);
         }
@@ -139,12 +140,13 @@ impl ServiceAccounts {
     }
 
     fn answer(&self, account: &Value, request: &Value, bound: &[(Bound, Reference)]) -> Result<Value> {
-        let (spec, now) = (TokenRequest::of(request).spec(), Moment::now().seconds);
+        let spec = TokenRequest::of(request).spec();
+        let now = Moment::now().seconds;
         let seconds = self.lifetime(spec.expiration_seconds().get())?;
         let audiences =
             if spec.audiences().is_empty() { self.audiences().to_vec() } else { owned(spec.audiences()) };
-        let (namespace, own) =
-            (ServiceAccount::of(account).metadata().namespace().get(), Reference::of(account));
+        let namespace = ServiceAccount::of(account).metadata().namespace().get();
+        let own = Reference::of(account);
         let mut about = json!({"namespace": namespace, "serviceaccount": own.to_json()});
         for (kind, reference) in bound {
             about[kind.claim()] = reference.to_json();
@@ -197,7 +199,8 @@ impl ServiceAccounts {
     async fn has_secret(&self, cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
         let Some(name) = &claims.secret else { return Ok(true) };
         let is_valid = |secret: &Value| {
-            let (has_token, labels) = (holds(secret, token), Secret::of(secret).metadata().labels());
+            let has_token = holds(secret, token);
+            let labels = Secret::of(secret).metadata().labels();
             if has_token && labels.get(LAST_USED) != Moment::now().date().as_str() {
                 self.used.send_if_modified(|used| used.insert((claims.namespace.clone(), name.clone())));
             }
@@ -254,7 +257,8 @@ impl TokenAuthenticator for ServiceAccounts {
 
 /// Whether the objects that a token depends on still exist.
 async fn is_backed(cluster: &dyn Cluster, claims: &Claims) -> Result<bool> {
-    let (namespace, now) = (claims.namespace.as_str(), Moment::now().seconds);
+    let namespace = claims.namespace.as_str();
+    let now = Moment::now().seconds;
     // The node of a bound pod is only informative, and can be deleted before the pod.
     let has_pod = claims.bound.iter().any(|(kind, _)| *kind == Bound::Pod);
     let bound = claims.bound.iter().filter(|(kind, _)| *kind != Bound::Node || !has_pod);
@@ -305,7 +309,8 @@ async fn bind(
     account: ServiceAccount<'_>,
     wanted: BoundObjectReference<'_>,
 ) -> Result<Vec<(Bound, Reference)>> {
-    let (name, version) = (wanted.name().get(), wanted.api_version().get());
+    let name = wanted.name().get();
+    let version = wanted.api_version().get();
     let Some(kind) =
         Bound::ALL.into_iter().find(|kind| wanted.kind() == kind.kind() && matches!(version, "" | "v1"))
     else {
@@ -330,7 +335,8 @@ async fn bind(
     }
     let mut bound = vec![(kind, reference)];
     if kind == Bound::Pod {
-        let (spec, own) = (Pod::of(&found).spec(), account.metadata().name().get());
+        let spec = Pod::of(&found).spec();
+        let own = account.metadata().name().get();
         if spec.service_account_name() != own {
             return Err(Status::bad_request(format!(
                 "cannot bind token for serviceaccount {own:?} to pod running with different serviceaccount name."

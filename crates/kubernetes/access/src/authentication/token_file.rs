@@ -45,7 +45,10 @@ impl TokenFile {
             };
             let mut parts = columns(line).ok_or_else(wrong)?.into_iter();
             let mut next = || parts.next().unwrap_or_default();
-            let (token, name, uid, groups) = (next(), next(), next(), next());
+            let token = next();
+            let name = next();
+            let uid = next();
+            let groups = next();
             // No request could send a token with a space, so a space means that the line is not comma-separated.
             if token.is_empty() || name.is_empty() || token.contains(char::is_whitespace) {
                 return Err(wrong());

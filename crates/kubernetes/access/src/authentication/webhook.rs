@@ -44,7 +44,8 @@ impl TokenAuthenticator for TokenWebhook {
                 .inspect_err(|why| log!(Warn, "the token webhook failed", "error" => why.as_str()))
                 .unwrap_or_default();
             let status = TokenReviewStatus::of(&answer);
-            let (given, named) = (status.user(), owned(status.audiences()));
+            let given = status.user();
+            let named = owned(status.audiences());
             let extra = given.extra().iter().map(|(key, values)| (key.to_owned(), owned(values))).collect();
             let user = User {
                 name: given.username().to_string(),

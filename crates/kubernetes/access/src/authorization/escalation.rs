@@ -109,7 +109,8 @@ impl Held {
 
 /// Sorted lines: one for each path and verb, and one for each object or resource with all its verbs.
 fn describe(rights: &mut dyn Iterator<Item = Right<'_>>) -> String {
-    let (mut lines, mut verbs) = (BTreeSet::new(), BTreeMap::<_, Vec<&str>>::new());
+    let mut lines = BTreeSet::new();
+    let mut verbs = BTreeMap::<_, Vec<&str>>::new();
     for right in rights {
         match right {
             Right::Path { verb, path } => {
@@ -152,8 +153,8 @@ pub(crate) fn is_cleanup(object: &Value, old: &Value) -> bool {
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect::<Vec<_>>()
     };
-    let (new_metadata, old_metadata) =
-        (PartialObjectMetadata::of(object).metadata(), PartialObjectMetadata::of(old).metadata());
+    let new_metadata = PartialObjectMetadata::of(object).metadata();
+    let old_metadata = PartialObjectMetadata::of(old).metadata();
     new_metadata
         .same_but(old_metadata, &["finalizers", "managedFields", "ownerReferences", "resourceVersion"])
         && content(object) == content(old)

@@ -234,7 +234,8 @@ mod tests {
 
     #[test]
     fn a_secret_can_be_read_until_the_last_pod_that_uses_it_is_gone() {
-        let (nodes, path) = (Nodes::default(), "/api/v1/namespaces/n/secrets/s");
+        let nodes = Nodes::default();
+        let path = "/api/v1/namespaces/n/secrets/s";
         let pods = ["p", "q"].map(|name| pod(name, &json!({"secret": {"secretName": "s"}})));
         assert!(!may_get(&nodes, "a", path));
         pods.iter().for_each(|pod| nodes.update("", "pods", None, Some(pod)));
@@ -248,7 +249,8 @@ mod tests {
 
     #[test]
     fn a_mirror_pod_gives_no_rights() {
-        let (nodes, mut mirror) = (Nodes::default(), pod("p", &json!({"secret": {"secretName": "s"}})));
+        let nodes = Nodes::default();
+        let mut mirror = pod("p", &json!({"secret": {"secretName": "s"}}));
         mirror["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": ""});
         nodes.update("", "pods", None, Some(&mirror));
         assert!(may_get(&nodes, "a", "/api/v1/namespaces/n/pods/p"));
@@ -257,7 +259,8 @@ mod tests {
 
     #[test]
     fn a_claim_leads_to_its_volume_and_to_the_secrets_for_nodes() {
-        let (nodes, secret) = (Nodes::default(), |name: &str| json!({"namespace": "m", "name": name}));
+        let nodes = Nodes::default();
+        let secret = |name: &str| json!({"namespace": "m", "name": name});
         let volume = json!({"metadata": {"name": "v"}, "spec": {"claimRef": {"namespace": "n", "name": "c"},
             "csi": {"nodeStageSecretRef": secret("stage"), "controllerPublishSecretRef": secret("publish")}}});
         nodes.update("", "persistentvolumes", None, Some(&volume));

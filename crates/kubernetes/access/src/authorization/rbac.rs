@@ -139,7 +139,8 @@ impl Authorizer for Rbac {
     fn decide(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let resource = target.full_resource();
         let wanted = Right::of(target, &resource);
-        let (scopes, mut missing) = (self.read(), Vec::new());
+        let scopes = self.read();
+        let mut missing = Vec::new();
         let allows = |rules: &[Rule]| {
             rules.iter().take_while(|rule| effort.spend(rule.words())).any(|rule| rule.allows(wanted))
         };
@@ -308,7 +309,8 @@ impl Scope {
 
 impl Binding {
     fn read(namespace: &str, binding: RoleBinding<'_>) -> Binding {
-        let (mut users, mut groups) = (Vec::new(), Vec::new());
+        let mut users = Vec::new();
+        let mut groups = Vec::new();
         for subject in binding.subjects() {
             let name = subject.name().get();
             match (subject.kind().get(), subject.namespace().opt().unwrap_or(namespace)) {

@@ -77,7 +77,8 @@ impl Authorizers {
 fn field_text(selector: FieldSelectorAttributes<'_>) -> String {
     let is_plain = |text: &str| !text.contains(['\\', ',', '=', '!']);
     let terms = selector.requirements().iter().filter_map(|own| {
-        let (key, value) = (own.key().get(), own.values().first().get());
+        let key = own.key().get();
+        let value = own.values().first().get();
         let (_, sign) =
             [("In", "="), ("NotIn", "!=")].into_iter().find(|(name, _)| own.operator() == *name)?;
         (own.values().len() == 1 && is_plain(key) && is_plain(value)).then(|| format!("{key}{sign}{value}"))

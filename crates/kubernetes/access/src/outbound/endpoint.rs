@@ -73,7 +73,8 @@ impl Endpoint {
     }
 
     async fn send(&self, question: Option<&Value>) -> Result<bytes::Bytes, String> {
-        let (host, is_secure) = (self.url.host().unwrap_or_default(), self.url.scheme_str() == Some("https"));
+        let host = self.url.host().unwrap_or_default();
+        let is_secure = self.url.scheme_str() == Some("https");
         let path = self.url.path_and_query().map_or("/", |path| path.as_str());
         let mut request = if question.is_some() { Request::post(path) } else { Request::get(path) };
         request = request.header(
@@ -88,8 +89,8 @@ impl Endpoint {
             };
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
-        let (host, port) =
-            (host.trim_matches(['[', ']']), self.url.port_u16().unwrap_or(if is_secure { 443 } else { 80 }));
+        let host = host.trim_matches(['[', ']']);
+        let port = self.url.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
         let tls = is_secure.then(|| (Arc::clone(&self.tls), self.name.as_deref().unwrap_or(host)));
         exchange(connect(host, port, tls).await?, request, question).await
     }
@@ -103,7 +104,8 @@ fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
             .map_or(&Value::Null, |own| &own[kind])
     };
     let context = entry("context", text(config, "current-context"));
-    let (cluster, user) = (entry("cluster", text(context, "cluster")), entry("user", text(context, "user")));
+    let cluster = entry("cluster", text(context, "cluster"));
+    let user = entry("user", text(context, "user"));
     if text(cluster, "server").is_empty() {
         return Err("current-context must name a context whose cluster has a server".to_owned());
     }
@@ -127,8 +129,8 @@ fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
                 .decode(data.split_whitespace().collect::<String>())
                 .map_err(|_| format!("{field}-data is not base64")),
         };
-    let (authorities, certificate) =
-        (pem(cluster, "certificate-authority")?, pem(user, "client-certificate")?);
+    let authorities = pem(cluster, "certificate-authority")?;
+    let certificate = pem(user, "client-certificate")?;
     let trust =
         if cluster["insecure-skip-tls-verify"] == true { Trust::Everybody } else { Trust::Pem(&authorities) };
     let tls = match (text(user, "client-certificate"), text(user, "client-key")) {

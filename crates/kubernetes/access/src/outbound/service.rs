@@ -93,8 +93,8 @@ mod tests {
     fn endpoints_of_a_service() {
         let config = json!({"service": {"name": "s", "namespace": "n"}});
         let Address::Service(wanted, _) = Address::read(&config) else { panic!("{config}") };
-        let (objects, metadata) =
-            (Objects::default(), json!({"name": "s", "namespace": "n", "labels": {SERVICE_NAME: "s"}}));
+        let objects = Objects::default();
+        let metadata = json!({"name": "s", "namespace": "n", "labels": {SERVICE_NAME: "s"}});
         objects.put("services", json!({ "metadata": metadata }));
         assert!(find(&objects, &wanted).unwrap_err().why.contains("no service port 443"));
         objects.put("services", json!({"metadata": metadata, "spec": {"ports": [{"name": "web", "port": 443, "targetPort": 8443}]}}));

@@ -113,7 +113,8 @@ pub(super) fn host_ports(pod: &Pod<'_>) -> Option<Violation> {
     let offenders = pod.containers(&|own| {
         own.ports().iter().filter_map(|port| port.host_port().opt()).map(|port| port.to_string()).collect()
     });
-    let (verb, ports) = (uses(offenders.containers.len()), Vec::from_iter(offenders.values.iter().cloned()));
+    let verb = uses(offenders.containers.len());
+    let ports = Vec::from_iter(offenders.values.iter().cloned());
     offenders.violation("hostPort", &format!("{verb} {} {}", noun("hostPort", ports.len()), ports.join(", ")))
 }
 

@@ -28,7 +28,8 @@ pub(super) fn no_capabilities(pod: &Pod<'_>) -> Option<Violation> {
 }
 
 pub(super) fn volume_types(pod: &Pod<'_>) -> Option<Violation> {
-    let (mut names, mut types) = (Vec::new(), BTreeSet::new());
+    let mut names = Vec::new();
+    let mut types = BTreeSet::new();
     for volume in pod.spec.volumes() {
         let sources = volume.as_volume_source().members().map(|source| source.field_name());
         let forbidden: Vec<&str> = sources.filter(|source| !VOLUMES.contains(source)).collect();

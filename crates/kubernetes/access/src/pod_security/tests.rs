@@ -40,7 +40,8 @@ fn each_control_has_its_levels_and_versions() {
         merge_patch(&mut change, &more);
         change
     };
-    let (users, windows) = (spec(json!({"hostUsers": false})), spec(json!({"os": {"name": "windows"}})));
+    let users = spec(json!({"hostUsers": false}));
+    let windows = spec(json!({"os": {"name": "windows"}}));
     // Each case: a change to a restricted pod, a standard that rejects it, the violation's title, and a standard that
     // allows it.
     for (change, refusing, title, allowing) in [

@@ -40,7 +40,8 @@ fn has_scope(spec: PodSpec<'_>, scope: &str, term: Term<'_>) -> bool {
 }
 
 fn crosses_namespaces(spec: PodSpec<'_>) -> bool {
-    let (near, far) = (spec.affinity().pod_affinity(), spec.affinity().pod_anti_affinity());
+    let near = spec.affinity().pod_affinity();
+    let far = spec.affinity().pod_anti_affinity();
     let required = [
         near.required_during_scheduling_ignored_during_execution(),
         far.required_during_scheduling_ignored_during_execution(),
@@ -86,7 +87,8 @@ mod tests {
 
     #[test]
     fn scopes_restrict_quotas_to_some_objects() {
-        let (pods, maps) = (resource("", "pods"), resource("", "configmaps"));
+        let pods = resource("", "pods");
+        let maps = resource("", "configmaps");
         let quota = |scope: &str| json!({"spec": {"scopes": [scope]}});
         let pod =
             json!({"spec": {"activeDeadlineSeconds": 5, "priorityClassName": "high", "containers": [{}]}});
@@ -104,10 +106,8 @@ mod tests {
         );
         assert!(!covers(&quota("BestEffort"), maps, &json!({})) && covers(&json!({}), maps, &json!({})));
         let term = json!({"scopeName": "VolumeAttributesClass", "operator": "In", "values": ["fast"]});
-        let (quota, claims) = (
-            json!({"spec": {"scopeSelector": {"matchExpressions": [term]}}}),
-            resource("", "persistentvolumeclaims"),
-        );
+        let quota = json!({"spec": {"scopeSelector": {"matchExpressions": [term]}}});
+        let claims = resource("", "persistentvolumeclaims");
         let covered = ["fast", "slow", ""]
             .map(|class| covers(&quota, claims, &json!({"spec": {"volumeAttributesClassName": class}})));
         assert_eq!(covered, [true, false, false]);

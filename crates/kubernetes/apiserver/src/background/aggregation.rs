@@ -30,7 +30,8 @@ pub(super) async fn run(engine: &Engine) -> Result<()> {
         // Without the rules of an unreadable cluster role, this would revoke rights on all servers.
         super::all(engine, resource, "")?;
     }
-    let (rbac, mut result) = (&engine.access.authorizers.rbac, Ok(()));
+    let rbac = &engine.access.authorizers.rbac;
+    let mut result = Ok(());
     let outdated = rbac.aggregation().outdated();
     for role in outdated {
         match update(engine, resource, &role.name, &role.members).await {
@@ -47,12 +48,15 @@ async fn update(engine: &Engine, resource: &Resource, name: &str, members: &[Str
     let stored = codec::load(resource, raw(entry))?;
     let members = members.iter().filter_map(|member| engine.cluster.cached(resource, "", member).transpose());
     let members = members.collect::<Lookup<Vec<Value>>>()?;
-    let (role, rules) = (ClusterRole::of(&stored), Aggregation::rules_of(members.iter()));
+    let role = ClusterRole::of(&stored);
+    let rules = Aggregation::rules_of(members.iter());
     let is_current = role.rules().iter().map(|rule| rule.json()).eq(&rules);
     if !role.aggregation_rule().is_set() || is_current || (rules.is_empty() && has_own_rules(role)) {
         return Ok(());
     }
-    let (target, user, query) = (cleaning::target(Verb::Patch, resource, name), itself(), Query::default());
+    let target = cleaning::target(Verb::Patch, resource, name);
+    let user = itself();
+    let query = Query::default();
     let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
     cleaning::patch(&call, &json!({"metadata": cleaning::exactly(&stored), "rules": rules})).await.map(drop)
 }

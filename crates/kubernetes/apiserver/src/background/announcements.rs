@@ -61,7 +61,8 @@ async fn announce(engine: &Engine) -> Result<()> {
 /// Merges this server's trust settings into the stored data, since servers may trust different CAs during a CA
 /// rotation.
 fn trust(engine: &Engine, old: &Value) -> Result<Value> {
-    let (proxy, mut data) = (&engine.settings.front_proxy, Map::new());
+    let proxy = &engine.settings.front_proxy;
+    let mut data = Map::new();
     let stored = |key: &str| old[key].as_str().unwrap_or_default();
     let client_ca = engine.settings.client_ca.as_ref().or(engine.settings.own_ca.as_ref());
     for (key, path) in [("client-ca-file", client_ca), ("requestheader-client-ca-file", proxy.ca.as_ref())] {
@@ -91,7 +92,8 @@ fn trust(engine: &Engine, old: &Value) -> Result<Value> {
 /// published.
 fn with_certificates(stored: &str, path: &Path) -> Result<String> {
     const LINES: [&str; 2] = ["-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"];
-    let (file, mut all) = (files::text(path).map_err(Status::internal)?, stored.to_owned());
+    let file = files::text(path).map_err(Status::internal)?;
+    let mut all = stored.to_owned();
     let letters = |text: &str| text.split_whitespace().collect::<String>();
     for (content, _) in file.split(LINES[0]).skip(1).filter_map(|rest| rest.split_once(LINES[1])) {
         if !letters(&all).contains(&letters(content)) {

@@ -101,7 +101,8 @@ pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
     if empty(engine, pods, wanted).await? > 0 {
         return Ok(Next::After(AGAIN));
     }
-    let (mut left, mut refusal) = (0, is_complete.err());
+    let mut left = 0;
+    let mut refusal = is_complete.err();
     for resource in stored(&catalog).filter(|resource| resource.namespaced) {
         match empty(engine, resource, wanted).await {
             Ok(count) => left += count,
@@ -174,7 +175,8 @@ pub(super) async fn delete(
     deletion: &Deletion,
 ) -> Result<()> {
     let target = Target { namespace: namespace.to_owned(), ..target(Verb::Delete, resource, name) };
-    let (user, query) = (itself(), Query::default());
+    let user = itself();
+    let query = Query::default();
     let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     match engine::delete(&call, deletion).await {
         Err(status) if status.code != 404 => Err(status),
@@ -201,7 +203,8 @@ pub(super) async fn change(
     target: &Target,
     change: &Value,
 ) -> Result<()> {
-    let (user, query) = (itself(), Query::default());
+    let user = itself();
+    let query = Query::default();
     patch(&Call::new(engine, resource, target, &query, &user, "kube-apiserver")?, change).await
 }
 

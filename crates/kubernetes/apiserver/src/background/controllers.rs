@@ -263,7 +263,8 @@ impl Controllers {
 
     fn written(&mut self, key: &str, entry: &Entry, priority: Priority) {
         let Some(reference) = self.key_resolver.find(key) else { return };
-        let (group, plural) = (reference.resource.group.as_str(), reference.resource.plural.as_str());
+        let group = reference.resource.group.as_str();
+        let plural = reference.resource.plural.as_str();
         let is_definition = (group, plural) == ("apiextensions.k8s.io", "customresourcedefinitions");
         if (!self.all && !is_definition) || kube_validation::Rules::of(&reference.resource).ungarbaged {
             return;

@@ -59,7 +59,8 @@ fn report(result: Result<()>) {
 
 /// Writes the key of this server with a new lease, as kube-apiserver does.
 async fn announce(engine: &Engine, own: IpAddr) -> Result<()> {
-    let (store, address) = (&engine.store, own.to_string());
+    let store = &engine.store;
+    let address = own.to_string();
     let record = json!({"kind": "Endpoints", "apiVersion": "v1", "metadata": {}, "subsets": [{"addresses": [{"ip": address}]}]});
     let record = codec::write(Media::Protobuf, &record, false)?;
     let key = store.own_key(&format!("{KEYS}{address}"));

@@ -128,7 +128,8 @@ async fn replace(
     let resource = catalog.resource(GROUP, "v1", plural).ok_or_else(Status::unknown_path)?;
     let whole = cleaning::target(Verb::Patch, resource, meta(old).name().get());
     let target = Target { subresource: subresource.to_owned(), ..whole };
-    let (user, query) = (system::itself(), Query::default());
+    let user = system::itself();
+    let query = Query::default();
     let manager = if subresource.is_empty() { system::MANAGER } else { MANAGER };
     let change = json!([
         {"op": "add", "path": "/metadata/resourceVersion", "value": meta(old).resource_version().get()},
@@ -161,7 +162,8 @@ mod tests {
         let catalog = engine.registry.catalog();
         let resource = catalog.resource(GROUP, "v1", SCHEMAS).unwrap();
         let target = cleaning::target(Verb::Delete, resource, "global-default");
-        let (user, query) = (system::itself(), Query::default());
+        let user = system::itself();
+        let query = Query::default();
         let call = Call::new(&engine, resource, &target, &query, &user, "").unwrap();
         let uid = meta(&find("global-default").await.unwrap()).uid().get().to_owned();
         crate::engine::delete(&call, &crate::engine::Deletion::exact(&uid, "Background")).await.unwrap();

@@ -178,7 +178,8 @@ async fn change(engine: &Engine, reference: &ObjectRef, object: &Value, mut meta
         namespace: reference.namespace.clone(),
         ..super::cleaning::target(Verb::Patch, &reference.resource, &reference.name)
     };
-    let (user, query) = (itself(), Query::default());
+    let user = itself();
+    let query = Query::default();
     let call = Call::new(engine, &reference.resource, &target, &query, &user, "kube-controller-manager")?;
     patch(&call, &json!({ "metadata": metadata })).await
 }

@@ -30,7 +30,8 @@ pub(super) async fn run(engine: &Engine, namespace: &str) -> Result<()> {
             subresource: "status".to_owned(),
             ..cleaning::target(Verb::Patch, resource, name(&quota))
         };
-        let (user, query) = (itself(), Query::default());
+        let user = itself();
+        let query = Query::default();
         let call = Call::new(engine, resource, &target, &query, &user, "kube-controller-manager")?;
         // Names that are no longer limited are removed from the status.
         let mut change = status;

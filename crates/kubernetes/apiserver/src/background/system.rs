@@ -63,7 +63,8 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     for plural in [flow_control::LEVELS, flow_control::SCHEMAS] {
         objects.extend(flow_control::defaults(plural).map(|object| (flow_control::GROUP, plural, object)));
     }
-    let (mut plurals, mut roles) = (Vec::new(), Vec::new());
+    let mut plurals = Vec::new();
+    let mut roles = Vec::new();
     for line in tables::DEFAULT_RBAC.lines().filter(|line| !line.is_empty()) {
         let mut object: Value = serde_json::from_str(line).map_err(Status::internal)?;
         plurals.push(plural(kind_of(&object)));
@@ -95,7 +96,8 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
 async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result<()> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(RBAC, "v1", plural).ok_or_else(Status::unknown_path)?;
-    let (namespace, name) = (meta(wanted).namespace().get(), meta(wanted).name().get());
+    let namespace = meta(wanted).namespace().get();
+    let name = meta(wanted).name().get();
     // An unreadable role must not fail the start: `/livez` would fail too, and the server is needed to delete the role.
     let Ok(Some(stored)) = engine.cluster.cached(resource, namespace, name) else { return Ok(()) };
     let field = if wanted.get("roleRef").is_some() { "subjects" } else { "rules" };
@@ -138,7 +140,8 @@ async fn range(engine: &Engine) -> Result<()> {
 /// one of the objects in it; the objects are then created one by one.
 async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
     let catalog = engine.registry.catalog();
-    let (user, query) = (itself(), Query::default());
+    let user = itself();
+    let query = Query::default();
     let mut commits = JoinSet::new();
     for part in objects.chunks(AT_ONCE) {
         let mut also = Vec::new();
@@ -151,8 +154,8 @@ async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
         }
         let Some((key, value)) = also.pop() else { continue };
         let others = also.iter().map(|(key, _): &(String, _)| (key.clone(), Revision(0))).collect();
-        let (store, write) =
-            (engine.store.clone(), Write { seen: (key, Revision(0)), value, lease: None, others, also });
+        let store = engine.store.clone();
+        let write = Write { seen: (key, Revision(0)), value, lease: None, others, also };
         // The next batch is prepared while this one is being written.
         commits.spawn(async move { store.commit(write).await });
         yield_now().await;
@@ -208,7 +211,8 @@ pub(super) fn port(engine: &Engine) -> u16 {
 
 /// The service `kubernetes`, through which programs in the cluster find this server.
 fn kubernetes(engine: &Engine) -> Value {
-    let (port, node_port) = (port(engine), engine.settings.serving.node_port);
+    let port = port(engine);
+    let node_port = engine.settings.serving.node_port;
     let kind = if node_port == 0 { "ClusterIP" } else { "NodePort" };
     json!({
         "metadata": {"name": "kubernetes", "namespace": "default", "labels": {"component": "apiserver", "provider": "kubernetes"}},
@@ -225,7 +229,8 @@ async fn all(engine: &Arc<Engine>, objects: &[Wanted]) -> Result<()> {
 fn is_there(engine: &Engine, group: &str, plural: &str, object: &Value) -> bool {
     let catalog = engine.registry.catalog();
     let Some(resource) = catalog.resource(group, "v1", plural) else { return false };
-    let (namespace, name) = (meta(object).namespace().get(), meta(object).name().get());
+    let namespace = meta(object).namespace().get();
+    let name = meta(object).name().get();
     engine.store.cache.any().get(engine.store.key(&resource.storage, namespace, name)).is_some()
 }
 
@@ -234,7 +239,8 @@ pub(super) async fn create(engine: &Engine, group: &str, plural: &str, object: V
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
     let (target, body) = creation(resource, object);
-    let (user, query) = (itself(), Query::default());
+    let user = itself();
+    let query = Query::default();
     let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
     match engine::create(&call, body).await {
         Err(status) if !status.is_already_exists() => Err(status),

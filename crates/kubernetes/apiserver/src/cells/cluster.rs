@@ -28,8 +28,8 @@ pub(super) fn function(name: &str) -> Option<Function> {
         "nodeInternal" => |node, _| node_address(node, "InternalIP"),
         "nodeExternal" => |node, _| node_address(node, "ExternalIP"),
         "nodeKernel" => |node, _| {
-            let (kernel, machine) =
-                (text(node, "status.nodeInfo.kernelVersion"), text(node, "status.nodeInfo.architecture"));
+            let kernel = text(node, "status.nodeInfo.kernelVersion");
+            let machine = text(node, "status.nodeInfo.architecture");
             let kernel = if kernel.is_empty() { "<unknown>" } else { kernel };
             if machine.is_empty() { kernel.into() } else { format!("{kernel} ({machine})").into() }
         },
@@ -70,8 +70,8 @@ pub(super) fn function(name: &str) -> Option<Function> {
             count.filter(|count| *count > 0).unwrap_or(1).into()
         },
         "eventObject" => |event, _| {
-            let (kind, name) =
-                (text(event, "involvedObject.kind").to_ascii_lowercase(), text(event, "involvedObject.name"));
+            let kind = text(event, "involvedObject.kind").to_ascii_lowercase();
+            let name = text(event, "involvedObject.name");
             if name.is_empty() { kind.into() } else { format!("{kind}/{name}").into() }
         },
         "eventSource" => |event, _| {

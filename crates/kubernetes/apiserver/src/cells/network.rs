@@ -18,7 +18,8 @@ pub(super) fn function(name: &str) -> Option<Function> {
         "serviceExternal" => |service, _| service_external(service),
         "servicePorts" => |service, _| {
             let port = |port: &Value| {
-                let (number, protocol) = (number(port, "port").unwrap_or_default(), text(port, "protocol"));
+                let number = number(port, "port").unwrap_or_default();
+                let protocol = text(port, "protocol");
                 match port["nodePort"].as_i64().filter(|port| *port > 0) {
                     Some(node) => format!("{number}:{node}/{protocol}"),
                     None => format!("{number}/{protocol}"),
@@ -29,7 +30,8 @@ pub(super) fn function(name: &str) -> Option<Function> {
         "endpoints" => |endpoints, _| {
             let subsets = list(endpoints, "subsets").iter();
             let all = subsets.flat_map(|subset| {
-                let (addresses, ports) = (list(subset, "addresses"), list(subset, "ports"));
+                let addresses = list(subset, "addresses");
+                let ports = list(subset, "ports");
                 let with_port = addresses.iter().flat_map(move |address| {
                     ports.iter().map(|port| format!("{}:{}", text(address, "ip"), shown(&port["port"])))
                 });

@@ -144,7 +144,8 @@ impl Pod {
         statuses
             .filter(|status| sidecars.contains(&text(status, "name")))
             .for_each(|status| self.count(status));
-        let (mut running, mut failure) = (false, None);
+        let mut running = false;
+        let mut failure = None;
         for container in list(pod, "status.containerStatuses").iter().rev() {
             self.count(container);
             let waits = text(container, "state.waiting.reason");

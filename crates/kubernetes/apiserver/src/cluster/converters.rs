@@ -112,7 +112,8 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
         return Err(format!("invalid groupVersion (expected {wanted}, received {given})"));
     }
     for (what, path) in IDENTITY {
-        let (before, after) = (text(old, path), text(&new, path));
+        let before = text(old, path);
+        let after = text(&new, path);
         if before != after {
             return Err(format!("must have the same {what}: {before} != {after}"));
         }

@@ -66,10 +66,8 @@ pub(crate) fn add_schemas(aggregated: &Aggregated, index: &mut Value) {
     each(aggregated, |group, version, remote| {
         let Some(known) = remote.documents().filter(|known| !known.schemas.is_null()) else { return };
         // Only the hash is taken from the aggregated server, so that it cannot direct clients to another URL.
-        let (path, query) = (
-            format!("apis/{group}/{version}"),
-            text(&known.schemas, "serverRelativeURL").split_once('?').unwrap_or_default().1,
-        );
+        let path = format!("apis/{group}/{version}");
+        let query = text(&known.schemas, "serverRelativeURL").split_once('?').unwrap_or_default().1;
         index["paths"][&path] = json!({"serverRelativeURL": format!("/openapi/v3/{path}?{query}")});
     });
 }

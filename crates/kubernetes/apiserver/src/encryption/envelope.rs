@@ -128,7 +128,8 @@ impl Envelope {
     /// Reads the settings of the provider. The plugin is not called yet.
     pub(super) fn read(settings: &Value) -> Result<Envelope, String> {
         check_fields(settings, &["apiVersion", "name", "endpoint", "timeout", "cachesize"])?;
-        let (name, endpoint) = (text(settings, "name"), text(settings, "endpoint"));
+        let name = text(settings, "name");
+        let endpoint = text(settings, "endpoint");
         if text(settings, "apiVersion") != "v2" {
             return Err("kms needs apiVersion: v2; version 1 of the protocol is not supported".to_owned());
         }
@@ -385,7 +386,8 @@ impl Envelope {
 
 fn derive(seed: &KeyBytes, info: &[u8]) -> KeyBytes {
     let mut key = KeyBytes::default();
-    let (seed, info) = (Prk::new_less_safe(HKDF_SHA256, seed), [info]);
+    let seed = Prk::new_less_safe(HKDF_SHA256, seed);
+    let info = [info];
     seed.expand(&info, HKDF_SHA256)
         .and_then(|derived| derived.fill(&mut key))
         .expect("a key is as long as one hash");
@@ -457,7 +459,8 @@ mod tests {
     fn the_seed_of_another_server_is_learnt_once_the_plugin_has_its_key() {
         let plugin = Fake::default();
         plugin.set(&["one"]);
-        let (stored, reader) = (started(&plugin).seal(b"/a", b"text").unwrap(), started(&plugin));
+        let stored = started(&plugin).seal(b"/a", b"text").unwrap();
+        let reader = started(&plugin);
         let source = reader.unknown_source(&stored).unwrap();
         plugin.set(&["two"]);
         reader.fetch(&source);

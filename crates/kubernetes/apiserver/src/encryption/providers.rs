@@ -68,8 +68,8 @@ impl Provider {
 
     fn of_key(kind: &str, mode: Mode, key: &Value) -> Result<Provider, String> {
         check_fields(key, &["name", "secret"])?;
-        let (name, secret) =
-            (text(key, "name"), STANDARD.decode(text(key, "secret").trim()).unwrap_or_default());
+        let name = text(key, "name");
+        let secret = STANDARD.decode(text(key, "secret").trim()).unwrap_or_default();
         // The name is part of the prefix, which ends with a colon.
         if name.is_empty() || name.contains(':') {
             return Err("a key needs a name without colons".to_owned());

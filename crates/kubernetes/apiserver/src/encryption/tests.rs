@@ -118,7 +118,8 @@ fn of_secrets(encryption: &Encryption) -> Arc<dyn catalog::Cipher> {
 
 #[test]
 fn files_that_would_leave_secrets_in_clear_are_refused() {
-    let (aes, plain) = (&*key("k", 16), "{identity: {}}");
+    let aes = &*key("k", 16);
+    let plain = "{identity: {}}";
     for (given, part) in [
         (&[("Secrets", aes)][..], "capital letters"),
         (&[("'*'", aes)], "use '*.'"),
@@ -153,7 +154,8 @@ fn files_that_would_leave_secrets_in_clear_are_refused() {
 
 #[test]
 fn rules_for_one_resource_are_joined() {
-    let (old, new) = (key("old", 16), key("new", 32));
+    let old = key("old", 16);
+    let new = key("new", 32);
     let stored = of_secrets(&rules(&[("secrets", &old)]).unwrap()).seal(b"/a", b"text".to_vec()).unwrap();
     let joined = of_secrets(&rules(&[("secrets", &new), ("pods, secrets", &old)]).unwrap());
     assert_eq!(joined.open(b"/a", &stored).unwrap(), b"text");

@@ -58,7 +58,8 @@ impl Addresses {
         if !is_of_services(call) || !call.target.subresource.is_empty() {
             return Ok(None);
         }
-        let (settings, store) = (&call.engine.settings, &call.engine.store);
+        let settings = &call.engine.settings;
+        let store = &call.engine.store;
         let name = Service::of(object).metadata().name().get().to_owned();
         let invalid = |causes| Status::invalid(call.resource.named_kind(), &name, causes);
         service::complete(object, old, &settings.addresses.families()).map_err(invalid)?;
@@ -87,7 +88,8 @@ impl Addresses {
 
         let key = store.own_key(PORTS_KEY);
         let revision = state.get(&key).map(|entry| entry.mod_revision).unwrap_or_default();
-        let (range, bits) = (settings.node_ports.to_string(), STANDARD.encode(ports.bits()));
+        let range = settings.node_ports.to_string();
+        let bits = STANDARD.encode(ports.bits());
         let range = json!({"kind": "RangeAllocation", "apiVersion": "v1", "metadata": {}, "range": range, "data": bits});
         let mut also = vec![(key.clone(), codec::write(Media::Protobuf, &range, false)?.into())];
         for address in addresses {

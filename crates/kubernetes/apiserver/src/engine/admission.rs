@@ -95,8 +95,10 @@ pub(crate) async fn mutate(
     if is_inner(call) {
         return Ok(None);
     }
-    let (name, options) = (object::name(object).to_owned(), || options_of(call, operation_of(old)));
-    let (request, old) = (request(call, operation_of(old), &name, &options), old.map(|old| shown(call, old)));
+    let name = object::name(object).to_owned();
+    let options = || options_of(call, operation_of(old));
+    let request = request(call, operation_of(old), &name, &options);
+    let old = old.map(|old| shown(call, old));
     let chain = &call.engine.access.admission;
     let Some(paths) = call.resource.scale.as_ref().filter(|_| call.target.subresource == "scale") else {
         return chain.mutate(&request, object, old.as_deref()).await;

@@ -86,7 +86,8 @@ fn kubelet_path(call: &Call<'_>, pod: Pod<'_>, options: &[(&str, String)]) -> Re
 
 /// The name of the container that a request is about, escaped.
 fn container(call: &Call<'_>, pod: Pod<'_>) -> Result<String> {
-    let (spec, name) = (pod.spec(), pod.metadata().name());
+    let spec = pod.spec();
+    let name = pod.metadata().name();
     let names = spec.init_containers().iter().chain(spec.containers()).map(|own| own.name().get());
     let names: Vec<&str> =
         names.chain(spec.ephemeral_containers().iter().map(|own| own.name().get())).collect();
@@ -102,8 +103,9 @@ fn container(call: &Call<'_>, pod: Pod<'_>) -> Result<String> {
 }
 
 fn kubelet(call: &Call<'_>, node: &Value, path: String) -> Result<Backend> {
-    let (settings, configs, status) =
-        (&call.engine.settings.kubelets, &call.engine.backends, Node::of(node).status());
+    let settings = &call.engine.settings.kubelets;
+    let configs = &call.engine.backends;
+    let status = Node::of(node).status();
     let address = settings
         .address_types
         .iter()
@@ -128,7 +130,8 @@ fn kubelet(call: &Call<'_>, node: &Value, path: String) -> Result<Backend> {
 
 /// The name in the path is `[SCHEME:]NAME[:PORT]`.
 async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
-    let (plural, id) = (call.resource.plural.as_str(), &call.target.name);
+    let plural = call.resource.plural.as_str();
+    let id = &call.target.name;
     let invalid = || Status::bad_request(format!("invalid {} request {}", call.resource.singular, quote(id)));
     let (scheme, name, port) = match id.split(':').collect::<Vec<_>>()[..] {
         [name] if !name.is_empty() => ("", name, ""),

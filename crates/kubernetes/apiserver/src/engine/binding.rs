@@ -14,8 +14,10 @@ use super::{Call, commit, update::check_precondition};
 
 /// Assigns the pod named in a valid binding. The binding was sent to the pod's `binding` subresource, or to `bindings`.
 pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
-    let (binding, catalog) = (Binding::of(binding), call.engine.registry.catalog());
-    let (sent, name) = (binding.metadata(), binding.metadata().name().get());
+    let binding = Binding::of(binding);
+    let catalog = call.engine.registry.catalog();
+    let sent = binding.metadata();
+    let name = binding.metadata().name().get();
     let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
     let target = Target { name: name.to_owned(), ..call.target.clone() };
     let call = &Call::new(call.engine, pods, &target, call.query, call.user, "")?;

@@ -53,7 +53,8 @@ pub(super) struct Encoded {
 }
 
 pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
-    let (resource, storage) = (call.resource, &call.resource.storage);
+    let resource = call.resource;
+    let storage = &call.resource.storage;
     let mut stored = converters::stored(&call.engine.cluster, resource, object).await?;
     let is_converted = api_version(&storage.group, &storage.version) != resource.api_version();
     if let (true, Schema::Custom(schema)) = (is_converted, &resource.schema) {
@@ -158,7 +159,8 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
 /// another version or lacks new defaults. Such an object is rewritten even by a no-op update, which is how users rotate
 /// keys and migrate versions.
 async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
-    let (cipher, is_custom) = (call.resource.storage.cipher.as_ref(), call.resource.definition.is_some());
+    let cipher = call.resource.storage.cipher.as_ref();
+    let is_custom = call.resource.definition.is_some();
     if cipher.is_none() && !is_custom {
         return Ok(false);
     }
@@ -171,7 +173,8 @@ async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
 
 /// Whether an update changes nothing but the timestamps in `managedFields`.
 fn is_same(object: &mut Value, old: &Value) -> bool {
-    let (owners, before) = (meta(object).managed_fields(), meta(old).managed_fields());
+    let owners = meta(object).managed_fields();
+    let before = meta(old).managed_fields();
     if owners.json() == before.json() {
         return object == old;
     }

@@ -32,8 +32,8 @@ pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) 
 /// deleted.
 pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let group = name.find('.').map_or(name, |at| &name[at..]);
-    let (state, prefix) =
-        (engine.store.state(At::Latest).await?, engine.store.prefix_of(&resource.storage, ""));
+    let state = engine.store.state(At::Latest).await?;
+    let prefix = engine.store.prefix_of(&resource.storage, "");
     let mut waiting = Vec::new();
     for entry in state.prefix(&prefix).filter(|entry| entry.key.ends_with(group.as_bytes())) {
         // An unreadable CRD cannot be established, and must not hold up the others.
@@ -54,7 +54,8 @@ pub(crate) async fn write_status(
     changed: impl Fn(&Value) -> Option<Value>,
 ) -> Result<()> {
     let target = Target { name: name.to_owned(), subresource: "status".to_owned(), ..Target::default() };
-    let (query, user) = (Query::default(), User::default());
+    let query = Query::default();
+    let user = User::default();
     let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     for _ in 0..TRIES {
         let Some(old) = call.read(name).await? else { break };

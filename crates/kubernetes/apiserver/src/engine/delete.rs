@@ -95,7 +95,8 @@ fn warn_of_default_policy(call: &Call<'_>, deletion: &Deletion) {
 /// Deletes an object. The second value says whether it was removed, rather than only marked for deletion.
 pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> Result<(Value, bool)> {
     hooks::check_deletion(call, name)?;
-    let (strategy, dry_run) = (call.strategy_of("")?, deletion.is_dry_run());
+    let strategy = call.strategy_of("")?;
+    let dry_run = deletion.is_dry_run();
     // Each conflict means that another write has succeeded. The timeout of the write ends the attempts.
     loop {
         let old = call.read(name).await?.ok_or_else(|| Status::not_found(call.named(), name))?;
@@ -129,7 +130,8 @@ struct Plan {
 
 /// `None` if the object is in a grace period that this deletion does not shorten.
 fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value) -> Option<Plan> {
-    let (now, mut marked) = (Moment::now().seconds, old.clone());
+    let now = Moment::now().seconds;
+    let mut marked = old.clone();
     let granted = meta(old).deletion_grace_period_seconds().get();
     let deadline = meta(old).deletion_timestamp().opt().map(|time| time.seconds);
     // The new deadline with its grace period, if the deletion is graceful.

@@ -40,16 +40,19 @@ pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
             vec![cause],
         ));
     }
-    let (of_query, of_body) =
-        (call.query.all("dryRun").collect::<Vec<_>>(), sent.dry_run().texts().collect::<Vec<_>>());
+    let of_query = call.query.all("dryRun").collect::<Vec<_>>();
+    let of_body = sent.dry_run().texts().collect::<Vec<_>>();
     if !of_query.is_empty() && !of_body.is_empty() && of_query != of_body {
-        let (query, body) = (of_query.join(" "), of_body.join(" "));
+        let query = of_query.join(" ");
+        let body = of_body.join(" ");
         return Err(Status::unclassified(format!(
             "Non-matching dry-run options in request and content: [{query}] and [{body}]"
         )));
     }
     let mut options = Deletion::of_tree(call, sent.given().map(|options| options.json()))?;
-    let (name, dry_run, mut is_charged) = (call.target.name.as_str(), options.is_dry_run(), false);
+    let name = call.target.name.as_str();
+    let dry_run = options.is_dry_run();
+    let mut is_charged = false;
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
         options.check(call, &old)?;
@@ -81,7 +84,8 @@ pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
 
 /// Charges the disruption budget of a pod. Returns `false` if there is none, or if it does not protect the pod now.
 async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
-    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
+    let catalog = call.engine.registry.catalog();
+    let store = &call.engine.store;
     let resource =
         catalog.resource("policy", "v1", "poddisruptionbudgets").ok_or_else(Status::unknown_path)?;
     for _ in 0..TRIES {
@@ -133,15 +137,16 @@ async fn budget_of(call: &Call<'_>, resource: &Resource, pod: &Value) -> Result<
 /// A pod that is not ready is protected only if the budget's policy is not `AlwaysAllow` and too few pods are healthy.
 fn protects(budget: PodDisruptionBudget<'_>, pod: Pod<'_>) -> bool {
     let is_ready = pod.status().conditions().iter().any(|it| it.r#type() == "Ready" && it.status() == "True");
-    let (healthy, wanted) =
-        (budget.status().current_healthy().get(), budget.status().desired_healthy().get());
+    let healthy = budget.status().current_healthy().get();
+    let wanted = budget.status().desired_healthy().get();
     let is_disrupted = wanted <= 0 || healthy < wanted;
     is_ready || (budget.spec().unhealthy_pod_eviction_policy() != "AlwaysAllow" && is_disrupted)
 }
 
 /// Checks that a budget allows another disruption.
 fn check(budget: PodDisruptionBudget<'_>) -> Result<()> {
-    let (name, status) = (budget.metadata().name(), budget.status());
+    let name = budget.metadata().name();
+    let status = budget.status();
     if status.observed_generation().get() < budget.metadata().generation().get() {
         return Err(refusal(
             10,
@@ -159,7 +164,8 @@ fn check(budget: PodDisruptionBudget<'_>) -> Result<()> {
     if status.disruptions_allowed().get() > 0 {
         return Ok(());
     }
-    let (healthy, wanted) = (status.current_healthy().get(), status.desired_healthy().get());
+    let healthy = status.current_healthy().get();
+    let wanted = status.desired_healthy().get();
     let refuses = "does not allow evicting pods currently";
     let why = match status.conditions().iter().find(|it| it.r#type() == ALLOWED && it.status() == "False") {
         Some(it) if it.reason() == "SyncFailed" => {
@@ -175,8 +181,8 @@ fn check(budget: PodDisruptionBudget<'_>) -> Result<()> {
 /// Records the disruption of a pod in its budget.
 fn take(mut budget: PodDisruptionBudgetMut<'_>, pod: &str) {
     let mut status = budget.status();
-    let (left, generation) =
-        (status.read().disruptions_allowed().get() - 1, status.read().observed_generation().get());
+    let left = status.read().disruptions_allowed().get() - 1;
+    let generation = status.read().observed_generation().get();
     status.disruptions_allowed().set(left);
     status.disrupted_pods().entry(pod).set(Moment::now());
     if left > 0 {

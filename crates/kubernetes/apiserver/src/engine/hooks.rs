@@ -47,7 +47,8 @@ async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<
     if namespace.is_empty() {
         return Ok(None);
     }
-    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
+    let catalog = call.engine.registry.catalog();
+    let store = &call.engine.store;
     let namespaces = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
     let key = store.key(&namespaces.storage, "", namespace);
     let known = if reads == Reads::Cache { store.cache.any().get(&key).cloned() } else { None };
@@ -101,7 +102,9 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
 
 /// Completes a stored write with the status that a Kubernetes controller would write a moment later.
 pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
-    let (engine, resource, name) = (call.engine, call.resource, meta(object).name().get());
+    let engine = call.engine;
+    let resource = call.resource;
+    let name = meta(object).name().get();
     if is_definitions(resource) {
         report(Box::pin(definitions::establish(engine, resource, name)).await);
         report(Box::pin(definitions::establish_waiting(engine, resource, name)).await);

@@ -126,14 +126,16 @@ async fn page(
     options: &ListOptions,
     take: &mut Take<'_>,
 ) -> Result<Page> {
-    let (store, resource) = (call.store(), call.resource);
+    let store = call.store();
+    let resource = call.resource;
     if !call.is_stored() {
         return Ok(Page { revision: store.cache.any().revision().0, ..Page::default() });
     }
     let prefix = store.prefix_of(&resource.storage, call.namespace());
     let mut start = format!("{prefix}{}", options.start.as_deref().unwrap_or_default());
     let only = only_name(call, &selector);
-    let (is_single, has_selector) = (only.is_some(), !selector.is_empty());
+    let is_single = only.is_some();
+    let has_selector = !selector.is_empty();
     if let Some(name) = only {
         start = start.max(format!("{prefix}{name}"));
     }
@@ -150,7 +152,8 @@ async fn page(
         if is_single { objects } else { narrow(store, resource, &prefix, &selector, objects).await };
     let selection = Selection::new(resource, selector);
     let mut rest = objects.range(prefix.as_bytes(), start.as_bytes()).take(needed).peekable();
-    let (mut page, mut left) = (Page { revision: revision.0, ..Page::default() }, options.limit);
+    let mut page = Page { revision: revision.0, ..Page::default() };
+    let mut left = options.limit;
     while left > 0 && rest.peek().is_some() {
         let batch = next_batch(&mut rest, if has_selector { usize::MAX } else { left });
         if let Some(memory) = call.memory {
@@ -199,7 +202,8 @@ pub(super) fn next_batch<'o>(
     rest: &mut dyn Iterator<Item = &'o Arc<Object>>,
     max: usize,
 ) -> Vec<&'o Arc<Object>> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     while batch.len() < max.min(BATCH_OBJECTS)
         && bytes < BATCH_BYTES
         && let Some(object) = rest.next()
@@ -226,7 +230,8 @@ pub(super) async fn selected<'o>(
             .retain(|object| !selection.knows(object) || selection.matches(resource, object).unwrap_or(true));
         converted = converters::load(cluster, resource, &candidates).await?;
     }
-    let (mut converted, mut selected) = (converted.into_iter(), Vec::new());
+    let mut converted = converted.into_iter();
+    let mut selected = Vec::new();
     for object in candidates {
         let converted = converted.next();
         if let Some(converted) = converted.as_ref().filter(|_| !selection.knows(object)) {
@@ -242,8 +247,8 @@ pub(super) async fn selected<'o>(
 /// Builds the index that serves kubelets' pod lists. Many such lists arrive in the first seconds after a restart.
 pub(crate) async fn index_pods(engine: &Engine) {
     if let Some(pods) = engine.registry.catalog().resource("", "v1", "pods") {
-        let (prefix, selector) =
-            (engine.store.prefix_of(&pods.storage, ""), Selector::default().and_field(NODE, ""));
+        let prefix = engine.store.prefix_of(&pods.storage, "");
+        let selector = Selector::default().and_field(NODE, "");
         narrow(engine.store.of(&prefix), pods, &prefix, &selector, engine.cluster.objects(pods)).await;
     }
 }

@@ -59,8 +59,8 @@ pub(super) fn check(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result
         causes.push(Cause::invalid("fieldManager", &manager.into(), &why));
     }
     causes.extend(check_dry_run(query.all("dryRun")));
-    let (validation, known) =
-        (query.get("fieldValidation").unwrap_or_default(), ["", "Ignore", "Strict", "Warn"]);
+    let validation = query.get("fieldValidation").unwrap_or_default();
+    let known = ["", "Ignore", "Strict", "Warn"];
     if !known.contains(&validation) {
         causes.push(Cause::unsupported("fieldValidation", &validation.into(), &known));
     }
@@ -144,7 +144,8 @@ impl Deletion {
     }
 
     fn of_query(call: &Call<'_>) -> Result<Deletion> {
-        let (query, mut deletion) = (call.query, Deletion::of(json!({})));
+        let query = call.query;
+        let mut deletion = Deletion::of(json!({}));
         let mut options = deletion.change();
         if let Some(text) = query.all("gracePeriodSeconds").next() {
             let wrong =
@@ -167,7 +168,8 @@ impl Deletion {
     }
 
     fn validate(&self) -> Result<()> {
-        let (options, mut causes) = (self.view(), Vec::new());
+        let options = self.view();
+        let mut causes = Vec::new();
         let policy = options.propagation_policy();
         if policy.is_set() && options.orphan_dependents().is_set() {
             let why = "orphanDependents and deletionPropagation cannot be both set";
@@ -234,7 +236,8 @@ impl Deletion {
     /// # Errors
     /// `Conflict` when the object's UID or revision does not match the client's preconditions.
     pub(super) fn check(&self, call: &Call<'_>, object: &Value) -> Result<()> {
-        let (wanted, stored) = (self.view().preconditions(), meta(object));
+        let wanted = self.view().preconditions();
+        let stored = meta(object);
         for (wanted, now, what, hint) in [
             (wanted.uid(), stored.uid(), "UID", "deleted and then recreated"),
             (wanted.resource_version(), stored.resource_version(), "ResourceVersion", "modified"),

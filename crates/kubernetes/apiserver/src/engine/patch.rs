@@ -110,7 +110,8 @@ fn read(kind: PatchKind, bytes: &[u8]) -> Result<Patch> {
         ))
     };
     let read = json::read(bytes).map_err(|why| Status::bad_request(format!("invalid JSON patch: {why}")))?;
-    let (mut change, mut problems) = (read.value, read.duplicates);
+    let mut change = read.value;
+    let mut problems = read.duplicates;
     match (kind, &change) {
         (PatchKind::Json, Value::Null) => change = Value::Array(Vec::new()),
         (PatchKind::Json, Value::Array(operations)) => {
@@ -152,7 +153,8 @@ fn unknown_fields(operations: &[Value]) -> Vec<String> {
 /// Applies a patch, and decodes the result as if the client had sent it.
 pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Value> {
     let kind = BodyKind { stored: Some(old), ..BodyKind::of(call.resource, &call.target.subresource) };
-    let (mut object, mut source) = (old.clone(), Source::Text);
+    let mut object = old.clone();
+    let mut source = Source::Text;
     match (patch.kind, &kind.schema) {
         (PatchKind::Json, _) => json_patch(&mut object, &patch.change).map_err(|why| {
             // Kubernetes' message does not include the reason.

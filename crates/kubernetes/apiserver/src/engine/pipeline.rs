@@ -46,7 +46,8 @@ pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Res
 
 /// Sets an object's namespace from the request.
 pub(super) fn set_namespace(call: &Call<'_>, object: &mut Value) -> Result<()> {
-    let (given, wanted) = (meta(object).namespace().get(), call.namespace());
+    let given = meta(object).namespace().get();
+    let wanted = call.namespace();
     if call.resource.namespaced && wanted.is_empty() {
         return Err(Status::bad_request("an empty namespace may not be set during creation"));
     }
@@ -189,7 +190,8 @@ pub(super) fn complete(
 /// Clients may omit server-managed metadata. Some of the values that they do send are kept here, so that validation can
 /// reject a change.
 fn keep_system_fields(object: &mut Value, old: &Value) {
-    let (mut new, old) = (meta_mut(object), meta(old));
+    let mut new = meta_mut(object);
+    let old = meta(old);
     new.generation().copy_from(old.generation());
     new.creation_timestamp().copy_from(old.creation_timestamp());
     new.uid().set_default(old.uid().get());

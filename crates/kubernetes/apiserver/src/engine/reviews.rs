@@ -98,7 +98,8 @@ fn check_question(review: &Value) -> Result<()> {
 /// Names the selectors that are invalid and therefore ignored. A selector only narrows a request, so the answer is
 /// still valid without it.
 fn ignored_selectors(wanted: ResourceAttributes<'_>) -> String {
-    let (fields, labels) = (wanted.field_selector(), wanted.label_selector());
+    let fields = wanted.field_selector();
+    let labels = wanted.label_selector();
     let of_fields = fields
         .requirements()
         .iter()

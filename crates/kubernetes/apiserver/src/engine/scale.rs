@@ -43,7 +43,8 @@ fn lacks_replicas(call: &Call<'_>, paths: &ScalePaths, object: &Value) -> bool {
 pub(crate) fn scale_of(paths: &ScalePaths, object: &Value) -> Value {
     let mut tree = json!({});
     set_type(&mut tree, "autoscaling/v1", "Scale");
-    let (mut scale, from) = (ScaleMut::of(&mut tree), meta(object));
+    let mut scale = ScaleMut::of(&mut tree);
+    let from = meta(object);
     scale.metadata().name().copy_from(from.name());
     scale.metadata().namespace().copy_from(from.namespace());
     scale.metadata().uid().copy_from(from.uid());
@@ -80,7 +81,8 @@ pub(super) async fn propose(
     change: &Change,
     old: &Value,
 ) -> Result<Value> {
-    let (owners, mut before) = (Replicas(&paths.wanted), scale_of(paths, old));
+    let owners = Replicas(&paths.wanted);
+    let mut before = scale_of(paths, old);
     owners.lend(old, &mut before);
     if lacks_replicas(call, paths, old) {
         ScaleMut::of(&mut before).spec().replicas().set(UNSET);

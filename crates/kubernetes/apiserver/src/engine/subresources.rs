@@ -66,13 +66,15 @@ async fn admit_for_pod(call: &Call<'_>, request: &mut Value) -> Result<()> {
 async fn token(call: &Call<'_>, mut request: Value) -> Result<Value> {
     let name = call.target.name.as_str();
     let account = call.read(name).await?.ok_or_else(|| call.not_found())?;
-    let (sent, stored) = (meta(&request), meta(&account));
+    let sent = meta(&request);
+    let stored = meta(&account);
     if sent.name().is_set() && sent.name() != name {
         let why = "must match the service account name if specified";
         refuse(TOKEN_REQUEST, name, vec![Cause::invalid(sent.name().field_path(), sent.name().json(), why)])?;
     }
     if sent.uid().is_set() && sent.uid() != stored.uid() {
-        let (sent, stored) = (sent.uid(), stored.uid());
+        let sent = sent.uid();
+        let stored = stored.uid();
         let why = format!(
             "the UID in the token request ({sent}) does not match the UID of the service account ({stored})"
         );

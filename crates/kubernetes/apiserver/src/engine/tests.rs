@@ -52,7 +52,9 @@ impl Api {
         let kind = kinds.into_iter().find(|(name, _)| *name == method).map(|(_, kind)| kind);
         let method = if kind.is_some() { Method::PATCH } else { method.parse().unwrap() };
         let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
-        let (query, catalog, user) = (Query::parse(query), self.0.registry.catalog(), User::default());
+        let query = Query::parse(query);
+        let catalog = self.0.registry.catalog();
+        let user = User::default();
         let target = Target::read(&method, path, &query);
         let resource = catalog.resource(&target.group, &target.version, &target.resource).unwrap();
         let call = Call::new(&self.0, resource, &target, &query, &user, "test/1").unwrap();

@@ -301,10 +301,12 @@ impl Watching {
         // The first watch has a worker encode the event, while the other watches wait without using a thread. This runs
         // as a separate task: a watch is not polled while its client is not reading, and must not hold the event's lock
         // during that time.
-        let (encoder, event) = (Arc::clone(encoder), Arc::clone(event));
+        let encoder = Arc::clone(encoder);
+        let event = Arc::clone(event);
         let prepare = async move {
             let _guard = event.lock.lock().await;
-            let (own, change) = (Arc::clone(&encoder), Arc::clone(&event));
+            let own = Arc::clone(&encoder);
+            let change = Arc::clone(&event);
             if encoder.is_prepared(&event) {
                 return encoder.change(&event).await;
             }

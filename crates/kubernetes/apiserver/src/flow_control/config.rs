@@ -104,8 +104,9 @@ impl Config {
 
 impl Schema {
     fn new(object: &Value, level: &Value, limits: Limits, metrics: &Flows) -> Schema {
-        let (spec, name, level_name) =
-            (FlowSchema::of(object).spec(), meta(object).name().get(), meta(level).name().get());
+        let spec = FlowSchema::of(object).spec();
+        let name = meta(object).name().get();
+        let level_name = meta(level).name().get();
         let queues =
             PriorityLevelConfiguration::of(level).spec().limited().limit_response().queuing().queues();
         let uid = |own| HeaderValue::from_str(meta(own).uid().get()).unwrap_or(HeaderValue::from_static(""));
@@ -139,7 +140,8 @@ fn shares(level: PriorityLevelConfiguration<'_>) -> u64 {
 }
 
 fn limits(level: PriorityLevelConfiguration<'_>, total: u32, all_shares: u64) -> Limits {
-    let (spec, limited) = (level.spec(), level.spec().limited());
+    let spec = level.spec();
+    let limited = level.spec().limited();
     let nominal = (u64::from(total) * shares(level)).div_ceil(all_shares.max(1));
     let part = |percent: i64| u32::try_from((nominal * count(percent) + 50) / 100).unwrap_or(u32::MAX);
     let queuing = limited.limit_response().queuing();

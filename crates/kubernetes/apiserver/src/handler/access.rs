@@ -47,8 +47,10 @@ pub(super) async fn decided_user(
     };
     let needs_index = decided.as_ref().is_ok_and(is_refused_node);
     if effort.is_spent() || needs_index {
-        let (own, user, headers, target) =
-            (Arc::clone(engine), user.clone(), headers.clone(), target.clone());
+        let own = Arc::clone(engine);
+        let user = user.clone();
+        let headers = headers.clone();
+        let target = target.clone();
         let again = async move || {
             if needs_index {
                 own.index_nodes();

@@ -61,7 +61,8 @@ fn resources(catalog: &Catalog, group: &str, version: &str) -> Result<Value> {
 }
 
 pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) -> Result<Reply> {
-    let (catalog, headers) = (engine.registry.served(), &parts.headers);
+    let catalog = engine.registry.served();
+    let headers = &parts.headers;
     let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
     if parts.method != Method::GET && needs_get(&catalog, &words) {
         return Err(Status::method_not_allowed());
@@ -120,7 +121,8 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
 
 /// The documents that third parties need to verify service account tokens: the discovery document, or the keys.
 fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
-    let (settings, accounts) = (&engine.settings, &engine.access.authenticators.accounts);
+    let settings = &engine.settings;
+    let accounts = &engine.access.authenticators.accounts;
     let url = settings
         .keys_url
         .clone()

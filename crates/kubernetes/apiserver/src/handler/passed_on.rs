@@ -55,8 +55,9 @@ impl Original<'_> {
 
 /// Serves `log`, `exec`, `attach`, `portforward` and `proxy`.
 pub(super) async fn to_node(request: Incoming, original: Original<'_>) -> Result<Answer> {
-    let (engine, target, record) =
-        (Arc::clone(&request.engine), request.target.clone(), request.record.clone());
+    let engine = Arc::clone(&request.engine);
+    let target = request.target.clone();
+    let record = request.record.clone();
     let uri = original.parts.uri.clone();
     let (own_path, rest) = split_at_subresource(uri.path(), request.resource.namespaced);
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();

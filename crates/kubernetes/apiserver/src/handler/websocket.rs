@@ -46,7 +46,8 @@ pub(super) fn move_token(parts: &mut Parts) -> Result<()> {
     let token = URL_SAFE_NO_PAD.decode(&tokens[0][BEARER.len()..]).ok();
     let token = token.filter(|_| tokens.len() == 1 && !others.is_empty()).ok_or_else(Status::unauthorized)?;
     let value = |bytes: Vec<u8>| HeaderValue::try_from(bytes).map_err(|_| Status::unauthorized());
-    let (others, token) = (value(others.join(", ").into())?, value([b"Bearer ", &token[..]].concat())?);
+    let others = value(others.join(", ").into())?;
+    let token = value([b"Bearer ", &token[..]].concat())?;
     parts.headers.insert(header::SEC_WEBSOCKET_PROTOCOL, others);
     parts.headers.entry(header::AUTHORIZATION).or_insert(token);
     Ok(())

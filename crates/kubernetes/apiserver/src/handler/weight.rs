@@ -209,7 +209,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_requests_with_little_work_are_light() {
-        let (store, catalog) = (Store::in_memory(Options::default()).await, Catalog::built_in());
+        let store = Store::in_memory(Options::default()).await;
+        let catalog = Catalog::built_in();
         let put = async |key: &str, bytes: usize| {
             let revision = store.update_if(store.own_key(key), Revision(0), vec![0; bytes]).await.unwrap();
             store.cache.at_least(revision).await.unwrap();

@@ -50,7 +50,8 @@ impl Admission {
     }
 
     pub(crate) fn observe(&self, step: Step<'_>, time: Duration) {
-        let (operation, seconds) = (step.operation, time.as_secs_f64());
+        let operation = step.operation;
+        let seconds = time.as_secs_f64();
         let rejected = if step.rejected { "true" } else { "false" };
         let phase = if step.mutating { "admit" } else { "validate" };
         match step.kind {

@@ -190,7 +190,8 @@ impl FlowSeries {
 
 impl<'a> Waiting<'a> {
     pub(crate) fn execute(mut self, kind: RequestKind) -> Executing<'a> {
-        let (series, now) = (self.series, Instant::now());
+        let series = self.series;
+        let now = Instant::now();
         self.rejection = None;
         series.wait_times.observe((now - self.begun).as_secs_f64());
         series.dispatched.inc();

@@ -79,7 +79,8 @@ impl Links {
         }
         let page = if is_gzip { &unpacked } else { body };
         let prefix = attribute_text(&self.prefix);
-        let (mut changed, mut copied) = (Vec::with_capacity(page.len()), 0);
+        let mut changed = Vec::with_capacity(page.len());
+        let mut copied = 0;
         for Span { start, end } in links_in(page) {
             let link = page.get(start..end).and_then(|link| str::from_utf8(link).ok());
             if let Some(path) = link.and_then(|link| self.path_of(link))
@@ -108,7 +109,8 @@ fn attribute_text(text: &str) -> String {
 }
 
 fn links_in(page: &[u8]) -> impl Iterator<Item = Span> {
-    let (mut element, mut is_link) = (Vec::new(), false);
+    let mut element = Vec::new();
+    let mut is_link = false;
     let mut emitter = CallbackEmitter::new(move |event: CallbackEvent<'_>, span: Span| {
         match event {
             CallbackEvent::OpenStartTag { name } => name.clone_into(&mut element),

@@ -230,8 +230,9 @@ mod tests {
 
         /// The number of pods, and of unreadable pods.
         fn count(&mut self, state: &Snapshot, spec: &Value, now: i64) -> (i128, usize) {
-            let (objects, quotas, quota) =
-                (state.objects(PODS), state.objects(QUOTA), &json!({ "spec": spec }));
+            let objects = state.objects(PODS);
+            let quotas = state.objects(QUOTA);
+            let quota = &json!({ "spec": spec });
             let question = Question {
                 resource: &self.pods,
                 prefix: PODS,
@@ -249,7 +250,8 @@ mod tests {
     async fn a_write_costs_the_same_beside_many_objects() {
         for count in [10, 1000] {
             let mut fixture = Fixture::new().await;
-            let (pod, all) = (fixture.pod(&json!({}), &json!({})), json!({"hard": {"pods": "1"}}));
+            let pod = fixture.pod(&json!({}), &json!({}));
+            let all = json!({"hard": {"pods": "1"}});
             let also = (1..count).map(|number| (format!("{PODS}n/{number}"), pod.clone())).collect();
             fixture
                 .store
@@ -270,8 +272,10 @@ mod tests {
     #[tokio::test]
     async fn totals_follow_scopes_damage_and_deletions() {
         let mut fixture = Fixture::new().await;
-        let (key, scoped) = (format!("{PODS}n/a"), json!({"scopes": ["Terminating"]}));
-        let (ends, none) = (json!({"activeDeadlineSeconds": 5}), json!({}));
+        let key = format!("{PODS}n/a");
+        let scoped = json!({"scopes": ["Terminating"]});
+        let ends = json!({"activeDeadlineSeconds": 5});
+        let none = json!({});
         let deleting = |year: &str| json!({"deletionTimestamp": format!("{year}-01-01T00:00:00Z"), "deletionGracePeriodSeconds": 30});
         for (value, expected) in [
             (fixture.pod(&none, &none), (0, 0)),

@@ -25,7 +25,8 @@ pub(super) async fn open(
     if let Some(keys) = &settings.past {
         return Store::frozen(keys.clone(), options.clone()).await;
     }
-    let (main, mut overrides) = (open_store(endpoints, options).await?, Vec::new());
+    let main = open_store(endpoints, options).await?;
+    let mut overrides = Vec::new();
     for own in settings.etcd_overrides.iter().filter(|own| own.servers != settings.etcd_servers) {
         let named =
             |why: String| Error::Other(format!("--etcd-servers-overrides, {}: {why}", own.servers.join(";")));
@@ -62,7 +63,8 @@ pub(super) fn uncached_paths(settings: &Settings, built_in: &Catalog) -> Vec<Str
 
 /// Opens the store, which may have been started at the same time as this server.
 async fn open_store(endpoints: &mainstay_client::Settings, options: &Options) -> Result<Store, Error> {
-    let (begun, mut is_logged) = (Instant::now(), false);
+    let begun = Instant::now();
+    let mut is_logged = false;
     loop {
         let opened = async { Store::open(Client::connect(endpoints.clone()).await?, options.clone()).await };
         match opened.await {

@@ -76,7 +76,8 @@ pub(super) fn modes(given: &mut Given, default: &str) -> Result<Vec<Mode>, Strin
             Err(format!("--authorization-config and --{name} are mutually exclusive"))
         });
     }
-    let (mut modes, mut config) = (Vec::new(), given.path(FILE));
+    let mut modes = Vec::new();
+    let mut config = given.path(FILE);
     for name in given.text("authorization-mode", default).split(',') {
         modes.push(match name.trim() {
             "RBAC" => Mode::Rbac,

@@ -30,7 +30,8 @@ pub(super) fn argument(function: &str, node: &Node) -> Result<(), Fault> {
 
 /// Checks that the clauses of a format fit its values, which are given with their positions.
 pub(super) fn clauses(at: usize, format: &str, values: &[(usize, Type<'_>)]) -> Result<(), Fault> {
-    let (mut letters, mut used) = (format.chars(), 0);
+    let mut letters = format.chars();
+    let mut used = 0;
     while letters.any(|letter| letter == '%') {
         let clause = letters.find(|letter| *letter != '.' && !letter.is_ascii_digit());
         if clause == Some('%') {

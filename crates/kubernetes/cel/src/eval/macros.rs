@@ -29,7 +29,10 @@ pub(super) fn each<'v>(
         return made;
     }
     let is_map = matches!(of, Val::Map(_));
-    let (mut list, mut map, mut count, mut failed) = (Vec::new(), Vec::new(), 0, None);
+    let mut list = Vec::new();
+    let mut map = Vec::new();
+    let mut count = 0;
+    let mut failed = None;
     let effort = Rc::clone(&run.meter.effort);
     for (key, value) in of.entries(&effort)? {
         run.pay(0)?;

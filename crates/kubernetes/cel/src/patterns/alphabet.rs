@@ -26,7 +26,8 @@ impl Alphabet {
     /// The alphabet of a pattern, and the pattern rewritten for that alphabet. `None` if the pattern is invalid or has
     /// too many classes.
     pub(super) fn of(pattern: &str) -> Option<(Alphabet, String)> {
-        let (tree, mut classes) = (regex_syntax::parse(pattern).ok()?, BTreeSet::new());
+        let tree = regex_syntax::parse(pattern).ok()?;
+        let mut classes = BTreeSet::new();
         with_classes(&tree, &mut |ranges| {
             if !is_ascii(&ranges) {
                 classes.insert(ranges);
@@ -45,7 +46,9 @@ impl Alphabet {
                 }
             }
         }
-        let (mut signature, mut letters, mut runs) = (0, BTreeMap::new(), Vec::new());
+        let mut signature = 0;
+        let mut letters = BTreeMap::new();
+        let mut runs = Vec::new();
         for (border, changes) in borders {
             signature ^= changes;
             let unused = (FIRST..=char::MAX).nth(letters.len())?;

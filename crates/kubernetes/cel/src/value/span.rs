@@ -50,7 +50,8 @@ fn unit(word: &str) -> Option<i64> {
 
 /// Formats a duration in seconds, as `string()` does.
 pub(crate) fn span_text(span: i64) -> String {
-    let (sign, size) = (if span < 0 { "-" } else { "" }, span.unsigned_abs());
+    let sign = if span < 0 { "-" } else { "" };
+    let size = span.unsigned_abs();
     let parts = format!("{:09}", size % 1_000_000_000);
     let parts = parts.trim_end_matches('0');
     let point = if parts.is_empty() { "" } else { "." };

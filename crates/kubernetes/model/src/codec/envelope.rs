@@ -45,7 +45,9 @@ pub(super) type Parts<'a> = (Option<Cow<'a, str>>, Option<Cow<'a, str>>, &'a [u8
 
 pub(super) fn parts_of(bytes: &[u8]) -> Result<Parts<'_>, String> {
     let bytes = bytes.strip_prefix(MAGIC).ok_or("it does not begin with k8s and a zero byte")?;
-    let (mut message, mut version, mut kind) = (&[][..], None, None);
+    let mut message = &[][..];
+    let mut version = None;
+    let mut kind = None;
     for field in Fields(bytes) {
         match field? {
             (1, Wire::Bytes(meta)) => {
@@ -89,7 +91,8 @@ pub(super) fn envelope_footprint(bytes: &[u8], kind: &str, version: &str) -> usi
 /// Decodes an object with at most `max` structures.
 pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, max: usize) -> Result<Value, String> {
     let (named_version, named_kind, message) = parts_of(bytes)?;
-    let (version, kind) = (named_version.unwrap_or(version.into()), named_kind.unwrap_or(kind.into()));
+    let version = named_version.unwrap_or(version.into());
+    let kind = named_kind.unwrap_or(kind.into());
     let version = successor(&version, &kind);
     let id = type_of(&kind, version)
         .ok_or_else(|| format!("no kind {} is registered for version {}", quote(&kind), quote(version)))?;

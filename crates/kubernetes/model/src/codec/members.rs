@@ -21,7 +21,8 @@ pub(super) fn members(text: &[u8]) -> Option<Vec<Member<'_>>> {
         let (value, rest) = text.split_at(values.byte_offset());
         Some((value.trim_ascii_start(), rest.trim_ascii_start()))
     };
-    let (mut rest, mut members) = (text.trim_ascii().strip_prefix(b"{")?, Vec::new());
+    let mut rest = text.trim_ascii().strip_prefix(b"{")?;
+    let mut members = Vec::new();
     loop {
         let (name, behind) = value(rest).filter(|(name, _)| name.starts_with(b"\""))?;
         let (content, behind) = value(behind.strip_prefix(b":")?)?;
@@ -153,7 +154,8 @@ mod tests {
     #[test]
     fn members_are_found_and_written() {
         let text = br#" {"a" : 1, "b":{"c":"},"},"d":true} "#;
-        let (found, mut out) = (members(text).unwrap(), Vec::new());
+        let found = members(text).unwrap();
+        let mut out = Vec::new();
         assert!(is_named(&found[1], "b") && !is_named(&found[1], "a"));
         write(found.into_iter(), &mut out);
         assert_eq!(out, br#"{"a":1,"b":{"c":"},"},"d":true}"#);

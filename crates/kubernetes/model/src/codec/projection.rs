@@ -44,7 +44,8 @@ impl<'a> Projection<'a> {
     /// As for [`glance`].
     pub fn read(&self, raw: Raw<'_>) -> Result<Value> {
         let Projection { resource, paths, mask } = self;
-        let (plain, revision) = (opened(resource, raw)?, raw.revision);
+        let plain = opened(resource, raw)?;
+        let revision = raw.revision;
         if let (Some((id, mask)), Ok(Some(message))) = (mask, current(resource, &plain)) {
             let decoded = mask.apply(message).and_then(|part| protobuf::decode(*id, &part));
             let mut object = decoded.map_err(|why| unreadable(resource, &why))?;

@@ -107,7 +107,8 @@ impl<'a> BodyKind<'a> {
     /// `BadRequest` for an object of another kind, for values of the wrong type, and in strict validation for unknown
     /// and duplicate fields.
     pub fn shape(&self, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
-        let (kind, version) = (kind_of(&body.object).to_owned(), api_version_of(&body.object).to_owned());
+        let kind = kind_of(&body.object).to_owned();
+        let version = api_version_of(&body.object).to_owned();
         let wrong = |why: String| unfit(&kind, &version, self.kind, &why);
         self.check_kind(&body.object).map_err(wrong)?;
         if version != self.api_version {
@@ -131,7 +132,8 @@ impl<'a> BodyKind<'a> {
     /// # Errors
     /// Describes the mismatch.
     pub fn check_kind(&self, object: &Value) -> std::result::Result<(), String> {
-        let (kind, given) = (kind_of(object), api_version_of(object));
+        let kind = kind_of(object);
+        let given = api_version_of(object);
         let (group, version) = split_api_version(given);
         match (&self.schema, TYPES.of_kind(group, version, kind)) {
             (Schema::Custom(_), _) => Ok(()),
@@ -238,7 +240,8 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
         .map_err(Status::bad_request)?;
     let or =
         |given: &str, usual: &str| if given.is_empty() && is_built_in { usual } else { given }.to_owned();
-    let (version, kind) = (or(api_version_of(&object), version), or(kind_of(&object), kind));
+    let version = or(api_version_of(&object), version);
+    let kind = or(kind_of(&object), kind);
     if version.matches('/').count() > 1 {
         return Err(unrecognized(format!(
             "unexpected GroupVersion string: {}",

@@ -110,7 +110,8 @@ const RESOURCE_VERSION: u32 = 6;
 /// # Errors
 /// As for [`load`].
 pub fn message(resource: &Resource, id: TypeId, raw: Raw<'_>) -> Result<Vec<u8>> {
-    let (plain, revision) = (opened(resource, raw)?, raw.revision);
+    let plain = opened(resource, raw)?;
+    let revision = raw.revision;
     let Some(message) = current(resource, &plain).map_err(|why| unreadable(resource, &why))? else {
         return Ok(protobuf::encode(id, &load(resource, raw)?));
     };
@@ -128,7 +129,8 @@ pub fn message(resource: &Resource, id: TypeId, raw: Raw<'_>) -> Result<Vec<u8>>
 /// # Errors
 /// As for [`load`].
 pub fn put_json(resource: &Resource, id: TypeId, raw: Raw<'_>, named: bool, out: &mut Vec<u8>) -> Result<()> {
-    let (plain, revision) = (opened(resource, raw)?, raw.revision);
+    let plain = opened(resource, raw)?;
+    let revision = raw.revision;
     let start = out.len();
     // The protobuf message omits the kind of a stateful set's volume claim templates, so stateful sets are decoded with
     // `load`, which adds it.
@@ -163,7 +165,8 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
         Schema::BuiltIn(id) => return put_json(resource, *id, raw, true, out),
         Schema::Custom(schema) => schema,
     };
-    let (plain, revision) = (opened(resource, raw)?, raw.revision);
+    let plain = opened(resource, raw)?;
+    let revision = raw.revision;
     let mut copied = || {
         str::from_utf8(&plain).ok()?;
         let members = members(&plain).filter(|_| is_settled(&schema.root, &plain))?;

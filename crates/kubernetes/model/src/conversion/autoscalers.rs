@@ -154,7 +154,8 @@ fn condition(condition: HorizontalPodAutoscalerCondition<'_>) -> String {
 
 pub(super) fn to_v1(tree: &mut Value) {
     let autoscaler = v2::HorizontalPodAutoscaler::of(tree);
-    let (spec, status) = (autoscaler.spec(), autoscaler.status());
+    let spec = autoscaler.spec();
+    let status = autoscaler.status();
     let cpu_target = |metric: MetricSpec<'_>| {
         metric
             .resource()

@@ -68,7 +68,8 @@ impl Pruning<'_> {
         match value {
             Value::Object(map) => self.object(schema, map, is_root, keeps(), path),
             Value::Array(list) if self.is_sent || schema.item_schema().is_some() => {
-                let (items, keeps) = (schema.items().cast(), keeps());
+                let items = schema.items().cast();
+                let keeps = keeps();
                 for (at, value) in list.iter_mut().enumerate().filter(|(_, value)| has_parts(value)) {
                     within(path, format_args!("[{at}]"), |path| self.value(items, value, false, keeps, path));
                 }

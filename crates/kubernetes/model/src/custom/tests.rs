@@ -20,7 +20,8 @@ fn schema() -> Value {
 fn objects_take_the_form_of_their_schema() {
     let sent = json!({"kind": "C", "metadata": {"name": "a"}, "other": 1, "mode": null, "when": null, "any": {"y": 1},
         "keys": {"a": {"b": 1}}, "map": {"z": 1, "n": null}, "list": [{"q": 1}], "inner": {"kind": "A", "metadata": {"x": 1}}});
-    let (mut object, mut dropped) = (sent.clone(), Vec::new());
+    let mut object = sent.clone();
+    let mut dropped = Vec::new();
     prune_sent(&schema(), &mut object, true, &mut dropped).unwrap();
     assert_eq!(dropped, ["inner.metadata.x", "keys.a.b", "list[0].q", "other"]);
     fill_in(&schema(), &mut object, true);

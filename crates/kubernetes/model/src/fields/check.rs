@@ -75,7 +75,8 @@ impl Check {
     }
 
     fn elements(&mut self, node: Node<'_>, list: &[Value]) {
-        let (keys, mut seen) = (node.keys(), BTreeSet::new());
+        let keys = node.keys();
+        let mut seen = BTreeSet::new();
         for (at, element) in list.iter().enumerate() {
             let name = keys.name_of(element);
             let problem = match (keys.0.is_empty(), element) {

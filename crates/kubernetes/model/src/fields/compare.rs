@@ -58,7 +58,8 @@ pub(super) fn compare(node: Node<'_>, old: Option<&Value>, new: Option<&Value>) 
 }
 
 fn fields(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Difference) {
-    let (old, new) = (old.and_then(Value::as_object), new.and_then(Value::as_object));
+    let old = old.and_then(Value::as_object);
+    let new = new.and_then(Value::as_object);
     for (name, value) in old.into_iter().flatten() {
         if new.and_then(|new| new.get(name)).is_none_or(|value| node.omits(name, value)) {
             found.put(|| field(name), compare(node.field(name), Some(value), None));

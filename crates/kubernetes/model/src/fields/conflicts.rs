@@ -10,9 +10,11 @@ const LISTED_MAX: usize = 1000;
 
 /// The error for the fields that each manager would lose.
 pub(super) fn refusal(conflicts: &[(Manager, Set)]) -> Status {
-    let (mut lines, mut causes) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut causes = Vec::new();
     for (manager, fields) in conflicts {
-        let (manager, paths) = (shown(manager), fields.paths(LISTED_MAX - causes.len()));
+        let manager = shown(manager);
+        let paths = fields.paths(LISTED_MAX - causes.len());
         lines.extend((!paths.is_empty()).then(|| format!("conflicts with {manager}:")));
         for field in paths {
             lines.push(format!("- {field}"));

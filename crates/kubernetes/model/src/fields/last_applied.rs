@@ -24,7 +24,8 @@ pub(super) fn unchanged_fields(node: Node<'_>, object: &Value) -> Set {
     let Some(config) = config.filter(|config| api_version_of(config) == api_version_of(object)) else {
         return Set::default();
     };
-    let (mut fields, difference) = (fields_of(node, &config), compare(node, Some(&config), Some(object)));
+    let mut fields = fields_of(node, &config);
+    let difference = compare(node, Some(&config), Some(object));
     fields.subtract(&difference.changed);
     fields.subtract(&difference.removed);
     fields

@@ -225,7 +225,8 @@ impl FieldManager<'_> {
             return Err(Status::bad_request("metadata.managedFields must be nil"));
         }
         check(self.node, config).map_err(|why| {
-            let (namespace, name) = (meta(config).namespace(), meta(config).name());
+            let namespace = meta(config).namespace();
+            let name = meta(config).name();
             Status::unclassified(format!(
                 "failed to create typed patch object ({namespace}/{name}; {kind}): {why}"
             ))
@@ -368,7 +369,8 @@ impl FieldManager<'_> {
     }
 
     fn manager(&self, updated: Option<&str>) -> Manager {
-        let (name, subresource) = (self.name.to_owned(), self.subresource.to_owned());
+        let name = self.name.to_owned();
+        let subresource = self.subresource.to_owned();
         Manager { name, updated: updated.map(str::to_owned), subresource }
     }
 

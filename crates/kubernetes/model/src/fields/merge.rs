@@ -45,7 +45,8 @@ fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value>
     }
     let mut merged = Vec::with_capacity(others.len() + wanted.len());
     let mut others = others.into_iter().peekable();
-    let (mut position, mut copied) = (0, 0);
+    let mut position = 0;
+    let mut copied = 0;
     for (index, mut before) in shared.into_iter().enumerate().filter(|(_, before)| !before.is_empty()) {
         // If the configuration reverses two elements, the rest of the object's list comes first.
         position = before.iter().map(|(at, _)| *at).find(|at| *at >= position).unwrap_or(usize::MAX);

@@ -69,7 +69,8 @@ fn read_entry(entry: ManagedFieldsEntry<'_>) -> Result<(Manager, Owned), String>
     }
     let fields =
         Set::from_json(entry.fields_v1().json()).ok_or("error decoding set: fieldsV1 is malformed")?;
-    let (name, subresource) = (entry.manager().get().to_owned(), entry.subresource().get().to_owned());
+    let name = entry.manager().get().to_owned();
+    let subresource = entry.subresource().get().to_owned();
     let fields = Set { member: false, ..fields };
     Ok((Manager { name, updated, subresource }, Owned { api_version, time: entry.time().opt(), fields }))
 }

@@ -31,7 +31,8 @@ impl Replicas<'_> {
 
     /// Copies the owners of a changed `Scale` back to its object.
     pub fn take_back(self, scale: &Value, object: &mut Value) {
-        let (replicas, of_scale) = (Set::of_path(self.0), Set::of_path(SCALE_PATH));
+        let replicas = Set::of_path(self.0);
+        let of_scale = Set::of_path(SCALE_PATH);
         let version = api_version_of(object).to_owned();
         let mut scalers: Owners = owners::read(scale).unwrap_or_default();
         let mut owners = owners::read(object).unwrap_or_default();

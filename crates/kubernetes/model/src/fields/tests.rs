@@ -138,7 +138,8 @@ fn elements_with_one_name_are_stored_but_not_applied() {
 fn clients_may_edit_owners_and_old_ones_are_merged() {
     let mut old = created("m0", pod(json!({"overhead": {"k0": "1"}})));
     for number in 1..12 {
-        let (mut new, name) = (old.clone(), format!("m{number}"));
+        let mut new = old.clone();
+        let name = format!("m{number}");
         new["spec"]["overhead"][format!("k{number}")] = "1".into();
         ready(
             FieldManager { now: Moment { seconds: 1 + number, nanos: 0 }, ..by(&name) }
@@ -181,7 +182,8 @@ fn schemas_say_how_parts_are_merged() {
             "any": {"type": "object", "x-kubernetes-preserve-unknown-fields": true, "x-kubernetes-map-type": map_type},
         }}}})
     };
-    let (granular, atomic) = (schema("granular"), schema("atomic"));
+    let granular = schema("granular");
+    let atomic = schema("atomic");
     let config = |text: &str| pod(json!({"whole": [text], "set": [text], "any": {text: {"b": 1}}}));
     let with = |schema, name| FieldManager { node: Node::schema(schema), ..by(name) };
     let old = ready(with(&granular, "one").apply(None, &config("x"), false)).unwrap();
@@ -260,7 +262,8 @@ impl Versions for Twin {
 #[test]
 fn an_update_is_not_recorded_if_the_version_of_an_owner_lacks_a_field() {
     let schema = |fields: Value| json!({"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}});
-    let (versions, own) = (Twin(schema(json!({"a": {}}))), schema(json!({"a": {}, "b": {}})));
+    let versions = Twin(schema(json!({"a": {}})));
+    let own = schema(json!({"a": {}, "b": {}}));
     let mut old = pod(json!({"a": 1}));
     FieldManager { node: Node::schema(&versions.0), api_version: "v2", ..by("one") }.create(&mut old);
     for (field, is_recorded) in [("a", true), ("b", false)] {

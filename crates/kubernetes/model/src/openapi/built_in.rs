@@ -87,7 +87,8 @@ impl BuiltIn {
 
     fn structure(&mut self, ty: &'static Type) -> Value {
         let mut schema = json!({"type": "object"});
-        let (mut properties, mut required) = (Map::new(), Vec::new());
+        let mut properties = Map::new();
+        let mut required = Vec::new();
         for field in ty.flat.values() {
             let name = &field.name;
             let facts = FACTS.fields.get(&(ty.name, *name));

@@ -30,7 +30,8 @@ impl Document {
         put_bytes(&mut out, 2, &scalars(&head["info"], &[("title", 1), ("version", 2)]));
         put_bytes(&mut out, 8, &self.paths);
         put_bytes(&mut out, 9, &self.definitions);
-        let (mut required, mut defined) = (Vec::new(), Vec::new());
+        let mut required = Vec::new();
+        let mut defined = Vec::new();
         for (name, scheme) in members(&head["securityDefinitions"]) {
             put_named(&mut required, 1, name, &[]);
             put_named(

@@ -25,7 +25,8 @@ pub fn wants_protobuf(accept: &str) -> bool {
 
 /// The document as JSON.
 pub fn document(catalog: &Catalog) -> Vec<u8> {
-    let (mut paths, mut definitions) = (Members::default(), Members::default());
+    let mut paths = Members::default();
+    let mut definitions = Members::default();
     each_part(catalog, &mut |part, name, value| match part {
         Part::Path => paths.push(name, value),
         Part::Definition => definitions.push(name, value),

@@ -58,7 +58,8 @@ pub fn document(group: &str, version: &Version) -> Vec<u8> {
     while let Some((name, schema)) = types.next_schema() {
         schemas.push(&name, &schema);
     }
-    let (info, security) = (info(), security_schemes());
+    let info = info();
+    let security = security_schemes();
     format!(
         r#"{{"openapi":"3.0.0","info":{info},"paths":{items},"components":{{"schemas":{schemas},"securitySchemes":{security}}}}}"#
     )

@@ -163,7 +163,8 @@ fn index(name: &str, len: usize) -> Option<usize> {
 fn holder<'a>(object: &'a mut Value, path: &str) -> Result<(&'a mut Value, String), String> {
     let unescaped = |name: &str| name.replace("~1", "/").replace("~0", "~");
     let (way, last) = path.rsplit_once('/').ok_or_else(|| missing(path))?;
-    let (mut names, last) = (way.split('/').skip(1).map(unescaped), unescaped(last));
+    let mut names = way.split('/').skip(1).map(unescaped);
+    let last = unescaped(last);
     let holder = names.try_fold(object, |value, name| match value {
         Value::Array(list) => index(&name, list.len()).map(|at| &mut list[at]),
         value => value.get_mut(&name),

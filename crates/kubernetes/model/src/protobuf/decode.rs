@@ -121,7 +121,8 @@ fn within(field: &Field, why: String) -> String {
 }
 
 pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(String, Value), String> {
-    let (mut key, mut value) = (String::new(), None);
+    let mut key = String::new();
+    let mut value = None;
     for part in Fields(bytes) {
         match part? {
             (1, Wire::Bytes(bytes)) => key = text(bytes),

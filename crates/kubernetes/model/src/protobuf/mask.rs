@@ -39,7 +39,8 @@ impl Mask {
         let (name, rest) = path.split_once('.').unwrap_or((path, ""));
         for field in TYPES.get(id).fields.iter().filter(|field| field.inline || field.name == name) {
             let kind = if let Kind::List(element) = &field.kind { element } else { &field.kind };
-            let (keep, rest) = (self.entry(field.number), if field.inline { path } else { rest });
+            let keep = self.entry(field.number);
+            let rest = if field.inline { path } else { rest };
             if let Keep::Nothing = keep {
                 *keep = Keep::Part(Mask::default());
             }
@@ -60,7 +61,8 @@ impl Mask {
 
     /// Returns a message with only the needed fields.
     pub fn apply(&self, message: &[u8]) -> Result<Vec<u8>, String> {
-        let (mut out, mut fields) = (Vec::with_capacity(message.len().min(512)), Fields(message));
+        let mut out = Vec::with_capacity(message.len().min(512));
+        let mut fields = Fields(message);
         let others = if self.keeps_others { &Keep::All } else { &Keep::Nothing };
         loop {
             let before = fields.0;

@@ -115,7 +115,9 @@ mod tests {
     #[test]
     fn nested_messages_of_any_length_are_written_like_bytes() {
         for length in [0, 1, 127, 128, 16383, 16384] {
-            let (content, mut direct, mut appended) = (vec![7; length], vec![1], vec![1]);
+            let content = vec![7; length];
+            let mut direct = vec![1];
+            let mut appended = vec![1];
             put_bytes(&mut direct, 20, &content);
             nested(&mut appended, 20, |out| out.extend_from_slice(&content));
             assert_eq!(appended, direct, "{length}");

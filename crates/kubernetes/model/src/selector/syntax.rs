@@ -26,7 +26,8 @@ struct Tokens<'a>(Peekable<IntoIter<&'a str>>);
 impl<'a> Tokens<'a> {
     fn new(text: &'a str) -> Tokens<'a> {
         let is_space = |letter: char| " \t\r\n".contains(letter);
-        let (mut rest, mut tokens) = (text.trim_matches(is_space), Vec::new());
+        let mut rest = text.trim_matches(is_space);
+        let mut tokens = Vec::new();
         while !rest.is_empty() {
             let symbol = SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)).map(|symbol| symbol.len());
             let word = || rest.find(|letter| is_space(letter) || "!=(),<>".contains(letter));
@@ -60,7 +61,8 @@ impl<'a> Tokens<'a> {
 
 pub(super) fn labels(text: &str) -> Result<Vec<Requirement>, String> {
     check_length(text)?;
-    let (mut tokens, mut requirements) = (Tokens::new(text), Vec::new());
+    let mut tokens = Tokens::new(text);
+    let mut requirements = Vec::new();
     let begins_term = |token: &str| token == "!" || !(token.is_empty() || SYMBOLS.contains(&token));
     if !tokens.peek().is_empty() && !begins_term(tokens.peek()) {
         return Err(tokens.expected("!, identifier, or 'end of string'"));
@@ -161,7 +163,8 @@ pub(super) fn fields(text: &str) -> Result<Vec<Term>, String> {
 }
 
 fn unescaped(value: &str) -> Result<String, String> {
-    let (mut letters, mut plain) = (value.chars(), String::new());
+    let mut letters = value.chars();
+    let mut plain = String::new();
     while let Some(letter) = letters.next() {
         plain.push(match letter {
             '\\' => match letters.next() {

@@ -96,7 +96,8 @@ fn go_name(kind: &Kind) -> String {
         Kind::Map(element) => format!("map[string]{}", go_name(element)),
         Kind::Struct(id) => {
             let mut parts = TYPES.get(*id).name.rsplit('.');
-            let (name, version) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+            let name = parts.next().unwrap_or_default();
+            let version = parts.next().unwrap_or_default();
             format!("{version}.{name}")
         }
     }
@@ -141,7 +142,8 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
             rest.len() >= form.len() && rest.bytes().zip(form.bytes()).all(alike)
         };
         let Some(form) = forms.iter().find(fits) else {
-            let (text, rest) = (golang::value::shortened(text), golang::value::shortened(rest));
+            let text = golang::value::shortened(text);
+            let rest = golang::value::shortened(rest);
             return Err(format!(
                 "parsing time {} as \"2006-01-02T15:04:05{fraction}Z07:00\": cannot parse {} as {}",
                 quote(&text),

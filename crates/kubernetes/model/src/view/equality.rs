@@ -15,7 +15,8 @@ pub(super) fn same(kind: &Kind, a: &Value, b: &Value, ignored: &[&str]) -> bool 
     }
     match kind {
         Kind::Struct(id) => TYPES.get(*id).flat.values().all(|field| {
-            let (a, b) = (a.get(field.name).unwrap_or(&NULL), b.get(field.name).unwrap_or(&NULL));
+            let a = a.get(field.name).unwrap_or(&NULL);
+            let b = b.get(field.name).unwrap_or(&NULL);
             let below: Vec<&str> =
                 ignored.iter().filter_map(|path| path.strip_prefix(field.name)?.strip_prefix('.')).collect();
             ignored.contains(&field.name)

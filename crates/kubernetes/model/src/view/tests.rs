@@ -43,7 +43,9 @@ fn values_are_compared_by_meaning() {
     let container =
         |image: &str, memory: &str| json!({"image": image, "resources": {"limits": {"memory": memory}}});
     let (a, b, c) = (container("a", "1Ki"), container("a", "1024"), container("c", "1024"));
-    let (a, b, c) = (Container::of(&a), Container::of(&b), Container::of(&c));
+    let a = Container::of(&a);
+    let b = Container::of(&b);
+    let c = Container::of(&c);
     assert!(a.same(b) && !a.same(c) && a.same_but(c, &["image"]) && !a.same_but(c, &["resources.limits"]));
     let [nil, empty, pointer] =
         [json!({}), json!({"args": [], "tty": false}), json!({"securityContext": {}})];

@@ -101,7 +101,8 @@ impl<'a> Builder<'a> {
     }
 
     fn value(&mut self, event: Event<'a>, depth: usize) -> Result<Value, String> {
-        let (anchor, before) = (event.anchor_id(), self.size);
+        let anchor = event.anchor_id();
+        let before = self.size;
         self.grow(Size { nodes: 1, bytes: event.scalar().map_or(0, |(text, _)| text.len()) })?;
         let value = match event {
             Event::Scalar(text, style, _, tag) => {
@@ -157,7 +158,8 @@ impl<'a> Builder<'a> {
                 event => Some(self.value(event, depth)?),
             };
             let event = self.next()?;
-            let (line, value) = (self.line, self.value(event, depth)?);
+            let line = self.line;
+            let value = self.value(event, depth)?;
             let is_merged = key.is_none();
             let entries = match key {
                 Some(key) => vec![(key, value)],

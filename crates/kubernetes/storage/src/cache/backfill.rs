@@ -59,7 +59,8 @@ async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Rev
     let _guard = lock.lock().await;
     for _ in 0..ATTEMPTS {
         let Some(gap) = shared.state().resource(key).history.gap(revision) else { return };
-        let (wanted, until) = (gap.after, gap.until);
+        let wanted = gap.after;
+        let until = gap.until;
         shared.state().resource(key).statistics.backfills += 1;
         let floor = match timeout(TIME_MAX, replay(&source, &prefix, &gap)).await {
             Ok(Ok(replayed)) => {
@@ -122,10 +123,12 @@ impl Replayed {
 }
 
 fn undo(gap: Gap, replayed: Replayed) -> Earlier {
-    let (mut objects, mut events) = (gap.objects, Vec::with_capacity(replayed.changes.len()));
+    let mut objects = gap.objects;
+    let mut events = Vec::with_capacity(replayed.changes.len());
     for (revision, key, previous) in replayed.changes.into_iter().rev() {
         objects.last_change = revision;
-        let (after, previous) = (objects.clone(), previous.map(Object::new));
+        let after = objects.clone();
+        let previous = previous.map(Object::new);
         let object = match &previous {
             Some(previous) => objects.tree.insert(Arc::clone(previous)),
             None => objects.tree.remove(&key),

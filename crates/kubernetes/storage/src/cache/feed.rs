@@ -35,7 +35,8 @@ pub(crate) struct Source {
 impl Source {
     /// Lists the keys, and opens a watch that continues from there.
     pub(super) async fn begin(&self, at: Option<Revision>) -> Result<(Snapshot, Box<dyn Feed>), Error> {
-        let (start, end) = (self.prefix.clone().into_bytes(), end_of(self.prefix.as_bytes()));
+        let start = self.prefix.clone().into_bytes();
+        let end = end_of(self.prefix.as_bytes());
         let (revision, entries) = self.backend.list(Span { start, end, at, limit: usize::MAX }).await?;
         let watch = self.backend.watch(&self.prefix, revision, false).await?;
         Ok((State::sort(self.root, revision, entries), watch))

@@ -137,7 +137,8 @@ impl Follower {
     pub(super) fn new(cache: Arc<Running>, skipped: Vec<String>) -> (Snapshot, Follower) {
         let mut state = cache.shared.state();
         state.last_id += 1;
-        let (id, snapshot) = (state.last_id, state.newest.clone());
+        let id = state.last_id;
+        let snapshot = state.newest.clone();
         if state.over.is_none() {
             state.followers.insert(id, Backlog { skipped, ..Backlog::default() });
         }

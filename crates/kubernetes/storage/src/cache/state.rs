@@ -125,8 +125,8 @@ impl State {
 
     /// Groups a list by resource. This is slow, so it is done before the state is locked.
     pub(super) fn sort(root: usize, revision: Revision, entries: Vec<Entry>) -> Snapshot {
-        let (mut resources, all) =
-            (Resources::new_sync(), Vec::from_iter(entries.into_iter().map(Object::new)));
+        let mut resources = Resources::new_sync();
+        let all = Vec::from_iter(entries.into_iter().map(Object::new));
         for run in
             all.chunk_by(|one, next| resource_prefix(root, &one.key) == resource_prefix(root, &next.key))
         {

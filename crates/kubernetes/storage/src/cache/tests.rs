@@ -113,7 +113,8 @@ async fn selectors_decode_an_object_once() {
     let fixture = Fixture::new().await;
     fixture.put_pod("n/a", "x").await;
     let objects = fixture.store.cache.any().objects(&fixture.prefix);
-    let (pod, decoded) = (objects.get(format!("{}n/a", fixture.prefix)).unwrap(), DECODED.get());
+    let pod = objects.get(format!("{}n/a", fixture.prefix)).unwrap();
+    let decoded = DECODED.get();
     for (labels, fields, expected, decodes) in [
         ("", "metadata.name=a,metadata.namespace=n", true, 0),
         ("", "metadata.name=b", false, 0),
@@ -153,7 +154,8 @@ async fn a_flood_ends_only_slow_readers_of_its_own_resource() {
 #[tokio::test]
 async fn only_new_events_keep_their_encodings() {
     let fixture = Fixture::new().await;
-    let (mut first, mut second) = (fixture.watch("", ""), fixture.watch("n", ""));
+    let mut first = fixture.watch("", "");
+    let mut second = fixture.watch("n", "");
     fixture.put_pod("n/a", "").await;
     let encoding = Encoding { version_id: 1, form: 0, kind: "ADDED" };
     first.next().await.unwrap()[0].keep(encoding, &"bytes".into());
@@ -221,7 +223,8 @@ async fn many_watches_from_before_the_list_need_few_replays() {
     // The worst order: each watch starts at an older revision than all previous watches.
     let mut watches = tokio::task::JoinSet::new();
     for (number, revision) in written.into_iter().enumerate().rev() {
-        let (cache, prefix) = (cache.clone(), fixture.prefix.clone());
+        let cache = cache.clone();
+        let prefix = fixture.prefix.clone();
         watches.spawn(async move {
             let objects = cache.exactly(&prefix, revision).await.unwrap();
             assert_eq!(objects.count(prefix.as_bytes(), b""), (number + 1).min(7));
@@ -264,7 +267,8 @@ async fn the_index_of_nodes_agrees_with_the_selector_in_any_state() {
     }
     let on = |node: &str| Selector::default().and_field("spec.nodeName", node);
     for round in 0..240 {
-        let (state, selector) = (&states[round * 37 % 59], on(["", "a", "b", "c"][round % 4]));
+        let state = &states[round * 37 % 59];
+        let selector = on(["", "a", "b", "c"][round % 4]);
         let narrowed = store.cache.narrow(pods, prefix, &selector, state.clone()).await;
         let selection = Selection::new(pods, selector);
         let expected = state.range(&[], &[]).filter(|object| selection.matches(pods, object).unwrap());

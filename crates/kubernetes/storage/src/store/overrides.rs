@@ -50,7 +50,8 @@ impl Store {
     /// write then fails, a quota is overcharged until it is recounted, as in Kubernetes. Returns `false` if one of
     /// these keys had changed.
     pub(super) async fn commit_others(&self, write: &mut Write) -> Result<bool, Error> {
-        let (others, mut also) = (take(&mut write.others), take(&mut write.also));
+        let others = take(&mut write.others);
+        let mut also = take(&mut write.also);
         let Some((key, value)) = also.pop() else { return Ok(true) };
         // Two servers that charge the same amount write the same value. The key therefore stays in `others`, so that a
         // conflict is reported as `Outdated` and not mistaken for this server's own write.
@@ -128,8 +129,8 @@ mod tests {
 
     /// Each of the two stores on its own, and both combined.
     async fn stores() -> [Store; 3] {
-        let (main, other) =
-            (Store::in_memory(Options::default()).await, Store::in_memory(Options::default()).await);
+        let main = Store::in_memory(Options::default()).await;
+        let other = Store::in_memory(Options::default()).await;
         [main.clone(), other.clone(), main.with_overrides(vec![(vec!["pods".to_owned()], other)])]
     }
 

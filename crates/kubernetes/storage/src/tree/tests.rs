@@ -16,7 +16,9 @@ fn visits(work: impl FnOnce()) -> usize {
 }
 
 pub(crate) fn entry(key: &str, value: &[u8], revision: i64) -> Entry {
-    let (key, value, revision) = (key.into(), value.into(), Revision(revision));
+    let key = key.into();
+    let value = value.into();
+    let revision = Revision(revision);
     Entry { key, value, create_revision: revision, mod_revision: revision, version: 1, lease: None }
 }
 
@@ -37,11 +39,14 @@ fn assert_balanced(link: &Link) {
 
 #[test]
 fn trees_agree_with_a_map() {
-    let (mut tree, mut map, mut seed) = (Tree::default(), BTreeMap::new(), 1_u64);
+    let mut tree = Tree::default();
+    let mut map = BTreeMap::new();
+    let mut seed = 1_u64;
     let mut older = (tree.clone(), map.clone());
     for revision in 1..4000 {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let (number, dice) = ((seed >> 33) % 200, (seed >> 20) % 100);
+        let number = (seed >> 33) % 200;
+        let dice = (seed >> 20) % 100;
         let (previous, expected) = match dice < if revision % 1000 < 600 { 75 } else { 15 } {
             true => (tree.insert(object(number, revision)), map.insert(key(number), revision)),
             false => (tree.remove(key(number).as_bytes()), map.remove(&key(number))),
@@ -81,7 +86,8 @@ fn pages_and_comparisons_cost_the_same_in_large_trees() {
         });
         let changes = visits(|| {
             for tenth in 0..10 {
-                let (older, mut found) = (tree.clone(), 0);
+                let older = tree.clone();
+                let mut found = 0;
                 tree.insert(object(tenth * count / 10, 2));
                 tree.compare(&older, &mut |_, _| found += 1);
                 assert_eq!(found, 1);

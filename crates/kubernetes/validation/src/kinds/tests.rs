@@ -21,7 +21,10 @@ fn patched(mut object: Value, patch: &str) -> Value {
 
 #[test]
 fn verdicts_are_those_of_kubernetes() {
-    let (mut version, mut plural, mut base, mut differences) = ("", "", Value::Null, Vec::new());
+    let mut version = "";
+    let mut plural = "";
+    let mut base = Value::Null;
+    let mut differences = Vec::new();
     for line in VERDICTS.lines().filter(|line| !line.is_empty()) {
         let Some((case, expected)) = line.trim_start().split_once(" =>") else {
             let words: Vec<&str> = line.splitn(3, ' ').collect();

@@ -87,7 +87,8 @@ fn is_date(text: &str) -> bool {
 fn is_date_time(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     let mut parts = text.split('t');
-    let (date, time) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let date = parts.next().unwrap_or_default();
+    let time = parts.next().unwrap_or_default();
     let Some((clock, rest)) = time.split_at_checked("00:00:00".len()) else { return false };
     let is_zone = |zone: &str| zone == "z" || has_shape(zone, "+00:00") || has_shape(zone, "-00:00");
     // Any character can precede the fraction.

@@ -215,7 +215,8 @@ impl<'a> Check<'a> {
             let old = old.and_then(|old| old.get(name));
             match schema.field_schema(name) {
                 Some(child) => {
-                    let (start, depth) = (path.len(), self.keys.len());
+                    let start = path.len();
+                    let depth = self.keys.len();
                     within_field(path, name, |path| {
                         self.keys.extend((!schema.properties().contains(name)).then_some(start..path.len()));
                         self.value(child, value, old, path);
@@ -236,9 +237,11 @@ impl<'a> Check<'a> {
 
     /// Checks the fields that make a value a Kubernetes object.
     pub(super) fn embedded(&mut self, object: &Value, path: &str) {
-        let (path, mut e) = (Path::new(path), Errors::default());
+        let path = Path::new(path);
+        let mut e = Errors::default();
         let object = PartialObjectMetadata::of(object).at(&path);
-        let (version, kind) = (object.api_version(), object.kind());
+        let version = object.api_version();
+        let kind = object.kind();
         [version, kind].into_iter().filter(|part| part.is_nil()).for_each(|part| e.required(part, ""));
         for part in [version, kind].into_iter().filter(|part| !part.is_nil()) {
             e.check(part).that(part.is_set(), "must not be empty");

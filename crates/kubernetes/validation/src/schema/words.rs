@@ -52,7 +52,9 @@ pub(crate) fn field_at<'a>(
     path: &str,
     steps: Steps,
 ) -> Result<(Schema<'a>, String), String> {
-    let (mut rest, mut schema, mut shown) = (path, schema, String::new());
+    let mut rest = path;
+    let mut schema = schema;
+    let mut shown = String::new();
     while !rest.is_empty() {
         let (name, behind) =
             match rest.split_at(rest.find(['.', '[', ']']).map_or(rest.len(), |at| at.max(1))) {
@@ -77,7 +79,8 @@ pub(crate) fn field_at<'a>(
 
 /// Reads `'name']`, and returns the name and what follows.
 fn unquoted(text: &str) -> Option<(String, &str)> {
-    let (mut letters, mut name) = (text.strip_prefix('\'')?.chars(), String::new());
+    let mut letters = text.strip_prefix('\'')?.chars();
+    let mut name = String::new();
     loop {
         match letters.next()? {
             '\'' => return Some((name, letters.as_str().strip_prefix(']')?)),

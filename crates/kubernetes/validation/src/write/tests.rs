@@ -86,12 +86,15 @@ fn a_stored_zero_time_is_not_a_change() {
         json!({"metadata": {"name": "a", "namespace": "default"}, "eventTime": "2026-01-02T03:04:05.000006Z",
             "series": {"count": 2, "lastObservedTime": time}})
     };
-    let (catalog, user, options) = (&*CATALOG, Default::default(), Default::default());
+    let catalog = &*CATALOG;
+    let user = Default::default();
+    let options = Default::default();
     let write = Write::of(catalog.resource("events.k8s.io", "v1", "events").unwrap(), "").unwrap();
     let cx =
         Context { now: Moment::now(), user: &user, group: "events.k8s.io", version: "v1", options: &options };
     let decoded = |time| typed::read(write.types.unwrap().0, event(time), &mut Vec::new()).unwrap();
-    let (new, mut old) = (decoded(Value::Null), decoded("2026-01-02T03:04:05.000006Z".into()));
+    let new = decoded(Value::Null);
+    let mut old = decoded("2026-01-02T03:04:05.000006Z".into());
     assert_eq!(write.validate(&new, Some(&old), &cx)[0].field, "series.lastObservedTime");
     old["series"]["lastObservedTime"] = "0001-01-01T00:00:00.000000Z".into();
     assert_eq!(write.validate(&new, Some(&old), &cx).len(), 0);

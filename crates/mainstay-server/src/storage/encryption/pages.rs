@@ -14,7 +14,8 @@ impl Handle {
         [(Route::Encryption, Method::GET), (Route::Rotate, Method::POST)].into_iter().fold(
             routes,
             |routes, (route, method)| {
-                let (handle, site) = (self.clone(), site.clone());
+                let handle = self.clone();
+                let site = site.clone();
                 routes.mount(route, move |peer, request| {
                     let (request, _) = request.into_parts();
                     let refusal = match site.refuse_other_sites(&peer, &request) {

@@ -128,7 +128,8 @@ impl Decoder {
 
     /// How many entries remain after a field of this size is added.
     pub(super) fn staying(&self, size: usize) -> usize {
-        let (mut staying, mut total) = (self.entries.len(), self.size + size);
+        let mut staying = self.entries.len();
+        let mut total = self.size + size;
         while total > self.size_max && staying > 0 {
             staying -= 1;
             total -= self.entries[staying].size();

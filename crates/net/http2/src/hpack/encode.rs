@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn known_fields_cost_a_byte() {
-        let (mut encoder, mut out) = (Encoder::default(), Vec::new());
+        let mut encoder = Encoder::default();
+        let mut out = Vec::new();
         for _ in 0..2 {
             out.clear();
             encoder.begin(&mut out);
@@ -157,28 +158,29 @@ mod tests {
     }
 
     proptest! {
-        /// The other end decodes all fields, whatever table sizes it chooses.
-        #[test]
-        fn the_decoder_reads_encoded_fields(steps in prop::collection::vec((0..6_u32, 0..3_usize, "[a-z-]{1,20}", ".{0,200}"), 0..60)) {
-            let (mut encoder, mut decoder) = (Encoder::default(), Decoder::default());
-            for (kind, known, name, value) in steps {
-                if kind == 0 {
-                    encoder.resize([0, 40, 80, 105, 4096, 1 << 20][value.len() % 6]);
-                    continue;
+            /// The other end decodes all fields, whatever table sizes it chooses.
+            #[test]
+            fn the_decoder_reads_encoded_fields(steps in prop::collection::vec((0..6_u32, 0..3_usize, "[a-z-]{1,20}", ".{0,200}"), 0..60)) {
+    let mut encoder = Encoder::default();
+    let mut decoder = Decoder::default();
+                for (kind, known, name, value) in steps {
+                    if kind == 0 {
+                        encoder.resize([0, 40, 80, 105, 4096, 1 << 20][value.len() % 6]);
+                        continue;
+                    }
+                    let mut out = Vec::new();
+                    encoder.begin(&mut out);
+                    encoder.status(200 + known as u16, &mut out);
+                    encoder.known(KNOWN[known].0, KNOWN[known].1, &mut out);
+                    encoder.field(name.as_bytes(), value.as_bytes(), &mut out);
+                    let pair = |name: &[u8], value: &[u8]| (name.to_vec(), value.to_vec());
+                    let expected = vec![
+                        pair(b":status", (200 + known).to_string().as_bytes()),
+                        pair(KNOWN[known].0.as_bytes(), KNOWN[known].1.as_bytes()),
+                        pair(name.as_bytes(), value.as_bytes()),
+                    ];
+                    prop_assert_eq!(read(&mut decoder, &out), expected);
                 }
-                let mut out = Vec::new();
-                encoder.begin(&mut out);
-                encoder.status(200 + known as u16, &mut out);
-                encoder.known(KNOWN[known].0, KNOWN[known].1, &mut out);
-                encoder.field(name.as_bytes(), value.as_bytes(), &mut out);
-                let pair = |name: &[u8], value: &[u8]| (name.to_vec(), value.to_vec());
-                let expected = vec![
-                    pair(b":status", (200 + known).to_string().as_bytes()),
-                    pair(KNOWN[known].0.as_bytes(), KNOWN[known].1.as_bytes()),
-                    pair(name.as_bytes(), value.as_bytes()),
-                ];
-                prop_assert_eq!(read(&mut decoder, &out), expected);
             }
         }
-    }
 }

@@ -29,7 +29,9 @@ struct Class {
 
 /// All bytes, ordered by their codes.
 const ORDERED: [u8; 256] = {
-    let (mut ordered, mut at, mut bits) = ([0; 256], 0, 1);
+    let mut ordered = [0; 256];
+    let mut at = 0;
+    let mut bits = 1;
     while bits <= BITS_MAX {
         let mut byte = 0;
         while byte < 256 {
@@ -47,9 +49,12 @@ const ORDERED: [u8; 256] = {
 /// Classes by length. A length without codes has an empty range.
 const CLASSES: [Class; BITS_MAX] = {
     let mut classes = [Class { bits: 0, start: 0, end: 0, first: 0 }; BITS_MAX];
-    let (mut start, mut first, mut bits) = (0_u32, 0, 1);
+    let mut start = 0_u32;
+    let mut first = 0;
+    let mut bits = 1;
     while bits <= BITS_MAX {
-        let (mut count, mut byte) = (0, 0);
+        let mut count = 0;
+        let mut byte = 0;
         while byte < 256 {
             if BITS[byte] as usize == bits {
                 count += 1;
@@ -70,7 +75,8 @@ const CLASSES: [Class; BITS_MAX] = {
 pub(super) fn decode(coded: &[u8], out: &mut Vec<u8>) -> bool {
     out.reserve(coded.len() * 8 / 5);
     // Unread bits, aligned to the top, and their number.
-    let (mut bits, mut have) = (0_u64, 0_u32);
+    let mut bits = 0_u64;
+    let mut have = 0_u32;
     let mut rest = coded.iter();
     loop {
         while have <= 56

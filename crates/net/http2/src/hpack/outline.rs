@@ -45,10 +45,12 @@ impl Decoder {
     /// The outline of a block. `None` if it has fields that are not in the table, or may not be valid. Does not modify
     /// the table.
     pub(crate) fn outline(&self, block: &[u8]) -> Option<Outline> {
-        let (mut rest, mut outline) = (Cursor(block), Outline::default());
+        let mut rest = Cursor(block);
+        let mut outline = Outline::default();
         // Adding the timeout to the table shifts the earlier entries by one for the fields that follow, and
         // may evict the oldest entries.
-        let (mut entered, mut staying) = (0, usize::MAX);
+        let mut entered = 0;
+        let mut staying = usize::MAX;
         while let Some(&first) = rest.0.first() {
             if first & 0x80 != 0 {
                 let index = rest.integer(7).ok()?;

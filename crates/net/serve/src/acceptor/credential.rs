@@ -79,7 +79,8 @@ impl Credential {
         verdict: &RefCell<Verdict>,
         verifier: fn(&DeferredTls) -> Option<Arc<Verifier>>,
     ) -> Option<&der::Names> {
-        let (now, mut verdict) = (UnixTime::now().as_secs(), verdict.borrow_mut());
+        let now = UnixTime::now().as_secs();
+        let mut verdict = verdict.borrow_mut();
         if verdict.time != now {
             let verifier = verifier(&self.acceptor.refreshed_in(now).loaded)?;
             if verdict.verifier.as_ptr() != Arc::as_ptr(&verifier) {
@@ -105,7 +106,9 @@ mod tests {
 
     #[test]
     fn few_verifications_give_the_right_verdict_for_each_second() {
-        let (validity, calls, mut verdict) = (100..=3000, RefCell::new(Vec::new()), Verdict::default());
+        let validity = 100..=3000;
+        let calls = RefCell::new(Vec::new());
+        let mut verdict = Verdict::default();
         // At the end, the clock is set back.
         for now in (1..3200).chain([2000, 2001, 99]) {
             verdict.advance(now, |time| {

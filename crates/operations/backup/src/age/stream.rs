@@ -42,7 +42,8 @@ pub(crate) struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     pub(crate) fn new(mut out: W, recipients: &[Recipient]) -> io::Result<Writer<W>> {
-        let (key, salt) = (random()?, random()?);
+        let key = random()?;
+        let salt = random()?;
         header::write(&mut out, &key, recipients)?;
         out.write_all(&salt)?;
         Ok(Writer { out, pieces: Pieces::new(&key, &salt)?, waiting: Vec::with_capacity(PIECE + TAG) })
@@ -98,7 +99,8 @@ impl<R: Read> Reader<R> {
     /// `PermissionDenied` if none of the private keys can decrypt it.
     pub(crate) fn new(input: R, identities: &[Identity]) -> io::Result<Reader<R>> {
         let mut input = BufReader::with_capacity(PIECE, input);
-        let (key, mut salt) = (header::read(&mut input, identities)?, [0; 16]);
+        let key = header::read(&mut input, identities)?;
+        let mut salt = [0; 16];
         input.read_exact(&mut salt).map_err(|_| damaged("it ends too early"))?;
         Ok(Reader { input, pieces: Pieces::new(&key, &salt)?, piece: Vec::new(), at: 0, is_over: false })
     }

@@ -27,7 +27,8 @@ impl Archive {
     /// Keys that changed during the period that the backup covers. Empty unless a cluster at `revision` could have been
     /// created from this backup.
     pub(crate) fn changed_keys(&self, revision: i64) -> BTreeSet<Vec<u8>> {
-        let (mut keys, deltas) = (BTreeSet::new(), self.newest_deltas());
+        let mut keys = BTreeSet::new();
+        let deltas = self.newest_deltas();
         let fulls = self.catalogue.fulls().map(|full| full.revision());
         let newest = fulls.chain(deltas.iter().map(|delta| delta.last)).max().unwrap_or(i64::MAX);
         if revision.saturating_sub(newest) < RAISED {
@@ -47,7 +48,8 @@ impl Archive {
     /// that were set up by the same script have equal rows only in their early revisions. `keys` is the number of keys
     /// that were compared.
     pub(crate) fn has_rows(&self, puts: &[Put], keys: usize) -> bool {
-        let (mut equal, mut compared) = (BTreeSet::<&Put>::new(), BTreeSet::<&Put>::new());
+        let mut equal = BTreeSet::<&Put>::new();
+        let mut compared = BTreeSet::<&Put>::new();
         let is_in = |delta: &DeltaName, put: &Put| (delta.first..=delta.last).contains(&put.0);
         let is_named = |delta: &DeltaName| puts.iter().any(|put| is_in(delta, put));
         for name in self.newest_deltas().into_iter().filter(is_named).take(DELTAS_MAX) {
@@ -121,7 +123,8 @@ mod tests {
         for (revision, row) in &ours {
             let mut delta = Builder::default();
             delta.revision(*revision, &[Row { tombstone: false, row: row.clone() }]);
-            let (first, last) = (*revision, *revision);
+            let first = *revision;
+            let last = *revision;
             let name = DeltaName { lineage, first, last, time: Time(5), is_thinned: false };
             target.write_delta(name, &delta).unwrap();
         }
@@ -148,7 +151,8 @@ mod tests {
             KeyValue { key, version, ..KeyValue::default() }.encode(&mut row);
             delta.revision(revision, &[Row { tombstone: false, row }]);
         }
-        let (bytes, mut keys) = (delta.finish(), BTreeSet::new());
+        let bytes = delta.finish();
+        let mut keys = BTreeSet::new();
         add_keys(&crate::read_delta(&bytes).unwrap(), &mut keys);
         assert_eq!(keys.iter().map(Vec::as_slice).collect::<Vec<_>>(), [b"often", b"quiet"]);
     }

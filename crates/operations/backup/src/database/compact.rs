@@ -22,7 +22,8 @@ pub(crate) fn compact(db: &mut Db, at: i64) -> Result<()> {
     // Keys are tracked by two 64-bit hashes: with only one, a collision among billions of keys could remove a row that
     // is needed.
     let hashers = [RandomState::new(), RandomState::new()];
-    let (mut seen, mut gone) = (HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut gone = Vec::new();
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(broken)?;
     cursor.seek(&Revision::new(at.saturating_add(1), 0).encode()).map_err(broken)?;
     while let Some((name, row)) = cursor.prev().map_err(broken)? {

@@ -179,9 +179,11 @@ mod tests {
 
     /// Each revision deletes or puts some of five keys, from revision 2 on.
     fn rows(history: &[Vec<(u8, bool)>]) -> Rows {
-        let (mut rows, mut live) = (Rows::new(), BTreeMap::<u8, (i64, i64)>::new());
+        let mut rows = Rows::new();
+        let mut live = BTreeMap::<u8, (i64, i64)>::new();
         for (main, changes) in (2..).zip(history) {
-            let (mut sub, mut changed) = (0, Vec::new());
+            let mut sub = 0;
+            let mut changed = Vec::new();
             for (key, is_put) in changes {
                 if changed.contains(key) {
                     continue;

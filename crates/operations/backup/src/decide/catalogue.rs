@@ -211,7 +211,8 @@ impl History {
     /// The objects that restore a revision from a given full backup.
     pub(crate) fn follow(&self, full: &Full, revision: i64) -> Option<Choice> {
         let from = full.revision();
-        let (mut deltas, mut reduced) = (self.deltas_between(from, revision), None);
+        let mut deltas = self.deltas_between(from, revision);
+        let mut reduced = None;
         if self.reach(from) < revision {
             let steps = self.steps(from, revision);
             reduced = steps.last().map(|state| state.last);
@@ -259,7 +260,8 @@ pub(super) mod tests {
 
     /// Each of `fulls` is (lineage, revision, day); each of `deltas` is (lineage, first revision, last revision).
     pub(crate) fn catalogue(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)]) -> Catalogue {
-        let (mut objects, mut documents) = (Vec::new(), Documents::default());
+        let mut objects = Vec::new();
+        let mut documents = Documents::default();
         for (number, revision, day) in fulls {
             let name = FullName { lineage: lineage(*number), revision: *revision, time: Time(day * DAY) };
             objects.extend([(Name::Full(name, Form::default()), 100), (Name::Seal(name), 10)]);

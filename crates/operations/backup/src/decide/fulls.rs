@@ -25,7 +25,8 @@ pub(crate) struct Fulls {
 
 impl Fulls {
     pub(crate) fn new(last: Option<Full>, is_wanted: bool, now: Millis) -> Fulls {
-        let (founded, is_wanted) = (last.clone(), is_wanted || last.is_none());
+        let founded = last.clone();
+        let is_wanted = is_wanted || last.is_none();
         Fulls { last, founded, is_wanted, is_under_way: false, not_before: now, begun: now, grown: 0 }
     }
 

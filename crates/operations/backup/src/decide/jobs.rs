@@ -70,7 +70,8 @@ impl Queue {
     }
 
     fn join(&mut self) {
-        let (parts, delta) = (std::mem::take(&mut self.parts), std::mem::take(&mut self.joined));
+        let parts = std::mem::take(&mut self.parts);
+        let delta = std::mem::take(&mut self.joined);
         let (Some(first), Some(last), 2..) = (parts.first(), parts.last(), parts.len()) else { return };
         let time = parts.iter().map(|part| part.time).min().unwrap_or(first.time);
         let name = DeltaName {

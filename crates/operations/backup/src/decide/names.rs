@@ -163,7 +163,8 @@ impl Name {
         } else if let Some(rest) = file.strip_prefix(DELTA).or_else(|| file.strip_prefix(STATE)) {
             let is_thinned = file.starts_with(STATE);
             let mut parts = rest.split('-');
-            let (first, last) = (number(parts.next())?, number(parts.next())?);
+            let first = number(parts.next())?;
+            let last = number(parts.next())?;
             Name::Delta(DeltaName { lineage, first, last, time: time(parts.next())?, is_thinned })
         } else if file == "drill.json" {
             Name::Drill(lineage)

@@ -70,7 +70,9 @@ fn digits(text: &str) -> Option<u64> {
 fn parse_date(text: &str) -> Option<Time> {
     let (date, rest) = text.split_at_checked(10)?;
     let mut parts = date.splitn(3, '-').map(digits);
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
+    let year = parts.next()??;
+    let month = parts.next()??;
+    let day = parts.next()??;
     let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?)?;
     // Fails for dates before 1970.
     let midnight = u64::try_from(date.and_time(NaiveTime::MIN).and_utc().timestamp()).ok()? * SECOND;
@@ -83,7 +85,8 @@ fn parse_date(text: &str) -> Option<Time> {
     let local = midnight + parse_clock(clock.trim())?;
     let offset = |text: &str| {
         let (hours, minutes) = text.split_once(':').or_else(|| text.split_at_checked(2))?;
-        let (hours, minutes) = (digits(hours)?, if minutes.is_empty() { 0 } else { digits(minutes)? });
+        let hours = digits(hours)?;
+        let minutes = if minutes.is_empty() { 0 } else { digits(minutes)? };
         (hours < 24 && minutes < 60).then(|| hours * HOUR + minutes * MINUTE)
     };
     match zone.split_at_checked(1) {
@@ -97,7 +100,8 @@ fn parse_date(text: &str) -> Option<Time> {
 /// Parses `HH:MM`, `HH:MM:SS` or `HH:MM:SS.FRACTION`. Returns milliseconds since midnight.
 pub(crate) fn parse_clock(text: &str) -> Option<u64> {
     let mut parts = text.splitn(3, ':');
-    let (hours, minutes) = (digits(parts.next()?)?, digits(parts.next()?)?);
+    let hours = digits(parts.next()?)?;
+    let minutes = digits(parts.next()?)?;
     let (seconds, fraction) = match parts.next() {
         None => (0, 0),
         Some(text) => match text.split_once('.') {

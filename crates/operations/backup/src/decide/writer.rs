@@ -454,7 +454,8 @@ mod tests {
     }
 
     fn answer(revision: i64) -> Option<Answer> {
-        let (time, cluster) = (Time(7), LINEAGE.cluster);
+        let time = Time(7);
+        let cluster = LINEAGE.cluster;
         Some(Answer { time, revision, cluster, next: 5, leases: Vec::new(), users: None })
     }
 

@@ -150,22 +150,26 @@ impl Store for Bucket {
     }
 
     fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()> {
-        let (name, mut file) = (name.to_owned(), to.create().map_err(local)?);
+        let name = name.to_owned();
+        let mut file = to.create().map_err(local)?;
         self.wait(|objects| async move { objects.get(&name, &mut file).await })
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let (name, body) = (name.to_owned(), Bytes::copy_from_slice(bytes));
+        let name = name.to_owned();
+        let body = Bytes::copy_from_slice(bytes);
         self.wait(|objects| async move { objects.put(&name, body).await })
     }
 
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let (name, body) = (name.to_owned(), Bytes::copy_from_slice(bytes));
+        let name = name.to_owned();
+        let body = Bytes::copy_from_slice(bytes);
         self.wait(|objects| async move { objects.create(&name, body).await })
     }
 
     fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
-        let (name, opened) = (name.to_owned(), file.open().map_err(local)?);
+        let name = name.to_owned();
+        let opened = file.open().map_err(local)?;
         self.wait(|objects| async move { objects.upload(&name, opened).await })?;
         match fs::remove_file(&file.path) {
             // An upload can take hours, so another process may have removed the file as abandoned.

@@ -230,7 +230,8 @@ mod tests {
         store.remove("x/one").unwrap();
         store.remove("x/one").unwrap();
         assert!(!root.join("x").exists());
-        let (old, new) = (root.join(STAGING_DIR).join("old"), root.join(STAGING_DIR).join("new"));
+        let old = root.join(STAGING_DIR).join("old");
+        let new = root.join(STAGING_DIR).join("new");
         for path in [&old, &new] {
             fs::write(path, b"half").unwrap();
         }

@@ -45,7 +45,8 @@ fn read_keys(path: &str) -> std::result::Result<(Vec<Recipient>, Vec<Identity>),
         usertext::read_file(Path::new(path)).map_err(|error| format!("{path} cannot be read: {error}"))?;
     let text = usertext::encoding::to_utf8(&bytes);
     let text = std::str::from_utf8(&text).map_err(|_| format!("{path} is not a text file"))?;
-    let (mut recipients, mut identities) = (Vec::new(), Vec::new());
+    let mut recipients = Vec::new();
+    let mut identities = Vec::new();
     for (at, line) in text.lines().map(str::trim).enumerate() {
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -166,7 +167,8 @@ pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
 
 /// The SHA-256 of a reader's entire contents, in hexadecimal.
 pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
-    let (mut hash, mut piece) = (Context::new(&SHA256), vec![0; 64 << 10]);
+    let mut hash = Context::new(&SHA256);
+    let mut piece = vec![0; 64 << 10];
     loop {
         let length = from.read(&mut piece)?;
         if length == 0 {
@@ -311,7 +313,8 @@ mod tests {
             path.to_str().unwrap().to_owned()
         };
         let key = Identity::new().unwrap();
-        let (public, secret) = (key.recipient().to_string(), key.secret_text().unwrap());
+        let public = key.recipient().to_string();
+        let secret = key.secret_text().unwrap();
         // With a byte order mark and Windows line endings.
         let file = write(
             "key",

@@ -86,7 +86,8 @@ mod tests {
     #[test]
     fn no_draft_is_in_clear() {
         let scratch = Scratch::new();
-        let (draft, text) = (Draft(scratch.draft().unwrap()), "a secret value, ".repeat(1000));
+        let draft = Draft(scratch.draft().unwrap());
+        let text = "a secret value, ".repeat(1000);
         draft.0.create().unwrap().write_all(text.as_bytes()).unwrap();
         let stored = fs::read(&draft.0.path).unwrap();
         assert!(stored.len() >= text.len() && !stored.windows(6).any(|bytes| bytes == b"secret"));

@@ -52,7 +52,8 @@ impl Source {
                 Err(error) => return Err(error),
             }
         }
-        let (state, mut newest) = (self.state(until, report).await?, empty());
+        let state = self.state(until, report).await?;
+        let mut newest = empty();
         let scan = move || {
             newest.scan(&state.db, state.revision)?;
             Ok(newest.finish(state.revision, state.time))

@@ -113,7 +113,8 @@ impl Watched {
 
     async fn open(&mut self) -> Result<(), Ended> {
         if self.opening.is_empty() {
-            let (source, create) = (self.source.clone(), self.feed.open());
+            let source = self.source.clone();
+            let create = self.feed.open();
             self.opening.spawn(async move { source.client.watch_gathered(create, GATHERED).await });
         }
         let Some(opened) = self.opening.join_next().await else { return Ok(()) };

@@ -123,7 +123,8 @@ impl Claim {
 /// Fails if a target without an owner belongs to another cluster, unless this cluster was created from its data.
 async fn check_unowned(source: &Source, archive: &Archive, at: &Now) -> Result<()> {
     let checked = {
-        let (archive, at) = (archive.clone(), *at);
+        let archive = archive.clone();
+        let at = *at;
         blocking(move || check_free(&archive, at)).await
     };
     if checked.is_err() && is_descendant(source, family(archive, None), at).await? {
@@ -148,7 +149,8 @@ fn family(archive: &Archive, owner: Option<&Owner>) -> Archive {
 /// Whether a cluster without the owner's key was restored from these backups, which may predate the key.
 async fn is_descendant(source: &Source, archive: Archive, at: &Now) -> Result<bool> {
     let keys = {
-        let (archive, revision) = (archive.clone(), at.revision);
+        let archive = archive.clone();
+        let revision = at.revision;
         blocking(move || Ok(archive.changed_keys(revision))).await?
     };
     let mut rows = Vec::new();
@@ -167,7 +169,8 @@ fn check_free(archive: &Archive, at: Now) -> Result<()> {
             newest.fulls.iter().map(Full::revision).chain(newest.deltas.iter().map(|delta| delta.last));
         newest.lineage.cluster == at.cluster && revisions.all(|revision| revision <= at.revision)
     };
-    let (newest, target) = (archive.catalogue.lineages.last(), &archive.target);
+    let newest = archive.catalogue.lineages.last();
+    let target = &archive.target;
     let Some(newest) = newest.filter(|newest| !is_same(newest)) else { return Ok(()) };
     match target.read(FREE) {
         Err(Error::Gone { .. }) => Err(Error::Foreign {

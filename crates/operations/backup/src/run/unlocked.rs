@@ -97,14 +97,17 @@ impl Heartbeat {
     }
 
     async fn beat(&self, number: u64) -> Result<()> {
-        let (target, text) = (self.target.clone(), format!("{} {number}\n", self.id));
+        let target = self.target.clone();
+        let text = format!("{} {number}\n", self.id);
         blocking(move || target.write(HEARTBEAT, text.as_bytes())).await
     }
 
     /// Waits until no other process is writing, with or without the lock, and the latest heartbeat is this process's
     /// own.
     async fn win(&self, source: &Source, report: &Report) -> Result<()> {
-        let (mut seen, mut missed, mut has_waited) = (None, 0, false);
+        let mut seen = None;
+        let mut missed = 0;
+        let mut has_waited = false;
         loop {
             let other = self.other().await?;
             missed = if other == seen { missed + 1 } else { 0 };
@@ -162,7 +165,8 @@ pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Repo
         delta.revision(revision, &rows);
         if let Some((first, last)) = delta.span.filter(|_| revision == newest || delta.len() >= DELTA_BYTES) {
             let name = DeltaName { lineage: start.lineage, first, last, time, is_thinned: false };
-            let (target, delta) = (start.target.clone(), std::mem::take(&mut delta));
+            let target = start.target.clone();
+            let delta = std::mem::take(&mut delta);
             blocking(move || target.write_delta(name, &delta)).await?;
             report(Event::CaughtUp { revision: last });
         }

@@ -48,7 +48,8 @@ pub(super) async fn compare(
 ) -> Result<()> {
     let KeyRange { key: first, end } = range_of(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
-    let (mut next, mut limit) = (Some(first), PAGE_KEYS_FIRST);
+    let mut next = Some(first);
+    let mut limit = PAGE_KEYS_FIRST;
     while let Some(from) = next {
         let mut rows = earlier.rows(&KeyRange::new(from.clone(), end.clone()), limit)?;
         // The requested range ends at the last backup row of this page. With an open end, etcd would count all later
@@ -123,8 +124,8 @@ fn difference(old: Option<&Old>, live: Option<&KeyValue>, include_leased: bool) 
         _ if has_expired => Outcome::LeaseExpired,
         _ => Outcome::Pending,
     };
-    let (shown, row) =
-        (live.map_or(0, |live| live.mod_revision), old.map_or(Revision::new(0, 0), |old| old.row));
+    let shown = live.map_or(0, |live| live.mod_revision);
+    let row = old.map_or(Revision::new(0, 0), |old| old.row);
     Some(Entry { action, outcome, shown, row, lease, key, at: 0 })
 }
 

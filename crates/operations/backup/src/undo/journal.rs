@@ -232,7 +232,8 @@ impl Journal {
         };
         let numbers: Vec<i64> =
             numbers.as_chunks().0.iter().map(|bytes| i64::from_be_bytes(*bytes)).collect();
-        let (outcome, action) = (OUTCOMES.get(usize::from(*outcome)), ACTIONS.get(usize::from(*action)));
+        let outcome = OUTCOMES.get(usize::from(*outcome));
+        let action = ACTIONS.get(usize::from(*action));
         let (Some(&outcome), Some(&action), &[shown, main @ (0..), sub @ (0..), lease, length @ (0..)]) =
             (outcome, action, &numbers[..])
         else {

@@ -45,7 +45,8 @@ pub(super) async fn write(
     let mut pending = journal
         .entries()
         .filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.outcome != Outcome::Pending));
-    let (mut keys_max, mut bytes_max) = (BATCH_KEYS, BATCH_BYTES);
+    let mut keys_max = BATCH_KEYS;
+    let mut bytes_max = BATCH_BYTES;
     // Batches that must be tried again, the next one first.
     let mut again: VecDeque<Vec<Write>> = VecDeque::new();
     let mut carried: Option<Write> = None;
@@ -87,7 +88,8 @@ pub(super) async fn write(
                 }
             },
         };
-        let (keys, mut rest) = (batch.len(), Vec::new());
+        let keys = batch.len();
+        let mut rest = Vec::new();
         for (write, outcome) in batch.into_iter().zip(outcomes) {
             match outcome {
                 Outcome::Pending => rest.push(write),

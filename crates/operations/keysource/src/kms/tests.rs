@@ -13,11 +13,12 @@ use super::*;
 /// `UPDATE_PROTO=1` regenerates the code.
 #[test]
 fn generated_code_is_current() {
-    let (root, written) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap());
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let written = tempfile::tempdir().unwrap();
     let descriptors = protox::compile(["kms.proto"], [root.join("proto")]).unwrap();
     prost_build::Config::new().btree_map(["."]).out_dir(written.path()).compile_fds(descriptors).unwrap();
-    let (new, place) =
-        (fs::read_to_string(written.path().join("v2.rs")).unwrap(), root.join("src/kms/v2.rs"));
+    let new = fs::read_to_string(written.path().join("v2.rs")).unwrap();
+    let place = root.join("src/kms/v2.rs");
     if std::env::var_os("UPDATE_PROTO").is_some() {
         fs::write(&place, &new).unwrap();
     }

@@ -15,7 +15,8 @@ pub(super) fn same(one: &[String], other: &[String], log: Log) -> Result<(), Str
     if one.len() != other.len() {
         return Err(format!("len({}) != len({})", quoted(one), quoted(other)));
     }
-    let (one, other) = (sorted(one.to_vec()), sorted(other.to_vec()));
+    let one = sorted(one.to_vec());
+    let other = sorted(other.to_vec());
     if one == other {
         return Ok(());
     }
@@ -23,7 +24,8 @@ pub(super) fn same(one: &[String], other: &[String], log: Log) -> Result<(), Str
         let resolved: Result<Vec<String>, String> = urls.iter().map(|url| resolved(url, log)).collect();
         resolved.map(sorted)
     };
-    let (one, other) = (resolve(one)?, resolve(other)?);
+    let one = resolve(one)?;
+    let other = resolve(other)?;
     match one.iter().zip(&other).find(|(a, b)| a != b) {
         None => Ok(()),
         Some((a, b)) => {

@@ -197,7 +197,8 @@ async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<repor
     if load.kind == Kind::Everyday {
         return everyday::drive(context, load, first).await;
     }
-    let (clients, in_flight) = (positive(context, flag::CLIENTS)?, positive(context, flag::IN_FLIGHT)?);
+    let clients = positive(context, flag::CLIENTS)?;
+    let in_flight = positive(context, flag::IN_FLIGHT)?;
     output::eprint_text(&format!(
         "{} from {}, {in_flight} at once on each, below {:?}\n",
         output::count(load.left.get() as i64, "request"),
@@ -208,7 +209,8 @@ async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<repor
         prepare(load, first).await?;
     }
     // Each worker needs its own connection. Clones of a client would share one.
-    let (mut watching, mut callers) = (Vec::new(), Vec::new());
+    let mut watching = Vec::new();
+    let mut callers = Vec::new();
     if load.kind == Kind::Watch {
         for _ in 0..clients {
             watching.push(context.connect().await?);
@@ -216,7 +218,8 @@ async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<repor
     } else {
         callers = Caller::connect_all(first, load, clients).await?;
     }
-    let (stopwatch, mut workers) = (Stopwatch::start(), JoinSet::new());
+    let stopwatch = Stopwatch::start();
+    let mut workers = JoinSet::new();
     for (own, client) in watching.into_iter().enumerate() {
         workers.spawn_local(watch(Rc::clone(load), client, own));
     }
@@ -264,7 +267,8 @@ async fn prepare(load: &Load, client: &Client) -> Done {
                 break;
             }
         }
-        let (client, put) = (client.clone(), load.put(load.key(number)));
+        let client = client.clone();
+        let put = load.put(load.key(number));
         puts.spawn_local(async move { Ok(client.put(put).await.map(drop)?) });
     }
     result.and(end(load, puts).await)
@@ -327,7 +331,8 @@ mod tests {
         let result = LocalSet::new().block_on(&runtime, async {
             let mut workers: JoinSet<Done> = JoinSet::new();
             for worker in 0..4 {
-                let (load, begun) = (Rc::clone(&load), Rc::clone(&begun));
+                let load = Rc::clone(&load);
+                let begun = Rc::clone(&begun);
                 workers.spawn_local(async move {
                     while load.take() {
                         begun.set(begun.get() + 1);

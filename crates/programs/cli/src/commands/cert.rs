@@ -60,7 +60,8 @@ fn date(seconds: i64) -> String {
 
 /// Prints the new files. `next` describes how to use them.
 fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str, exported: Option<&Exported>) -> Done {
-    let (certificate, key) = (pair.certificate.display(), pair.key.display());
+    let certificate = pair.certificate.display();
+    let key = pair.key.display();
     let mut row = Row::new(
         [
             ("certificate", json!(certificate.to_string())),
@@ -85,7 +86,8 @@ fn read_back(der: &[u8]) -> Done<Facts> {
 }
 
 pub(crate) async fn init(context: Context) -> Done {
-    let (folder, ends) = (folder(&context), end(&context)?);
+    let folder = folder(&context);
+    let ends = end(&context)?;
     let pair = folder.pair(AUTHORITY)?;
     let (certificate, key) = own(context.flags.get(flag::NAME), ends)?;
     folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
@@ -106,7 +108,8 @@ fn dir_flag(context: &Context) -> String {
 
 /// Signs a certificate for a new key and writes both.
 fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair, Facts)> {
-    let (folder, ends) = (folder(context), end(context)?);
+    let folder = folder(context);
+    let ends = end(context)?;
     let pair = folder.pair(name)?;
     if name == AUTHORITY {
         return Err(Failed::misused("the name ca is reserved for the authority").next("another name"));
@@ -239,7 +242,8 @@ impl Exported {
 }
 
 pub(crate) async fn renew(context: Context) -> Done {
-    let (folder, ends) = (folder(&context), end(&context)?);
+    let folder = folder(&context);
+    let ends = end(&context)?;
     let soon = now() + context.flags.get(flag::WITHIN).clamp(0, DAYS_MAX) * DAY;
     let mut names = context.args.clone();
     if names.is_empty() {
@@ -255,7 +259,8 @@ pub(crate) async fn renew(context: Context) -> Done {
     for name in names {
         let pair = folder.pair(&name)?;
         let facts = folder.facts(&pair.certificate)?;
-        let (authority, old) = (Authority::open(&folder)?, folder.certificate(&pair.certificate)?);
+        let authority = Authority::open(&folder)?;
+        let old = folder.certificate(&pair.certificate)?;
         // Some directories, such as kubeadm's, hold certificates from several authorities.
         if !authority.has_signed(&old) {
             let what = format!("{} is not signed by the authority in {folder}", pair.certificate.display());

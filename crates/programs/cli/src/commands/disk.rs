@@ -26,10 +26,8 @@ const BAD: Duration = Duration::from_millis(25);
 
 pub(crate) async fn run(context: Context) -> Done {
     let folder = if context.args.is_empty() { ".".into() } else { cmdline::words::to_os(context.arg(0)) };
-    let (count, bytes) = (
-        super::bench::positive(&context, flag::REQUESTS)?,
-        super::bench::positive(&context, flag::VALUE_SIZE)?,
-    );
+    let count = super::bench::positive(&context, flag::REQUESTS)?;
+    let bytes = super::bench::positive(&context, flag::VALUE_SIZE)?;
     let file = Scratch(Path::new(&folder).join(format!(".mainstay-bench-{}", std::process::id())));
     let failed = |error: std::io::Error| {
         Failed::new(format!("{} cannot be written: {error}", file.0.display()))
@@ -43,7 +41,8 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     log.sync_all().map_err(failed)?;
     std::io::Seek::rewind(&mut log).map_err(failed)?;
-    let (mut times, mut progress) = (Times::default(), Progress::new(count));
+    let mut times = Times::default();
+    let mut progress = Progress::new(count);
     let begun = Instant::now();
     for _ in 0..count {
         let one = Instant::now();

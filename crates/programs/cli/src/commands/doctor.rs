@@ -185,7 +185,8 @@ fn report(context: &Context, found: Vec<Finding>) -> Done {
                 Weight::Warn => title.replacen(&mark, &screen.paint(&mark, Tone::Warn), 1),
                 Weight::Fail => title.replacen(&mark, &screen.paint(&mark, Tone::Bad), 1),
             };
-            let (why, next) = (screen.hang("      why:  ", why), screen.hang("      do:   ", next));
+            let why = screen.hang("      why:  ", why);
+            let next = screen.hang("      do:   ", next);
             output::say(format!("{title}\n{why}\n{next}\n"))?;
         }
         let counted = |weight, name: &str| {

@@ -118,7 +118,8 @@ fn show(format: Format, breakdown: &Breakdown, knows_history: bool) -> Done {
         ];
         Row::new(fields, [name, usage.keys.to_string()].into_iter().chain(sizes).collect())
     };
-    let (mut rows, mut others) = (Vec::new(), breakdown.total);
+    let mut rows = Vec::new();
+    let mut others = breakdown.total;
     for Child { name, is_prefix, usage } in &breakdown.children {
         let mut row = row(shown(&name.0), usage);
         kv::put_bytes(&mut row.fields, "name", &name.0);

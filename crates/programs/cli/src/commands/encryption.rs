@@ -50,7 +50,8 @@ fn path_of(word: &str) -> PathBuf {
 }
 
 pub(crate) async fn new_key(context: Context) -> Done {
-    let (name, adds) = (context.arg(0), context.flags.get(flag::ADD));
+    let name = context.arg(0);
+    let adds = context.flags.get(flag::ADD);
     let written =
         if adds { keysource::add_key(&path_of(name)) } else { keysource::create_key_file(&path_of(name)) };
     let id = written.map_err(|error| match error.kind() {

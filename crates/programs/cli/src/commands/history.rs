@@ -31,7 +31,8 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 const HEADS: &[&str] = &["KEY", "EVENT", "REVISION", "TIME"];
 
 pub(crate) async fn run(context: Context) -> Done {
-    let (span, source) = (Span::of(&context)?, past::source(&context)?);
+    let span = Span::of(&context)?;
+    let source = past::source(&context)?;
     let since = match context.flags.get(flag::SINCE) {
         "" => Since::Ever,
         text => match text.parse() {

@@ -25,7 +25,8 @@ const PART: usize = 10_000;
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
     let keys = Keys::open(&context).await?;
-    let (keys_only, limit) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::LIMIT));
+    let keys_only = context.flags.get(flag::KEYS_ONLY);
+    let limit = context.flags.get(flag::LIMIT);
     let request = pb::RangeRequest {
         revision: context.flags.get(flag::REV),
         serializable: context.flags.get(flag::STALE),
@@ -39,7 +40,9 @@ pub(crate) async fn get(context: Context) -> Done {
     }
     // A single value is printed without changes, so that it can be piped.
     let bare = span.is_one() && !keys_only;
-    let (mut rows, mut widths, mut found) = (Vec::new(), Vec::new(), false);
+    let mut rows = Vec::new();
+    let mut widths = Vec::new();
+    let mut found = false;
     let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
     kv::pages_of(
         async |request| keys.range(request).await,

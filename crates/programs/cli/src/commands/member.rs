@@ -85,7 +85,8 @@ fn called(members: &[pb::Member], word: &str) -> Done<Option<pb::Member>> {
 }
 
 pub(crate) async fn add(context: Context) -> Done {
-    let (name, urls) = (context.arg(0).to_owned(), &context.args[1..]);
+    let name = context.arg(0).to_owned();
+    let urls = &context.args[1..];
     check_urls(urls)?;
     let client = context.connect().await?;
     let before = all(&client).await?;
@@ -156,7 +157,8 @@ fn client_url(peer: &str) -> String {
 
 pub(crate) async fn remove(context: Context) -> Done {
     let client = context.connect().await?;
-    let (members, word) = (all(&client).await?, context.arg(0));
+    let members = all(&client).await?;
+    let word = context.arg(0);
     let member = match called(&members, word)? {
         Some(member) => member,
         None if context.flags.get(flag::IF_EXISTS) => {

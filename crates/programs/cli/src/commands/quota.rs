@@ -84,7 +84,8 @@ pub(super) fn rule_keys() -> pb::RangeRequest {
 }
 
 fn target(context: &Context) -> Done<Target> {
-    let (user, is_each) = (context.flags.get(flag::FOR_USER), context.flags.get(flag::EACH));
+    let user = context.flags.get(flag::FOR_USER);
+    let is_each = context.flags.get(flag::EACH);
     match (user.is_empty(), context.args.is_empty()) {
         (true, false) => Ok(Target {
             scope: if is_each { Scope::Each } else { Scope::Prefix },

@@ -68,7 +68,8 @@ pub(crate) async fn plan(context: Context) -> Done {
     let wal_dir = wal_dir(&context);
     check_one_log(&context.args, wal_dir.as_deref())?;
     let key = encryption::key(&context)?;
-    let (mut left, mut live) = (Vec::new(), Vec::new());
+    let mut left = Vec::new();
+    let mut live = Vec::new();
     for word in &context.args {
         match place::read(word, wal_dir.as_deref(), key.as_ref(), &context).await? {
             Candidate::Files(found) => left.extend(found),
@@ -150,8 +151,10 @@ fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
 }
 
 pub(crate) async fn apply(context: Context) -> Done {
-    let (dir, wal_dir) = (PathBuf::from(words::to_os(context.arg(0))), wal_dir(&context));
-    let (key, key_flags) = (encryption::key(&context)?, encryption::key_flags(&context));
+    let dir = PathBuf::from(words::to_os(context.arg(0)));
+    let wal_dir = wal_dir(&context);
+    let key = encryption::key(&context)?;
+    let key_flags = encryption::key_flags(&context);
     let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.get(flag::STATE), key.as_ref())
         .map_err(|failure| {
             let next = format!("mainstay recover plan {}{key_flags}", quoted(context.arg(0)));

@@ -54,7 +54,8 @@ pub(super) async fn first<T: DeserializeOwned>(
         "" => settings.endpoints.clone(),
         _ => endpoint_entries(&[listed.to_owned()]).iter().map(|entry| with_usual_port(entry)).collect(),
     };
-    let (mut is_missing, mut failure) = (false, None);
+    let mut is_missing = false;
+    let mut failure = None;
     for address in &addresses {
         // A page shows the member's own state, which should contain the user's last write. Without a quorum it is still
         // of use.
@@ -87,7 +88,9 @@ pub(super) struct MemberQuotas {
 pub(super) async fn quotas_of(seen: &[Seen], settings: &Settings) -> Vec<MemberQuotas> {
     let mut asked = JoinSet::new();
     for (one, _) in states(seen) {
-        let (label, endpoint, settings) = (one.label(), one.endpoint.clone(), settings.clone());
+        let label = one.label();
+        let endpoint = one.endpoint.clone();
+        let settings = settings.clone();
         asked.spawn(async move {
             let report = at(&endpoint, &settings, Route::Quotas.path()).await;
             MemberQuotas { label, endpoint, report }

@@ -233,7 +233,8 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
         client.alarm(pb::AlarmRequest::default()).await.map(|reply| reply.alarms).unwrap_or_default();
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let (endpoint, settings) = (one.endpoint.clone(), settings.clone());
+        let endpoint = one.endpoint.clone();
+        let settings = settings.clone();
         // A member that hangs must not delay the others beyond the timeout.
         let timeout = context.timeout();
         asked.spawn(async move {
@@ -310,7 +311,8 @@ fn read(top: &Value) -> Busy {
 
 fn read_slow(one: &Value) -> Option<Slow> {
     let bytes = |name: &str| STANDARD.decode(one[name].as_str()?).ok();
-    let (key, end) = (bytes("key")?, bytes("range_end")?);
+    let key = bytes("key")?;
+    let end = bytes("range_end")?;
     let keys = match end.as_slice() {
         [] => shown(&key),
         [0] => format!("{} and all later keys", shown(&key)),

@@ -35,7 +35,8 @@ pub(crate) async fn export(context: Context) -> Done {
     let span = if key.is_empty() { all } else { Span { end: client::prefix_end(&key), key } };
     let client = context.connect().await?;
     let request = pb::RangeRequest { revision: context.flags.get(flag::REV), ..span.request() };
-    let (mut progress, mut count) = (None, 0);
+    let mut progress = None;
+    let mut count = 0;
     let revision = kv::pages(&client, request, 0, |pairs, left| {
         let mut text = String::new();
         for pair in &pairs {
@@ -73,7 +74,8 @@ struct Tally {
 }
 
 pub(crate) async fn import(context: Context) -> Done {
-    let (dry, cas) = (context.flags.get(flag::DRY_RUN), context.flags.get(flag::CAS));
+    let dry = context.flags.get(flag::DRY_RUN);
+    let cas = context.flags.get(flag::CAS);
     let wanted = read(context.arg(0))?;
     let client = context.connect().await?;
     let mut tally = Tally::default();
@@ -156,7 +158,8 @@ fn read(path: &str) -> Done<Vec<Wanted>> {
 
 /// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
 fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
-    let (mut all, mut number) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut number = 0;
     loop {
         number += 1;
         let wrong = |reason: String| format!("line {number}: {reason}");
@@ -258,7 +261,8 @@ fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
 
 /// Splits the pairs into batches that fit into a transaction.
 fn batches_of(all: Vec<Wanted>) -> Vec<Vec<Wanted>> {
-    let (mut batches, mut bytes) = (vec![Vec::<Wanted>::new()], 0);
+    let mut batches = vec![Vec::<Wanted>::new()];
+    let mut bytes = 0;
     for pair in all {
         let size = pair.key.len() + pair.value.len();
         let last = batches.last_mut().expect("there is always one");

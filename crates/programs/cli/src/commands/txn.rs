@@ -88,7 +88,8 @@ const GRAMMAR: &str = "[if CONDITION [and CONDITION]...] then OPERATION [and OPE
 fn parse(words: &[String]) -> Done<pb::TxnRequest> {
     let wrong = |what: String| Failed::misused(what).next(GRAMMAR);
     let mut request = pb::TxnRequest::default();
-    let (mut part, mut rest) = ("", words);
+    let mut part = "";
+    let mut rest = words;
     while let Some((word, behind)) = rest.split_first() {
         part = match (part, word.as_str()) {
             ("", "if") => "if",

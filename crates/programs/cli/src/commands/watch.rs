@@ -23,7 +23,8 @@ pub(crate) async fn run(context: Context) -> Done {
         start_revision: context.flags.get(flag::REV),
         ..Default::default()
     };
-    let (keys_only, count) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::COUNT));
+    let keys_only = context.flags.get(flag::KEYS_ONLY);
+    let count = context.flags.get(flag::COUNT);
     watches.add(create).await;
     let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
     let mut seen = 0;

@@ -13,7 +13,8 @@ pub(crate) async fn enable(mut context: Context) -> Done {
             Ok(_) => return say("Authentication Enabled\n"),
             Err(error) if error.reason() == Some(Reason::RootWithoutRole) => {
                 client.role_add(pb::AuthRoleAddRequest { name: "root".to_owned() }).await?;
-                let (user, role) = ("root".to_owned(), "root".to_owned());
+                let user = "root".to_owned();
+                let role = "root".to_owned();
                 client.user_grant_role(pb::AuthUserGrantRoleRequest { user, role }).await?;
             }
             Err(error) => return Err(error.into()),

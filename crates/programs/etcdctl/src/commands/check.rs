@@ -100,7 +100,8 @@ pub(crate) async fn data_scale(mut context: Context) -> Done {
     let endpoint = &reach.settings.endpoints[0];
     let before = memory::resident(endpoint, &reach.settings).await;
     let Some(before) = said(before, "before")? else { return Err(Failed::quietly(ERROR)) };
-    let (keys, count) = (workload.keys, workload.clients);
+    let keys = workload.keys;
+    let count = workload.clients;
     say(format!(
         "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value, {count} concurrent clients].\n"
     ))?;

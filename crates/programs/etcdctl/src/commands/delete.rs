@@ -37,7 +37,8 @@ pub(crate) async fn request(flags: &Flags, args: &[String]) -> Result<pb::Delete
             ));
         }
     };
-    let (prefix, from_key) = (flags.get(flag::PREFIX), flags.get(flag::FROM_KEY));
+    let prefix = flags.get(flag::PREFIX);
+    let from_key = flags.get(flag::FROM_KEY);
     if prefix && from_key {
         return Err(Failed::args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }

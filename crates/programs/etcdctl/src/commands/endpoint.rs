@@ -80,7 +80,8 @@ fn active(alarms: &[pb::AlarmMember]) -> String {
 
 pub(crate) async fn status(mut context: Context) -> Done {
     let reach = context.reach().await?;
-    let (mut list, mut failed) = (Vec::new(), false);
+    let mut list = Vec::new();
+    let mut failed = false;
     for endpoint in endpoints(&context, &reach).await? {
         let client = open(&for_one(&context, &reach, &endpoint)).await?;
         match client.status(pb::StatusRequest {}).await {
@@ -99,7 +100,8 @@ pub(crate) async fn status(mut context: Context) -> Done {
 pub(crate) async fn hash_kv(mut context: Context) -> Done {
     let revision = context.flags.get(flag::REV);
     let reach = context.reach().await?;
-    let (mut list, mut failed) = (Vec::new(), None);
+    let mut list = Vec::new();
+    let mut failed = None;
     for endpoint in endpoints(&context, &reach).await? {
         let client = open(&for_one(&context, &reach, &endpoint)).await?;
         match client.hash_kv(pb::HashKvRequest { revision }).await {

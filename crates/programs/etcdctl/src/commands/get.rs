@@ -68,7 +68,8 @@ pub(crate) fn request(flags: &Flags, args: &[String]) -> Result<pb::RangeRequest
             "get command needs one argument as key and an optional argument as range_end",
         ));
     };
-    let (prefix, from_key) = (flags.get(flag::PREFIX), flags.get(flag::FROM_KEY));
+    let prefix = flags.get(flag::PREFIX);
+    let from_key = flags.get(flag::FROM_KEY);
     if prefix && from_key {
         return Err(Failed::args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }

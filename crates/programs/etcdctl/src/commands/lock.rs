@@ -92,7 +92,8 @@ async fn execute(command: &[String], mutex: &Mutex, interrupt: &mut Interrupt) -
         ("ETCD_LOCK_KEY", to_os(&from_bytes(mutex.key()))),
         ("ETCD_LOCK_REV", mutex.revision().to_string().into()),
     ];
-    let (name, args) = (command[0].clone(), command[1..].to_vec());
+    let name = command[0].clone();
+    let args = command[1..].to_vec();
     let mut child = std::process::Command::new(to_os(&name))
         .args(args.iter().map(|word| to_os(word)))
         .envs(variables)

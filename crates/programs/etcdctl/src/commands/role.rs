@@ -89,7 +89,8 @@ fn revoke_usage() -> Failed {
 
 /// Returns key and `range_end` from arguments and flags. An empty key means the first key.
 fn key_range(context: &Context, args: &[String]) -> Result<(Vec<u8>, Vec<u8>), Failed> {
-    let (prefix, from_key) = (context.flags.get(flag::PREFIX), context.flags.get(flag::FROM_KEY));
+    let prefix = context.flags.get(flag::PREFIX);
+    let from_key = context.flags.get(flag::FROM_KEY);
     let key = words::to_bytes(&args[0]);
     let end = match args.get(1) {
         _ if key.is_empty() => {

@@ -181,7 +181,8 @@ async fn save_to(reach: &Reach, destination: &Destination) -> Result<String, Fai
     if let Destination::File { path, part } = destination {
         fs::rename(part, path).and_then(|()| sync_parent(path)).map_err(|error| {
             let reason = if path.is_dir() { "file exists".to_owned() } else { reason(&error) };
-            let (part, path) = (part.display(), path.display());
+            let part = part.display();
+            let path = path.display();
             Failed::error(format!("could not rename {part} to {path} (rename {part} {path}: {reason})"))
         })?;
         log!(Info, "saved", "path" => path.display().to_string());
@@ -209,7 +210,8 @@ fn open_through(path: &Path) -> std::io::Result<File> {
 async fn fetch(client: &Client, file: &mut File) -> Result<(u64, String), Failed> {
     let raw = |error: client::Error| Failed::error(raw_text(&error));
     let mut pieces = client.snapshot().await.map_err(raw)?;
-    let (mut bytes, mut version) = (0, String::new());
+    let mut bytes = 0;
+    let mut version = String::new();
     loop {
         let piece = match pieces.next().await {
             Ok(Some(piece)) => piece,
@@ -248,7 +250,9 @@ mod tests {
 
     #[test]
     fn links_of_other_users_in_shared_folders_are_not_followed() {
-        let (root, me, other) = (0, 1000, 1001);
+        let root = 0;
+        let me = 1000;
+        let other = 1001;
         assert!(!is_trusted(other, root, 0o41777, me));
         for (owner, folder_owner, mode) in [(me, root, 0o41777), (root, root, 0o41777), (other, me, 0o40755)]
         {
@@ -275,7 +279,8 @@ mod tests {
     #[test]
     fn links_are_followed_and_devices_written_through() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, link) = (dir.path().join("db"), dir.path().join("latest"));
+        let file = dir.path().join("db");
+        let link = dir.path().join("latest");
         std::os::unix::fs::symlink("db", &link).unwrap();
         for exists in [false, true] {
             let Destination::File { path, part } = Destination::of(link.to_str().unwrap()) else {

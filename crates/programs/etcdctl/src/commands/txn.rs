@@ -133,7 +133,8 @@ fn parse_compare(line: &str) -> Result<pb::Compare, String> {
     };
     let parts = Parts::read(rest);
     let Parts { key: Some(key), operator: Some(operator), operand: Some(operand) } = parts else {
-        let (key, operand) = (parts.key.unwrap_or_default(), parts.operand.unwrap_or_default());
+        let key = parts.key.unwrap_or_default();
+        let operand = parts.operand.unwrap_or_default();
         return Err(format!(
             "malformed comparison: {line}; got {target}({}) {} {}",
             quote_bytes(&key),

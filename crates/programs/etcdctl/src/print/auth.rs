@@ -98,7 +98,8 @@ fn role_text(name: &str, permissions: &[Permission]) -> Vec<u8> {
 }
 
 fn range_text(permission: &Permission) -> Vec<u8> {
-    let (key, end) = (&permission.key, &permission.range_end);
+    let key = &permission.key;
+    let end = &permission.range_end;
     if end.is_empty() {
         return [b"\t", &key[..], b"\n"].concat();
     }

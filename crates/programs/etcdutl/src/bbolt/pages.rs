@@ -77,8 +77,8 @@ fn header_error(pages: &Pages, id: u64) -> Option<Failure> {
     }
     // The page count comes from meta page 0, so this also refuses a valid page if a later commit has added a
     // large value.
-    let (overflow, count) =
-        (u32::from_le_bytes(*bytes.get(OVERFLOW_AT..)?.first_chunk()?), pages.page_count());
+    let overflow = u32::from_le_bytes(*bytes.get(OVERFLOW_AT..)?.first_chunk()?);
+    let count = pages.page_count();
     (u64::from(overflow) >= count.checked_sub(3)?).then(|| {
         Failure::new(format!(
             "error: invalid value, Page claims to have {overflow} overflow pages (>=hwm={count}). Interrupting to avoid risky OOM"
@@ -217,8 +217,10 @@ fn bucket_text(value: &[u8]) -> String {
 }
 
 pub(super) fn page_item(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> {
-    let (page_id, item_id) = (number(&call.args[1])?, number(&call.args[2])?);
-    let (key_only, value_only) = (call.flags.get(flag::KEY_ONLY), call.flags.get(flag::VALUE_ONLY));
+    let page_id = number(&call.args[1])?;
+    let item_id = number(&call.args[2])?;
+    let key_only = call.flags.get(flag::KEY_ONLY);
+    let value_only = call.flags.get(flag::VALUE_ONLY);
     if key_only && value_only {
         return Err(Failure::new("the --key-only or --value-only flag may be set, but not both"));
     }

@@ -193,7 +193,8 @@ fn members(small: &SmallState, remarks: &mut Remarks) -> Group {
 }
 
 fn people(snapshot: &Snapshot, small: &SmallState, remarks: &mut Remarks) -> Group {
-    let (users, roles) = (small.auth.users().count(), small.auth.roles().count());
+    let users = small.auth.users().count();
+    let roles = small.auth.roles().count();
     let mut alarms: Vec<String> = Vec::new();
     for (key, _) in rows_of(snapshot, bucket::ALARM).unwrap_or_default() {
         let Ok(alarm) = AlarmMember::decode(key) else {

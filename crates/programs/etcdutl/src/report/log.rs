@@ -17,7 +17,8 @@ use super::{Group, db::Facts, remarks::Remarks};
 /// Reads the log and lists the directory.
 pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &mut Remarks) -> Vec<Group> {
     let mut groups = Vec::new();
-    let (data_dir, wal_dir) = (&member.data_dir, member.wal_dir());
+    let data_dir = &member.data_dir;
+    let wal_dir = member.wal_dir();
     match read_log(&**disk, data_dir, &wal_dir) {
         Ok(recovered) => {
             let goes_on = judge_pair(disk, &recovered, member, db, remarks);

@@ -214,7 +214,8 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
 fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathBuf>) -> Failure {
     let mut text = format!("no member can start on {}: {why}", database.display());
     if let Some(old) = old {
-        let (old, place) = (old.display(), member.wal_dir());
+        let old = old.display();
+        let place = member.wal_dir();
         let place = place.display();
         text.push_str(&format!(
             ". The log of this database is in {old}, where an interrupted `mainstay recover apply` has left it: move {place} away if it exists, rename {old} to {place}, and try again"

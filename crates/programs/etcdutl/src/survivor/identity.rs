@@ -49,7 +49,8 @@ pub(super) fn last_known(
 
 /// The member as listed in the newest `.snap` file that mentions it.
 fn in_snap_files(config: &node::Config, id: MemberId) -> Option<Member> {
-    let (disk, dir) = (dbfile::disk(), config.snap_dir());
+    let disk = dbfile::disk();
+    let dir = config.snap_dir();
     snap::list(&*disk, &dir).ok()?.iter().find_map(|name| {
         let snapshot = snap::read(&*disk, &dir.join(name.file_name())).ok()?;
         V2Tree::parse(&snapshot.data)?.cluster()?.member(id).cloned()

@@ -9,7 +9,8 @@ use wal::{Record, Recovered, Report, SnapshotRecord};
 /// to be committed. `None` if the member that wrote the log is unknown to the database.
 pub(super) fn log_after(disk: &dyn vfs::Disk, config: &node::Config, state: &State) -> Option<Recovered> {
     let applied = state.applied();
-    let (mut metadata, mut hard_state) = (None, HardState::default());
+    let mut metadata = None;
+    let mut hard_state = HardState::default();
     let mut entries: Vec<Entry> = Vec::new();
     // The scan ends at the damage.
     let _ = wal::scan(disk, &config.wal_dir(), None, |located| match located.record {

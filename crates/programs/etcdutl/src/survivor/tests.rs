@@ -66,7 +66,8 @@ fn write(data_dir: &Path, term: u64, commit: u64, puts: &[(&str, &str)]) {
         .iter()
         .zip(last + 1..)
         .map(|((key, value), index)| {
-            let (key, value) = ((*key).to_owned().into(), (*value).to_owned().into());
+            let key = (*key).to_owned().into();
+            let value = (*value).to_owned().into();
             let put = Some(PutRequest { key, value, ..PutRequest::default() });
             let request = InternalRaftRequest { put, ..InternalRaftRequest::default() };
             Entry { term, index, data: request.encode_to_vec().into(), ..Entry::default() }

@@ -95,7 +95,8 @@ fn a_database_of_another_cluster() {
 fn etcd_35_entries_about_its_members_are_accepted() {
     let member = Member::new();
     let migrate = |minor| {
-        let (data_dir, target) = (member.bench.text("r"), Version::new(3, minor, 0));
+        let data_dir = member.bench.text("r");
+        let target = Version::new(3, minor, 0);
         Migrate { data_dir, target, force: false, lock_timeout: None }.run(None, Log::Silent)
     };
     migrate(5).unwrap();

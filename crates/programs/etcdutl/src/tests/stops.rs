@@ -83,7 +83,8 @@ fn restore_until(restore: &Restore, stop: usize) -> bool {
 /// empty, like a mount point.
 fn stop_everywhere(is_there: bool, wal_dir: &str) {
     let bench = Bench::new();
-    let (mut undone, mut refused) = (0, 0);
+    let mut undone = 0;
+    let mut refused = 0;
     for stop in 0.. {
         let target = format!("{stop}/data");
         let mut restore = bench.restore("s.db", &target);
@@ -96,7 +97,8 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
         if restore_until(&restore, stop) {
             break;
         }
-        let (data_dir, log) = (bench.path(&target), PathBuf::from(restore.wal_dir()));
+        let data_dir = bench.path(&target);
+        let log = PathBuf::from(restore.wal_dir());
         if log.exists() {
             refused += 1;
             assert!(restore.run(None, Log::Silent).is_err(), "stopped at {stop}: restored over a log");

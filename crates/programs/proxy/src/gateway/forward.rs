@@ -184,7 +184,8 @@ impl Shared {
 
     /// Checks regularly whether an endpoint can serve.
     async fn monitor(self: Arc<Self>, at: usize) {
-        let (link, mut probe) = (&self.links[at], Probe::new(self.address(at)));
+        let link = &self.links[at];
+        let mut probe = Probe::new(self.address(at));
         loop {
             sleep(CHECK_INTERVAL).await;
             let health = probe.check(&link.traffic).await;

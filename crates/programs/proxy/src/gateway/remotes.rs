@@ -36,7 +36,8 @@ impl Remotes {
         let in_service = || self.remotes.iter().filter(|remote| remote.in_service);
         let rank = |remote: &Remote| (remote.health.rank(), remote.target.priority);
         let best = in_service().map(rank).min()?;
-        let (mut total, mut chosen) = (0, None::<(i64, usize)>);
+        let mut total = 0;
+        let mut chosen = None::<(i64, usize)>;
         for (at, remote) in self.remotes.iter_mut().enumerate() {
             if !remote.in_service || rank(remote) != best {
                 continue;

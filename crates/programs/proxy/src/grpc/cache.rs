@@ -315,7 +315,8 @@ mod tests {
     #[test]
     fn a_reply_older_than_a_write_is_not_cached() {
         let (mut cache, now) = wanted();
-        let (ticket, request) = (cache.ticket(), range("a", "", 0));
+        let ticket = cache.ticket();
+        let request = range("a", "", 0);
         cache.invalidate(&bytes("b"), &Bytes::new());
         cache.add(ticket, None, &request, &bytes("old"), now);
         assert_eq!(cache.len(), 1, "another key was written");
@@ -365,7 +366,8 @@ mod tests {
 
     #[test]
     fn writes_before_the_first_range_count() {
-        let (now, request) = (Instant::now(), range("a", "", 0));
+        let now = Instant::now();
+        let request = range("a", "", 0);
         let mut cache = RangeCache::default();
         let ticket = cache.ticket();
         cache.invalidate(&bytes("a"), &Bytes::new());
@@ -377,7 +379,8 @@ mod tests {
     #[test]
     fn a_change_of_permissions_clears_the_cache() {
         let (mut cache, now) = wanted();
-        let (fixed, ticket) = (range("a", "", 7), cache.ticket());
+        let fixed = range("a", "", 7);
+        let ticket = cache.ticket();
         add(&mut cache, &fixed, "r", now);
         cache.clear();
         assert_eq!(cache.get(None, &fixed, now), Ok(None));

@@ -303,7 +303,11 @@ mod tests {
             let (answer, answered) = oneshot::channel();
             (renewals.add(Ask { lease, answer }), answered)
         };
-        let (mut first, mut second, mut third, other, late) = (ask(1), ask(1), ask(1), ask(2), ask(2));
+        let mut first = ask(1);
+        let mut second = ask(1);
+        let mut third = ask(1);
+        let other = ask(2);
+        let late = ask(2);
         assert_eq!([first.0, second.0, third.0, other.0, late.0], [true, false, false, true, false]);
         assert!(renewals.replied(1, "early".into()));
         assert_eq!(first.1.try_recv().unwrap().unwrap(), "early");

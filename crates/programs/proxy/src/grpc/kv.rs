@@ -46,7 +46,8 @@ impl Drop for Writing<'_> {
     fn drop(&mut self) {
         self.forget();
         if !self.answered {
-            let (mut cache, now) = (self.proxy.cache(), Instant::now());
+            let mut cache = self.proxy.cache();
+            let now = Instant::now();
             self.written.iter().for_each(|(key, end)| cache.doubt(key, end, now));
         }
     }

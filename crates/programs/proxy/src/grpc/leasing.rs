@@ -103,7 +103,8 @@ impl Leasing {
             let state = self.state();
             (state.writes.ticket(), state.lease_for_more(Instant::now()).unwrap_or_default())
         };
-        let (key, place) = (request.key.clone(), self.place(&request.key));
+        let key = request.key.clone();
+        let place = self.place(&request.key);
         let is_free = created_before(place.clone(), Bytes::new(), 1);
         // Keys with a lease are never owned: the owning proxy would not be notified when the lease deletes the key.
         let stays = held_by(key.clone(), Bytes::new(), 0);

@@ -40,7 +40,9 @@ pub(crate) fn add(
     if profiles {
         routes = routes.mount(Route::ProxyProfiles, |_, request| async move { profile(&request).await });
     }
-    let (metrics_of, health_of, calls_of) = (Arc::clone(proxy), Arc::clone(proxy), Arc::clone(proxy));
+    let metrics_of = Arc::clone(proxy);
+    let health_of = Arc::clone(proxy);
+    let calls_of = Arc::clone(proxy);
     let itself = Arc::new(itself.clone());
     routes = routes.mount(Route::ProxyMemberMetrics, move |_, _| {
         let proxy = Arc::clone(&metrics_of);

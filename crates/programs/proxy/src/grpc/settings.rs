@@ -24,7 +24,8 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Names the invalid flags.
 pub(super) fn check(flags: &Flags) -> Result<(), Failure> {
     let refuse = |text: String| Err(Failure::stderr(text));
-    let (prefix, ttl) = (flags.get(flag::RESOLVER_PREFIX), flags.get(flag::RESOLVER_TTL));
+    let prefix = flags.get(flag::RESOLVER_PREFIX);
+    let ttl = flags.get(flag::RESOLVER_TTL);
     if !prefix.is_empty() && ttl < 1 {
         return refuse(format!("invalid resolver-ttl {ttl}"));
     }
@@ -37,9 +38,11 @@ pub(super) fn check(flags: &Flags) -> Result<(), Failure> {
     if flags.get(flag::AUTO_TLS) && flags.get(flag::SELF_SIGNED_CERT_VALIDITY) == 0 {
         return refuse("selfSignedCertValidity is invalid,it should be greater than 0".to_owned());
     }
-    let (min, max) = (version(flags, flag::TLS_MIN_VERSION)?, version(flags, flag::TLS_MAX_VERSION)?);
+    let min = version(flags, flag::TLS_MIN_VERSION)?;
+    let max = version(flags, flag::TLS_MAX_VERSION)?;
     if max.is_some() && min > max {
-        let (min, max) = (flags.get(flag::TLS_MIN_VERSION), flags.get(flag::TLS_MAX_VERSION));
+        let min = flags.get(flag::TLS_MIN_VERSION);
+        let max = flags.get(flag::TLS_MAX_VERSION);
         return refuse(format!("min version ({min}) is greater than max version ({max})"));
     }
     if min == Some(TlsVersion::Tls13) && !flags.get(flag::LISTEN_CIPHER_SUITES).is_empty() {
@@ -108,7 +111,8 @@ fn tls(flags: &Flags, process: Process) -> Result<Option<Tls>, Failure> {
         }
         (cert, key) => {
             let shown = |path: Option<PathBuf>| path.unwrap_or_default().display().to_string();
-            let (key, cert) = (shown(key), shown(cert));
+            let key = shown(key);
+            let cert = shown(cert);
             let text = format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]");
             return Err(Failure::stderr(text));
         }
@@ -162,7 +166,8 @@ pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::
     };
     let secure = tls.ca.is_some() || tls.cert.is_some() || tls.key.is_some() || tls.skip_verify;
     if tls.cert.is_some() != tls.key.is_some() {
-        let (key, cert) = (flags.get(flag::KEY), flags.get(flag::CERT));
+        let key = flags.get(flag::KEY);
+        let cert = flags.get(flag::CERT);
         let text = format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]");
         return Err(Failure::stderr(text));
     }

@@ -81,7 +81,8 @@ pub(crate) fn build(
 
     let member = member(&values, emulate, notices);
     let cluster = cluster(&values, &member, &listeners, advertise, initial, context, notices);
-    let (client_tls, peer_tls) = (Tls::for_clients(&values, notices), Tls::for_peers(&values, notices));
+    let client_tls = Tls::for_clients(&values, notices);
+    let peer_tls = Tls::for_peers(&values, notices);
     tls_policy.check_cipher_suites().map_err(with_log)?;
     validate::peer_listeners(&listeners, &peer_tls, notices).map_err(with_log)?;
     peer_tls.check(context.read).map_err(with_log)?;

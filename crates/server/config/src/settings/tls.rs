@@ -213,8 +213,10 @@ impl TlsPolicy {
     /// # Errors
     /// Returns the violated rule with etcd's error text.
     pub(super) fn build(values: &Values) -> Result<TlsPolicy, Problem> {
-        let (min, max) = (values.text("tls-min-version"), values.text("tls-max-version"));
-        let (version_min, version_max) = (version(&min)?, version(&max)?);
+        let min = values.text("tls-min-version");
+        let max = values.text("tls-max-version");
+        let version_min = version(&min)?;
+        let version_max = version(&max)?;
         if version_max.is_some() && version_min > version_max {
             return Err(Problem::Flags(format!("min version ({min}) is greater than max version ({max})")));
         }

@@ -144,7 +144,8 @@ fn bootstrap_sources(values: &Values, initial_cluster: &str) -> Result<(), Probl
 }
 
 fn pace(values: &Values) -> Result<(), Problem> {
-    let (tick, election) = (values.unsigned("heartbeat-interval"), values.unsigned("election-timeout"));
+    let tick = values.unsigned("heartbeat-interval");
+    let election = values.unsigned("election-timeout");
     if tick == 0 {
         return broken("--heartbeat-interval must be >0 (set to 0ms)");
     }

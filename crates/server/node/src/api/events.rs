@@ -204,7 +204,8 @@ impl Recorder {
         own: MemberId,
         now: Moment,
     ) -> Option<(MemberId, EventKind)> {
-        let (cause, before) = (self.cause(now), self.leader.replace((leader, term)));
+        let cause = self.cause(now);
+        let before = self.leader.replace((leader, term));
         (self.cause, self.is_vacant) = (None, false);
         // The first leader after a start may have been elected long ago.
         let is_new = before.map_or(leader == own, |(_, last_term)| term > last_term);

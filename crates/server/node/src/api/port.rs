@@ -245,7 +245,8 @@ pub struct Port {
 
 impl Port {
     pub(crate) fn new(inbox: Arc<Inbox<Input>>, last_number: Arc<AtomicU64>) -> Port {
-        let (id, mailbox) = (PortId(next_number(&last_number)), ReplyBox::default());
+        let id = PortId(next_number(&last_number));
+        let mailbox = ReplyBox::default();
         // If the core has stopped, `drive` will notice.
         let _ = inbox.send(Input::PortOpened(id, Arc::clone(&mailbox)));
         Port {

@@ -98,7 +98,9 @@ impl Port {
     fn range_reply(&self, parts: RangeParts) -> RangeReply {
         let RangeParts { header, rows, more, count, rest } = parts;
         let rest = rest.map(|(id, framed_bytes)| (RemainingRows::new(self, id), framed_bytes));
-        let (header, port, rows_bytes) = (Some(header), self.clone(), rows.framed_bytes() as usize);
+        let header = Some(header);
+        let port = self.clone();
+        let rows_bytes = rows.framed_bytes() as usize;
         RangeReply {
             header,
             rows,
@@ -254,7 +256,8 @@ impl RangeReply {
                 self.stage = Stage::Tail;
                 break;
             }
-            let (mut end, mut filled) = (self.next, piece.len());
+            let mut end = self.next;
+            let mut filled = piece.len();
             while end < self.rows.len() && has_room(filled, framed_len(self.rows.row_len(end))) {
                 filled += framed_len(self.rows.row_len(end));
                 end += 1;

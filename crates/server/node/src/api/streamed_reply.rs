@@ -175,7 +175,8 @@ impl StreamedReply {
                 }
                 Part::Rows { key, missing, next } => {
                     let MissingRows { rows, rest_bytes, .. } = &mut **missing;
-                    let (mut end, mut filled) = (*next, piece.len());
+                    let mut end = *next;
+                    let mut filled = piece.len();
                     while end < rows.len()
                         && (filled == before || filled + framed_len(rows.row_len(end)) <= full)
                     {

@@ -241,7 +241,8 @@ impl Port {
 
     fn write(&self, caller: Caller, operation: impl Into<Operation>) -> Call {
         let operation = operation.into();
-        let (len, draft) = (operation.encoded_len(), |entry| Draft::of(&operation, entry));
+        let len = operation.encoded_len();
+        let draft = |entry| Draft::of(&operation, entry);
         self.propose(caller, len, |entry| encode(&operation, len, entry), draft)
     }
 

@@ -30,7 +30,8 @@ pub(crate) struct Reencryptor {
 
 impl Reencryptor {
     pub(crate) fn new(disk: &Arc<dyn Disk>, snap_dir: PathBuf, gauge: Gauge) -> Reencryptor {
-        let (keys, disk) = (cipher::keys_of(&**disk), Arc::clone(disk));
+        let keys = cipher::keys_of(&**disk);
+        let disk = Arc::clone(disk);
         Reencryptor { keys, disk, snap_dir, gauge, batches_help: false }
     }
 

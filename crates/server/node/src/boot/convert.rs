@@ -250,7 +250,8 @@ fn copy_log(config: &Config, log: &Recovered, to: &Arc<dyn Disk>) -> Result<(), 
 
 /// Replaces the old files with the new files. Returns the lock of the new database.
 fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<Arc<dyn File>>, BootError> {
-    let (member, log) = (config.member_dir(), config.wal_dir());
+    let member = config.member_dir();
+    let log = config.wal_dir();
     if !note.is_old_log_removed {
         remove_files(disk, &log, |name| [".wal", ".broken", ".tmp"].iter().any(|end| name.ends_with(end)))?;
         remove_files(disk, &config.wal_side_dir(), |_| true)?;
@@ -260,7 +261,8 @@ fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<
         })?;
         Note { is_old_log_removed: true, ..note }.write(config, disk)?;
     }
-    let (staged, mut lock) = (staged_db(config), None);
+    let staged = staged_db(config);
+    let mut lock = None;
     // The database is moved last, so everything else is in place once the staged database is gone.
     if disk.exists(&staged).map_err(at(&staged))? {
         let staged_log = log.join(STAGING);

@@ -28,7 +28,8 @@ pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State
     if error != ClusterError::Rejected(Rejection::TooManyLearners) {
         return error.into();
     }
-    let (learners, max) = (state.cluster().learners().count(), config.learners_max);
+    let learners = state.cluster().learners().count();
+    let max = config.learners_max;
     let old = state.storage_version().is_none_or(|version| version < DATABASE_DECIDES_SINCE);
     let remedy = match old {
         true => format!(" If these learners were promoted, etcd 3.5 did not record it. {REMEDY}"),

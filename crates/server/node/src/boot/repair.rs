@@ -131,8 +131,10 @@ impl Repair<'_> {
     }
 
     fn mend_log(&mut self, lost: &[LostRecord]) -> Result<(), Unrepaired> {
-        let (log, side) = (self.config.wal_dir(), self.config.wal_side_dir());
-        let (metadata, snapshots) = (self.likely_owner(), self.snapshots()?);
+        let log = self.config.wal_dir();
+        let side = self.config.wal_side_dir();
+        let metadata = self.likely_owner();
+        let snapshots = self.snapshots()?;
         let mut asked = BTreeSet::new();
         let mut entries = Vec::new();
         self.fetch_entries(lost, &mut asked, &mut entries)?;
@@ -155,7 +157,8 @@ impl Repair<'_> {
                 _ => false,
             };
             if !more {
-                let (came, asked) = (entries.len(), asked.len());
+                let came = entries.len();
+                let asked = asked.len();
                 let why =
                     format!("other members had {came} of {asked} lost entries, which is not enough: {error}");
                 return Err(Unrepaired::Why(why));
@@ -240,7 +243,8 @@ impl Repair<'_> {
         let options = bolt::Options { read_only: true, ..bolt::Options::default() };
         let db = Db::open(Arc::clone(self.disk), path, options).map_err(|e| e.to_string())?;
         let state = open_state(self.config, &db).map_err(|e| e.to_string())?;
-        let (index, term) = (state.applied(), state.term());
+        let index = state.applied();
+        let term = state.term();
         if term == 0 && index > log.start.index {
             return Err(format!("the database has no term for its applied index {index}"));
         }
@@ -250,7 +254,8 @@ impl Repair<'_> {
 
     /// Keeps a damaged database for later inspection. Does nothing when there is none.
     fn set_aside(&self) -> Result<(), Unrepaired> {
-        let (path, aside) = (self.config.db_path(), self.config.side_dir().join(SET_ASIDE));
+        let path = self.config.db_path();
+        let aside = self.config.side_dir().join(SET_ASIDE);
         let failed = |source| BootError::Directory { path: aside.clone(), source };
         if self.disk.exists(&path).map_err(failed)? {
             self.disk.rename(&path, &aside).map_err(failed)?;

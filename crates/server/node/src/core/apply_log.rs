@@ -24,7 +24,8 @@ pub(super) fn log_applied(operation: &str, entry: &Entry) {
 }
 
 fn log_alarm(request: &AlarmRequest) {
-    let (alarm, from) = (request.alarm().as_str_name(), MemberId(request.member_id).to_string());
+    let alarm = request.alarm().as_str_name();
+    let from = MemberId(request.member_id).to_string();
     match request.action() {
         AlarmAction::Get => {}
         AlarmAction::Activate => log!(Warn, "alarm raised", "alarm" => alarm, "from" => from),
@@ -66,7 +67,8 @@ fn log_users(operation: &Operation) {
 
 /// Logs that an entry has changed the cluster version.
 pub(super) fn log_cluster_version(version: &str, local: &Local) {
-    let (cluster, member) = (local.cluster_id.to_string(), local.member_id.to_string());
+    let cluster = local.cluster_id.to_string();
+    let member = local.member_id.to_string();
     let before = local.summary.cluster_version();
     match before.as_deref().and_then(|text| text.strip_suffix(".0")) {
         None => log!(Info, "set initial cluster version",

@@ -94,7 +94,8 @@ impl Core {
         };
         let hub = Hub::new(limits, state.store().revision(), state.store().compacted());
         let auto = AutoCompactor::new(config.auto_compaction, now);
-        let (backend, last_snapshot) = (parts.backend, parts.last_snapshot);
+        let backend = parts.backend;
+        let last_snapshot = parts.last_snapshot;
         let id_seed = if mutant::is_on(Mutant::ProposalIdsAgain) { 0 } else { config.seed };
         let mut core = Core {
             outbox: Outbox::default(),

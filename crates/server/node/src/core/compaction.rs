@@ -162,7 +162,8 @@ impl Compaction {
             self.running.next = None;
             return Ok(());
         }
-        let (begun, deleted) = (local.clock.now(), state.store().rows_compacted());
+        let begun = local.clock.now();
+        let deleted = state.store().rows_compacted();
         // The operator configures the number of rows between pauses. These rows are processed in parts that each take a
         // fraction of a millisecond.
         let batch = local.config.compaction_batch_limit.max(1);

@@ -57,7 +57,8 @@ impl Core {
     fn keep_house(&mut self) {
         let unidentified = self.identities.expire(self.local.now);
         self.refuse_unidentified(unidentified);
-        let (local, outbox) = (&self.local, &mut self.outbox);
+        let local = &self.local;
+        let outbox = &mut self.outbox;
         let contact = Contact::new(local, &self.state, &*self.peers);
         observations::observe_members(contact);
         if let Some(stalled) = stall::disk_stalled(&self.journal, local) {

@@ -165,7 +165,8 @@ pub(super) fn answer(
         }
     }
     outcome?;
-    let (header, members) = (header(state, local), members(state));
+    let header = header(state, local);
+    let members = members(state);
     Ok(match change {
         Change::Add(member) => {
             let member = Some(wire_member(&member));

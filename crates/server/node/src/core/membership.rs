@@ -79,7 +79,8 @@ impl Membership {
     }
 
     fn log_change(&self, change: &Change, local: &Local) {
-        let (cluster, local) = (local.cluster_id.to_string(), local.member_id.to_string());
+        let cluster = local.cluster_id.to_string();
+        let local = local.member_id.to_string();
         let before = |id: MemberId| self.known.iter().find(|member| member.id == id);
         match change {
             Change::Add(member) => log!(Info, "added member",

@@ -194,7 +194,8 @@ impl Meters {
         if now == self.counted {
             return;
         }
-        let (m, before) = (metrics(), std::mem::replace(&mut self.counted, now));
+        let m = metrics();
+        let before = std::mem::replace(&mut self.counted, now);
         m.mvcc_range_total.add(now.ranges - before.ranges);
         m.mvcc_put_total.add(now.puts - before.puts);
         m.mvcc_delete_total.add(now.deletes - before.deletes);

@@ -21,7 +21,8 @@ impl Core {
     /// Publishes whether this member can serve. If not, refuses the waiting writes and linearizable reads,
     /// including those of this turn.
     pub(super) fn check_outage(&mut self) {
-        let (now, timeout) = (self.local.now, || timeout(&self.local));
+        let now = self.local.now;
+        let timeout = || timeout(&self.local);
         let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= timeout() {
             Some(Outage::NoLeader)
         } else {

@@ -437,7 +437,8 @@ impl Persist {
         journal: &mut Journal,
         local: &Local,
     ) -> Result<(), String> {
-        let (index, last) = (meta.index, self.snapshots.last());
+        let index = meta.index;
+        let last = self.snapshots.last();
         let applied_since = index.saturating_sub(last);
         let forced = self.snapshots.take_forced(index) && applied_since > 0;
         let many = journal.bytes_since_snapshot() > SNAPSHOT_BYTES && applied_since > 0;

@@ -105,7 +105,8 @@ impl Preference {
         local.summary.set_leadership_held(self.held_for(raft, local.now));
         let memory = local.config.election_timeout() * FORGET_TIMEOUTS;
         self.backoffs.retain(|_, backoff| local.now.since(backoff.last_at) < memory);
-        let (term, predecessor) = (raft.current_term(), self.last_leader);
+        let term = raft.current_term();
+        let predecessor = self.last_leader;
         if raft.leader() != 0 {
             self.last_leader = Some(MemberId(raft.leader()));
         }

@@ -78,6 +78,7 @@ impl Publisher {
 }
 
 fn attributes_text(local: &Local) -> String {
-    let (name, urls) = (&local.config.name, local.config.advertise_client_urls.join(" "));
+    let name = &local.config.name;
+    let urls = local.config.advertise_client_urls.join(" ");
     format!("{{Name:{name} ClientURLs:[{urls}]}}")
 }

@@ -71,7 +71,8 @@ impl Quota {
         self.alarm_proposed = Some(local.now);
         log!(Warn, "database space exceeded; raising alarm",
             "size" => persist.size().total, "largest" => limits::holders(state).to_string());
-        let (action, alarm) = (AlarmAction::Activate as i32, AlarmType::Nospace as i32);
+        let action = AlarmAction::Activate as i32;
+        let alarm = AlarmType::Nospace as i32;
         Some(AlarmRequest { action, member_id, alarm }.into())
     }
 

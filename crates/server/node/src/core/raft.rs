@@ -200,7 +200,8 @@ impl Core {
 
     fn take_messages(&mut self, messages: Vec<Message>) {
         messages.into_iter().for_each(|message| self.take_message(message));
-        let (raft, applied) = (&self.raft, self.state.applied());
+        let raft = &self.raft;
+        let applied = self.state.applied();
         self.persist
             .sent
             .forget(|id| raft.status().progress.get(&id.0).is_some_and(|p| p.matched >= applied));
@@ -227,7 +228,8 @@ impl Core {
             self.leadership.preference.offered(&message, &self.raft, contact);
         }
         observations::observe_message(&message, &self.local);
-        let (now, proposals) = (self.local.now, &mut self.proposals);
+        let now = self.local.now;
+        let proposals = &mut self.proposals;
         if asks_for_change(&message) {
             let committed = self.raft.basic_status().hard_state.commit;
             // If the queue is full, raft gets the message immediately.
@@ -247,7 +249,8 @@ impl Core {
     /// is the only voter, because another voter could only have been added by an entry in its own log. That log may
     /// have the same terms and indexes as the leader's, so raft would not notice that the entries differ.
     fn is_outgrown(&self, message: &Message) -> bool {
-        let (cluster, applied) = (self.state.cluster(), self.state.applied());
+        let cluster = self.state.cluster();
+        let applied = self.state.applied();
         let unapplied = || self.raft.store().iter().rev().take_while(move |entry| entry.index > applied);
         matches!(message.kind, MessageKind::Heartbeat | MessageKind::Append)
             && cluster.voters().map(|member| member.id).eq([self.local.member_id])

@@ -95,7 +95,8 @@ impl Core {
         if let Err(error) = read.judge(&self.state, &subject) {
             return self.outbox.reply(reply_to, Err(error));
         }
-        let (state, local) = (&mut self.state, &self.local);
+        let state = &mut self.state;
+        let local = &self.local;
         let answer = match read {
             Read::Range(range) => return self.range(reply_to, subject, &range),
             Read::RangeChunk(range) => range_chunk(&range, state, local.header(state)),
@@ -134,7 +135,8 @@ impl Core {
 
     /// Answers a range, for which the user has the permission, from the current state.
     pub(super) fn range(&mut self, reply_to: ReplyTo, subject: Subject, request: &pb::RangeRequest) {
-        let (state, local) = (&mut self.state, &self.local);
+        let state = &mut self.state;
+        let local = &self.local;
         let sinks = (&mut self.meters, &mut self.outbox);
         let answer = self.large_reads.range(reply_to, subject, request, state, local, sinks);
         if answer.is_some() {

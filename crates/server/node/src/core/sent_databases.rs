@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn entries_are_needed_until_a_while_after_the_arrival() {
-        let (a, b) = (MemberId(1), MemberId(2));
+        let a = MemberId(1);
+        let b = MemberId(2);
         let after = |secs: u64| Moment(secs * 1_000_000_000);
         let mut sent = SentDatabases::default();
         assert_eq!(sent.needed_after(after(0)), None);

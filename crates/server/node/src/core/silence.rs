@@ -55,7 +55,9 @@ impl Silence {
     /// so that the other followers grant pre-votes by then, even if their last message came a tick later. A patient
     /// follower waits for raft's longest timeout.
     pub(super) fn limit(&self, local: &Local) -> Option<Moment> {
-        let (since, timeout, tick) = (self.since?, local.config.election_timeout(), local.config.tick);
+        let since = self.since?;
+        let timeout = local.config.election_timeout();
+        let tick = local.config.tick;
         let usual = timeout + tick * 3 / 2;
         Some(since + if since < self.patient_until { usual.max(2 * timeout - tick) } else { usual })
     }

@@ -45,7 +45,8 @@ fn log_waits(journal: &Journal, local: &Local) -> Option<Duration> {
 impl Stall {
     /// Whether raft may get ticks.
     pub(super) fn may_tick(&mut self, raft: &mut Raft, journal: &Journal, local: &Local) -> bool {
-        let (timeout, waits) = (local.config.election_timeout(), log_waits(journal, local));
+        let timeout = local.config.election_timeout();
+        let waits = log_waits(journal, local);
         let Some(waits) = waits.filter(|waits| *waits > timeout / 2) else {
             self.outrun_since = None;
             return true;

@@ -175,7 +175,8 @@ impl Succession {
 
     /// Another member asks for a pre-vote. Raft gets the request afterwards.
     pub(super) fn pre_vote(&mut self, request: &Message, raft: &mut Raft, contact: Contact<'_>) {
-        let (local, rival) = (contact.local, MemberId(request.from));
+        let local = contact.local;
+        let rival = MemberId(request.from);
         if !contact.cluster.voters().any(|voter| voter.id == rival) {
             return;
         }
@@ -187,7 +188,8 @@ impl Succession {
             |vacancy: &&mut Vacancy| vacancy.term == raft.current_term() && request.term > vacancy.term;
         let Some(vacancy) = self.vacancy.as_mut().filter(is_open) else { return };
         let last = raft.last_entry();
-        let (own, theirs) = ((last.term, last.index), (request.log_term, request.index));
+        let own = (last.term, last.index);
+        let theirs = (request.log_term, request.index);
         let campaigns = raft.basic_status().soft_state.role == RoleKind::PreCandidate;
         if own > theirs {
             let campaign_at = local.now + vacancy.delay(contact, Some(rival));

@@ -141,7 +141,8 @@ mod tests {
     #[test]
     fn items_keep_their_order_whoever_handles_them() {
         const ITEMS: u32 = 2000;
-        let (inbox, seen) = (Arc::new(Inbox::default()), Arc::new(Mutex::new([0; 3])));
+        let inbox = Arc::new(Inbox::default());
+        let seen = Arc::new(Mutex::new([0; 3]));
         let handle = {
             let seen = Arc::clone(&seen);
             move |items: &mut Vec<(usize, u32)>| {

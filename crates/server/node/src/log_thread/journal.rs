@@ -193,7 +193,8 @@ impl Journal {
     /// Stops the log thread after all earlier jobs. Returns `false` when it has panicked.
     pub(crate) fn stop(&mut self) -> bool {
         if self.is_held {
-            let (work, hard_state) = (Box::default(), self.hard_state);
+            let work = Box::default();
+            let hard_state = self.hard_state;
             self.thread.send(LogJob::Append { work, hard_state, must_sync: false });
         }
         self.thread.send(LogJob::Stop);

@@ -45,7 +45,8 @@ impl Space {
 
 impl Disk for RoomyDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let (space, share) = (&self.0, self.0.share(path));
+        let space = &self.0;
+        let share = self.0.share(path);
         let file = space.with_room(share, || space.disk.open(path, mode))?;
         Ok(Arc::new(RoomyFile { file, space: Arc::clone(space), share }))
     }

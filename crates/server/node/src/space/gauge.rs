@@ -161,7 +161,8 @@ impl Gauge {
 
     /// Waits until `pause` has passed, or a measurement is requested. Returns `false` when the member has stopped.
     pub(super) fn wait_for_look(&self, pause: Duration) -> bool {
-        let (begun, idle) = (Instant::now(), |looks: &mut Looks| !looks.wanted && !looks.ended);
+        let begun = Instant::now();
+        let idle = |looks: &mut Looks| !looks.wanted && !looks.ended;
         let waited = self.0.wanted.wait_timeout_while(self.looks(), pause, idle);
         let (mut looks, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if let Some(rest) = LOOK_PAUSE.checked_sub(begun.elapsed()) {

@@ -24,7 +24,8 @@ impl Keeper {
         let kept = Arc::clone(&space);
         let body = move || {
             let clock = Clock::start();
-            let (mut grown_at, mut pause) = (clock.now(), LOOK_EVERY);
+            let mut grown_at = clock.now();
+            let mut pause = LOOK_EVERY;
             while kept.gauge.wait_for_look(pause) {
                 kept.tend(&clock, &mut grown_at);
                 pause = kept.pause();

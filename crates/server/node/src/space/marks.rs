@@ -128,7 +128,8 @@ mod tests {
     #[test]
     fn the_last_part_of_the_reserve_is_for_the_log() {
         let marks = Marks::new(R);
-        let (mut held, mut slices) = (R, 0);
+        let mut held = R;
+        let mut slices = 0;
         while marks.slice(held, false) > 0 {
             held -= marks.slice(held, false);
             slices += 1;

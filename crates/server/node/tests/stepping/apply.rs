@@ -88,14 +88,17 @@ fn previous_values_on_the_disk_are_left_to_the_reader_thread() {
 fn the_quota_alarm_is_proposed_until_it_is_raised() {
     let full = Config { quota_bytes: Some(1), ..config() };
     let mut world = World::with(full, FakePeers::default(), SimDisk::new());
-    let (term, own) = (5, world.own());
+    let term = 5;
+    let own = world.own();
     let leader = world.follow(term);
     let index = world.member.figures().unwrap().last_index;
     let put = PutRequest { key: "a".into(), ..PutRequest::default() };
     let request = InternalRaftRequest { put: Some(put.clone()), ..InternalRaftRequest::default() };
     let data = prost::Message::encode_to_vec(&request).into();
     let entries = vec![Entry { term, index: index + 1, data, ..Entry::default() }];
-    let (kind, log_term, commit) = (MessageKind::Append, 1, index + 1);
+    let kind = MessageKind::Append;
+    let log_term = 1;
+    let commit = index + 1;
     let append =
         Message { kind, from: leader, to: own, term, log_term, index, commit, entries, ..Message::default() };
     world.member.handle().peer_input(PeerInput::Messages(vec![append]));

@@ -31,14 +31,16 @@ fn entries_after_a_sent_database_are_kept_until_they_are_received() {
     let own = world.own();
     let held = world.member.figures().unwrap().last_index;
     // The member accepts no entries, and at first it does not even refuse them.
-    let (refuses, databases) = (Cell::new(false), RefCell::new(Vec::new()));
+    let refuses = Cell::new(false);
+    let databases = RefCell::new(Vec::new());
     let mut behind = |message: &Message| match message.kind {
         MessageKind::Snapshot => {
             databases.borrow_mut().push(message.clone());
             None
         }
         MessageKind::Append if message.to == far => {
-            let (term, index) = (message.term, message.index);
+            let term = message.term;
+            let index = message.index;
             let refusal =
                 Message { kind: MessageKind::AppendResp, from: far, to: own, term, ..Message::default() };
             let refusal = Message { index, reject: true, reject_hint: held, log_term: term, ..refusal };
@@ -66,7 +68,8 @@ fn entries_after_a_sent_database_are_kept_until_they_are_received() {
         "many entries were added since"
     );
     let arrived = PeerInput::SnapshotSent { to: MemberId(far), delivered: true };
-    let (kind, term) = (MessageKind::AppendResp, database.term);
+    let kind = MessageKind::AppendResp;
+    let term = database.term;
     let taken = Message { kind, from: far, to: own, term, index, ..Message::default() };
     world.member.handle().peer_input(arrived);
     world.member.handle().peer_input(PeerInput::Messages(vec![taken]));
@@ -116,9 +119,11 @@ fn receive(disk: &SimDisk, index: u64, content: &[u8]) -> PathBuf {
 /// backend worker runs.
 fn installing(disk: &SimDisk) -> (World, u64) {
     let (content, snapshot) = database();
-    let (index, term) = (snapshot.meta.index, snapshot.meta.term + 1);
+    let index = snapshot.meta.index;
+    let term = snapshot.meta.term + 1;
     let mut world = World::on(disk.clone(), 0);
-    let (from, to) = (world.follow(term), world.own());
+    let from = world.follow(term);
+    let to = world.own();
     for _ in 0..4 {
         // Flush everything to the old database, so that it could be sent immediately.
         world.wait(100);
@@ -133,7 +138,8 @@ fn installing(disk: &SimDisk) -> (World, u64) {
 
 /// Whether a changed value is noticed after a power loss. The structure of the database stays valid.
 fn notices_damage(disk: &SimDisk) -> bool {
-    let (disk, path) = (disk.crash(CrashPlan::LoseUnsynced), Path::new("/data/member/snap/db"));
+    let disk = disk.crash(CrashPlan::LoseUnsynced);
+    let path = Path::new("/data/member/snap/db");
     let content = disk.contents(path).unwrap();
     for (offset, _) in content.windows(8).enumerate().filter(|(_, bytes)| *bytes == b"peerURLs") {
         disk.flip_bit(path, offset as u64 * 8).unwrap();
@@ -185,7 +191,9 @@ fn a_leader_sends_no_database_that_it_is_replacing() {
             None
         }
         MessageKind::Append if message.to == far => {
-            let (kind, term, index) = (MessageKind::AppendResp, message.term, message.index);
+            let kind = MessageKind::AppendResp;
+            let term = message.term;
+            let index = message.index;
             let refusal = Message { kind, from: far, to, term, index, ..Message::default() };
             Some(Message { reject: true, reject_hint: 1, log_term: 1, ..refusal })
         }
@@ -215,13 +223,15 @@ fn a_leader_that_installs_a_database_hands_over_once() {
 #[test]
 fn a_leaders_snapshot_overtakes_a_snap_file_that_is_being_written() {
     let (content, snapshot) = database();
-    let (index, term) = (snapshot.meta.index, snapshot.meta.term + 1);
+    let index = snapshot.meta.index;
+    let term = snapshot.meta.term + 1;
     let disk = SimDisk::new();
     let mut world = World::with(Config { snapshot_count: 2, ..config() }, FakePeers::default(), disk.clone());
     let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != Part::Segments).collect();
     world.settle_parts(&others, &mut answer);
     receive(&disk, index, &content);
-    let (from, to) = (world.peers.0.lock().unwrap().1[0].id.0, world.own());
+    let from = world.peers.0.lock().unwrap().1[0].id.0;
+    let to = world.own();
     let snapshot = Some(Box::new(snapshot));
     let message = Message { kind: MessageKind::Snapshot, from, to, term, snapshot, ..Message::default() };
     world.member.handle().peer_input(PeerInput::Messages(vec![message]));
@@ -259,10 +269,12 @@ fn the_metrics_have_the_size_of_an_installed_database() {
 #[test]
 fn a_received_database_is_removed_unless_it_is_needed() {
     let (content, snapshot) = database();
-    let (index, term) = (snapshot.meta.index, snapshot.meta.term + 1);
+    let index = snapshot.meta.index;
+    let term = snapshot.meta.term + 1;
     let disk = SimDisk::new();
     let mut world = World::on(disk.clone(), 0);
-    let (from, to) = (world.follow(term), world.own());
+    let from = world.follow(term);
+    let to = world.own();
     let message = |term| {
         let snapshot = Some(Box::new(snapshot.clone()));
         Message { kind: MessageKind::Snapshot, from, to, term, snapshot, ..Message::default() }

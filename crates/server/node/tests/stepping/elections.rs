@@ -71,9 +71,12 @@ fn a_stopping_leader_sleeps_until_its_timeout() {
     world.settle();
     world.member.stop();
     world.member.turn();
-    let (from, to) = (world.peers.0.lock().unwrap().1[0].id.0, world.own());
+    let from = world.peers.0.lock().unwrap().1[0].id.0;
+    let to = world.own();
     let figures = world.member.figures().unwrap();
-    let (term, index, log_term) = (figures.term + 1, figures.last_index, figures.term);
+    let term = figures.term + 1;
+    let index = figures.last_index;
+    let log_term = figures.term;
     let vote = Message { kind: MessageKind::Vote, from, to, term, index, log_term, ..Message::default() };
     // The other member was asked to campaign, so it does not wait until the leader is silent.
     let vote = Message { context: b"CampaignTransfer"[..].into(), ..vote };
@@ -128,7 +131,8 @@ fn no_cluster_is_created_while_a_peer_answers_for_another() {
         let members = vec![PeerAddress { id: MemberId(77), urls: vec![url.into()] }];
         let running = RunningCluster { id: ClusterId(5), members, started };
         let config = Config { running_cluster: Some(running), ..config() };
-        let (disk, data_dir) = (Arc::new(SimDisk::new()), config.data_dir.clone());
+        let disk = Arc::new(SimDisk::new());
+        let data_dir = config.data_dir.clone();
         let peers = |_| Ok(Box::new(FakePeers::default()) as _);
         let refused = Stepped::start(config, disk.clone(), ManualClock::default(), peers).err().unwrap();
         assert!(refused.to_string().contains(remedy), "{refused}");
@@ -142,7 +146,8 @@ fn no_cluster_is_created_while_a_peer_answers_for_another() {
 fn a_readded_member_keeps_its_new_id_while_its_log_is_empty() {
     let mut world = World::new();
     world.settle();
-    let (lost, given) = (world.member.handle().summary(), MemberId(77));
+    let lost = world.member.handle().summary();
+    let given = MemberId(77);
     let others = world.peers.0.lock().unwrap().1.clone();
     let own = PeerAddress { id: given, urls: vec!["http://a:2380".into()] };
     let members = [vec![own], others].concat();

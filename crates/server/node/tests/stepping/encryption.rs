@@ -22,7 +22,8 @@ fn settings() -> Config {
 
 fn start(disk: &SimDisk, key: Option<u8>) -> Result<(World, Arc<dyn Disk>), BootError> {
     let opened = node::open_disk(&settings(), Arc::new(disk.clone()), key.map(source), 0)?;
-    let (time, peers) = (ManualClock::default(), FakePeers::default());
+    let time = ManualClock::default();
+    let peers = FakePeers::default();
     let transport = Box::new(peers.clone());
     let member = Stepped::start(settings(), Arc::clone(&opened), time.clone(), |_| Ok(transport))?;
     Ok((World { member, peers, time }, opened))
@@ -59,7 +60,8 @@ fn loaded(key: Option<u8>) -> (SimDisk, i64) {
     };
     world.call(&port, port.auth(Caller::default(), AuthCall::UserAdd(user))).unwrap();
     for n in 0..20 {
-        let (key, value) = (format!("marked key {n}").into(), "marked value".repeat(n * n).into());
+        let key = format!("marked key {n}").into();
+        let value = "marked value".repeat(n * n).into();
         let put = PutRequest { key, value, lease: 7, ..PutRequest::default() };
         world.call(&port, port.put(Caller::default(), put)).unwrap();
     }

@@ -62,7 +62,8 @@ impl Follower {
         for (index, entry) in (index + 1..).zip(&mut entries) {
             (entry.index, entry.term) = (index, term);
         }
-        let (commit, log_term) = (index + entries.len() as u64, std::mem::replace(&mut self.log_term, term));
+        let commit = index + entries.len() as u64;
+        let log_term = std::mem::replace(&mut self.log_term, term);
         let kind = MessageKind::Append;
         self.receive(Message { kind, from, term, index, log_term, entries, commit, ..Message::default() });
     }
@@ -70,7 +71,8 @@ impl Follower {
     /// The other follower asks for a pre-vote, with `more` entries than this member.
     fn rival(&mut self, more: i64) {
         let index = self.world.member.figures().unwrap().last_index.saturating_add_signed(more);
-        let (kind, from) = (MessageKind::PreVote, self.other);
+        let kind = MessageKind::PreVote;
+        let from = self.other;
         let log_term = if more < 0 { 1 } else { TERM };
         self.receive(Message { kind, from, term: TERM + 1, index, log_term, ..Message::default() });
     }
@@ -105,7 +107,8 @@ impl Follower {
         for _ in 0..millis / 100 {
             self.world.wait(100);
             if hears {
-                let (kind, from) = (MessageKind::Heartbeat, self.leader);
+                let kind = MessageKind::Heartbeat;
+                let from = self.leader;
                 self.receive(Message { kind, from, term: TERM, ..Message::default() });
             }
             self.world.member.turn();
@@ -213,7 +216,8 @@ fn of_two_campaigns_at_once_only_one_goes_on() {
         follower.until_campaign();
         follower.rival(more);
         follower.sent(MessageKind::PreVote);
-        let (kind, from) = (MessageKind::PreVoteResp, follower.other);
+        let kind = MessageKind::PreVoteResp;
+        let from = follower.other;
         follower.receive(Message { kind, from, term: TERM + 1, ..Message::default() });
         assert_eq!(!follower.sent(MessageKind::Vote).is_empty(), goes_on, "{first} {more}");
     }
@@ -228,7 +232,8 @@ fn a_lost_write_is_proposed_again_once_the_next_term_is_applied() {
     let first = follower.forwarded().filter(has_put).unwrap();
     assert_eq!((first.to, first.term), (follower.leader, TERM));
 
-    let (kind, from) = (MessageKind::Heartbeat, follower.other);
+    let kind = MessageKind::Heartbeat;
+    let from = follower.other;
     follower.receive(Message { kind, from, term: TERM + 1, ..Message::default() });
     assert_eq!(follower.forwarded().filter(has_put), None, "the new leader may have it");
     follower.append(from, TERM + 1, vec![Entry::default()]);
@@ -255,9 +260,11 @@ fn a_write_for_a_leader_that_may_pass_it_on_fails_with_its_term() {
 fn a_proposal_of_another_term_is_neither_appended_nor_passed_on() {
     let mut world = World::new();
     world.lead();
-    let (from, to) = (world.peers.0.lock().unwrap().1[0].id.0, world.own());
+    let from = world.peers.0.lock().unwrap().1[0].id.0;
+    let to = world.own();
     let before = world.member.figures().unwrap();
-    let (kind, entries) = (MessageKind::Propose, vec![Entry::default()]);
+    let kind = MessageKind::Propose;
+    let entries = vec![Entry::default()];
     let proposal = |term| Message { kind, from, to, term, entries: entries.clone(), ..Message::default() };
     for (term, taken) in [(before.term - 1, 0), (before.term + 1, 0), (before.term, 1), (0, 2)] {
         world.member.handle().peer_input(PeerInput::Messages(vec![proposal(term)]));
@@ -281,7 +288,8 @@ fn a_member_without_a_leader_refuses_calls_until_it_has_one() {
         let request = RangeRequest { key: "k".into(), serializable, ..RangeRequest::default() };
         async { port.range(Caller::default(), request).await.map(drop) }
     };
-    let (mut sent, mut read) = (pin!(put(&port, 8)), pin!(get(false)));
+    let mut sent = pin!(put(&port, 8));
+    let mut read = pin!(get(false));
     assert_eq!((poll(&port, &mut sent), poll(&port, &mut read)), (None, None));
     follower.pass(2100, false);
     let mut queued = pin!(put(&port, 8));
@@ -292,7 +300,9 @@ fn a_member_without_a_leader_refuses_calls_until_it_has_one() {
     assert_eq!(poll(&port, &mut queued), Some(Err(Error::NoLeader)));
     assert_eq!(poll(&port, &mut read), Some(Err(Error::NoLeader)));
 
-    let (mut write, mut read, mut stale) = (pin!(put(&port, 8)), pin!(get(false)), pin!(get(true)));
+    let mut write = pin!(put(&port, 8));
+    let mut read = pin!(get(false));
+    let mut stale = pin!(get(true));
     assert!(
         poll(&port, &mut write).is_none() && poll(&port, &mut read).or(poll(&port, &mut stale)).is_none()
     );

@@ -38,7 +38,8 @@ fn append(world: &World, leader: u64, entries: u64) -> Message {
 fn a_leader_keeps_only_entries_that_a_member_lacks() {
     let mut world = world();
     world.lead();
-    let (port, far) = (world.member.handle().port(), world.peers.0.lock().unwrap().1[0].id.0);
+    let port = world.member.handle().port();
+    let far = world.peers.0.lock().unwrap().1[0].id.0;
     let mut write = |puts, silent| {
         let mut told = 0;
         for _ in 0..puts {
@@ -87,7 +88,8 @@ fn an_empty_append_is_acknowledged_at_once_only_if_the_log_is_durable() {
     let leader = world.follow(2);
     // The log thread does not run.
     let mut acknowledges = |entries| {
-        let (append, mut sent) = (append(&world, leader, entries), false);
+        let append = append(&world, leader, entries);
+        let mut sent = false;
         world.member.handle().peer_input(PeerInput::Messages(vec![append]));
         world.settle_parts(&[], &mut |message| {
             sent |= message.kind == MessageKind::AppendResp;

@@ -179,7 +179,8 @@ fn only_its_own_worker_syncs_the_side_file() {
             world.wait(100);
             world.settle_parts(&others, &mut answer);
         }
-        let (dir, side) = (Path::new("/data/member/wal"), Path::new("/data/member/mainstay/wal"));
+        let dir = Path::new("/data/member/wal");
+        let side = Path::new("/data/member/mainstay/wal");
         let found = wal::read(&disk.crash(CrashPlan::LoseUnsynced), dir, Some(side)).unwrap();
         assert_eq!(found.report.unprotected == 0, is_protected, "{stalled:?}");
     }

@@ -95,7 +95,8 @@ impl Member {
     }
 
     fn delete(&mut self, key: &str, end: &str) -> Result<i64, Error> {
-        let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+        let key = key.to_owned().into();
+        let range_end = end.to_owned().into();
         let request = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
         self.run(async |port, caller| port.delete_range(caller, request).await).map(|reply| reply.deleted)
     }

@@ -14,7 +14,8 @@ use crate::stepping::{World, poll};
 fn a_late_answer_confirms_reads_from_before_its_request() {
     let read = || RangeRequest { key: "a".into(), ..RangeRequest::default() };
     let mut world = World::new();
-    let (term, own) = (5, world.own());
+    let term = 5;
+    let own = world.own();
     let leader = world.follow(term);
     let port = world.member.handle().port();
     let answer = |question: Message| {
@@ -47,7 +48,8 @@ fn a_late_answer_confirms_reads_from_before_its_request() {
 fn an_answer_to_a_request_from_before_a_restart_confirms_no_read() {
     let read = || RangeRequest { key: "a".into(), ..RangeRequest::default() };
     let disk = SimDisk::new();
-    let (term, mut questions) = (5, Vec::new());
+    let term = 5;
+    let mut questions = Vec::new();
     let mut disks = vec![disk.clone(), disk];
     for (seed, disk) in disks.drain(..).enumerate() {
         let disk = if seed == 0 { disk } else { disk.kill() };
@@ -68,7 +70,8 @@ fn an_answer_to_a_request_from_before_a_restart_confirms_no_read() {
         if seed == 0 {
             continue;
         }
-        let (old, new) = (answer(&questions[0]), answer(&questions[1]));
+        let old = answer(&questions[0]);
+        let new = answer(&questions[1]);
         world.member.handle().peer_input(PeerInput::Messages(vec![old]));
         world.settle();
         assert!(poll(&port, &mut call).is_none(), "answered with the index from before the restart");

@@ -148,7 +148,8 @@ fn receive(disk: &Arc<dyn Disk>, index: u64, image: &SnapshotImage) -> std::io::
     let dir = Path::new("/data/member/snap");
     let mut content = vec![0; image.len() as usize];
     image.read_at(0, &mut content).map_err(std::io::Error::other)?;
-    let (part, whole) = (dir.join("tmp1"), dir.join(format!("{index:016x}.snap.db")));
+    let part = dir.join("tmp1");
+    let whole = dir.join(format!("{index:016x}.snap.db"));
     let file = cipher::open(&**disk, &part, OpenMode::Create)?;
     file.write_all_at(&content, 0)?;
     file.sync_data()?;
@@ -274,7 +275,8 @@ fn try_start(
     disk: Arc<dyn Disk>,
 ) -> Result<RunningMember, node::BootError> {
     let disk = crate::support::opened(config, disk)?;
-    let (network, own_disk) = (network.clone(), Arc::clone(&disk));
+    let network = network.clone();
+    let own_disk = Arc::clone(&disk);
     let connect = move |handle: NodeHandle| -> std::io::Result<Box<dyn Peers>> {
         let own = handle.summary().member_id;
         network.wires().members.insert(own, handle);

@@ -93,7 +93,9 @@ impl Donors for RepairSource {
     }
 
     fn successor(&self, request: &RepairRequest) -> Option<String> {
-        let (member, cluster, release) = (request.member, request.cluster, self.release);
+        let member = request.member;
+        let cluster = request.cluster;
+        let release = self.release;
         // The request names no receiver, so it does not open a stream even if it reaches a member of our
         // cluster.
         let ask = move |dialer: Dialer, url: Url| async move {
@@ -320,7 +322,9 @@ impl Asker<'_> {
         let received = self.runtime.block_on(async {
             disk.open(to, OpenMode::Create)?.set_len(0)?;
             let file = cipher::open(disk, to, OpenMode::ReadWrite)?;
-            let (mut len, mut sum, mut compared) = (0, 0, false);
+            let mut len = 0;
+            let mut sum = 0;
+            let mut compared = false;
             while let Some(frame) =
                 timeout(SILENCE, body.frame()).await.map_err(|_| io::ErrorKind::TimedOut)?
             {

@@ -69,7 +69,8 @@ fn exchange(a: &mut TestMember, b: &mut TestMember) {
 
 #[test]
 fn every_kind_arrives_over_streams_both_ways() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);
@@ -81,7 +82,8 @@ fn every_kind_arrives_over_streams_both_ways() {
 
 #[test]
 fn without_streams_messages_are_posted_and_the_sender_is_answered() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     // `b` does not know `a`, so it refuses the dial, but learns which address to reply to.
     a.knows(&[&b]);
     for message in [plain(MessageKind::Vote, &a, &b, 7), append(&a, &b, 5, &[3 << 20])] {
@@ -97,7 +99,8 @@ fn without_streams_messages_are_posted_and_the_sender_is_answered() {
 
 #[test]
 fn connections_to_a_removed_member_are_closed() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);
@@ -113,7 +116,8 @@ fn connections_to_a_removed_member_are_closed() {
 
 #[test]
 fn other_addresses_are_tried_and_failures_are_reported() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     let (socket, dead) = super::listener::bind();
     drop(socket);
     let dead = format!("http://{dead}");
@@ -129,7 +133,8 @@ fn other_addresses_are_tried_and_failures_are_reported() {
 
 #[test]
 fn a_late_failure_of_a_request_is_forgotten_while_the_streams_work() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);
@@ -142,7 +147,8 @@ fn a_late_failure_of_a_request_is_forgotten_while_the_streams_work() {
 
 #[test]
 fn a_member_that_cannot_be_sent_to_stays_inactive_although_it_sends() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     // `b` cannot connect to `a`, so only the streams that `a` has opened carry messages.
     b.transport.set_peers(vec![PeerAddress { id: a.id, urls: vec!["http://127.0.0.1:1".into()] }]);
     a.knows(&[&b]);
@@ -161,7 +167,8 @@ fn a_member_that_cannot_be_sent_to_stays_inactive_although_it_sends() {
 
 #[test]
 fn a_member_whose_process_has_ended_is_reported() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     assert!(!a.transport.fails_over(b.id));
     a.knows(&[&b]);
     b.knows(&[&a]);

@@ -30,7 +30,8 @@ fn dial(to: &TestMember, from: &TestMember, kind: &str) -> TcpStream {
 
 #[test]
 fn a_member_that_does_not_read_takes_only_the_memory_of_a_queue() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     let (socket, nowhere) = super::listener::bind();
     a.transport.set_peers(vec![PeerAddress { id: b.id, urls: vec![format!("http://{nowhere}")] }]);
     let lazy = dial(&a, &b, "msgapp");
@@ -56,7 +57,8 @@ fn a_member_that_does_not_read_takes_only_the_memory_of_a_queue() {
 
 #[test]
 fn small_messages_are_bounded_in_number() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     let (socket, nowhere) = super::listener::bind();
     a.transport.set_peers(vec![PeerAddress { id: b.id, urls: vec![format!("http://{nowhere}")] }]);
     let beat = plain(MessageKind::Heartbeat, &a, &b, 1);
@@ -68,7 +70,8 @@ fn small_messages_are_bounded_in_number() {
 
 #[test]
 fn a_newer_stream_takes_over() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     let (socket, nowhere) = super::listener::bind();
     a.transport.set_peers(vec![PeerAddress { id: b.id, urls: vec![format!("http://{nowhere}")] }]);
     let mut old = dial(&a, &b, "message");
@@ -97,7 +100,8 @@ fn a_newer_stream_takes_over() {
 
 #[test]
 fn a_slow_core_gets_one_batch_per_connection() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);

@@ -40,7 +40,8 @@ async fn many_leases_are_renewed_at_once() {
     let leader = thread::spawn(move || answer_together(&socket, LEASES));
     let mut follower = TestMember::start(0xa);
     follower.transport.set_peers(vec![PeerAddress { id: LEADER, urls: vec![format!("http://{address}")] }]);
-    let (questions, mut renewals) = (follower.transport.questions(), JoinSet::new());
+    let questions = follower.transport.questions();
+    let mut renewals = JoinSet::new();
     for lease in 1..=LEASES as i64 {
         let questions = questions.clone();
         renewals.spawn(async move { questions.renew(LEADER, lease).await });

@@ -13,7 +13,8 @@ const GOOD: &str = "x-server-from: b\r\nx-server-version: 3.6.17\r\nx-min-cluste
 
 #[test]
 fn requests_are_checked_in_etcds_order() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     a.knows(&[&b]);
     a.transport.set_removed(vec![types::MemberId(0xdead)]);
     let old = GOOD.replace("3.6.17", "2.3.0");
@@ -62,7 +63,8 @@ fn requests_are_checked_in_etcds_order() {
 
 #[test]
 fn posted_messages_are_read_with_care() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     a.knows(&[&b]);
     a.transport.set_removed(vec![types::MemberId(0xdead)]);
     let post = |path: &str, body: &[u8]| ask(a.address, &format!("POST {path} HTTP/1.1\r\n{GOOD}"), body);
@@ -97,7 +99,8 @@ fn posted_messages_are_read_with_care() {
 
 #[test]
 fn a_removed_member_is_informed() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     b.wait_streams(&a);

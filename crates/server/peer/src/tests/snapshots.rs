@@ -58,7 +58,8 @@ fn ended(to: MemberId, delivered: bool) -> PeerInput {
 
 #[test]
 fn a_file_arrives_whole_and_then_the_message() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     for (index, len) in [(0x123, (7 << 20) + 13), (0x124, 1)] {
@@ -81,7 +82,8 @@ fn a_file_arrives_whole_and_then_the_message() {
 
 #[test]
 fn a_broken_file_leaves_nothing_behind() {
-    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let mut b = TestMember::start(0xb);
     a.knows(&[&b]);
     b.knows(&[&a]);
     let mut image = file(6 << 20);
@@ -132,7 +134,8 @@ fn the_checksum_follows_the_file() {
     // Skips the connections of probes and streams.
     loop {
         let (mut stream, _) = socket.accept().unwrap();
-        let (mut all, mut some) = (Vec::new(), [0; 4096]);
+        let mut all = Vec::new();
+        let mut some = [0; 4096];
         stream.set_read_timeout(Some(std::time::Duration::from_secs(5))).unwrap();
         while let Ok(read @ 1..) = std::io::Read::read(&mut stream, &mut some) {
             all.extend_from_slice(&some[..read]);
@@ -185,7 +188,8 @@ fn a_file_that_was_damaged_in_transit_is_refused() {
 
 #[test]
 fn every_failure_is_reported_once() {
-    let (mut a, b) = (TestMember::start(0xa), TestMember::start(0xb));
+    let mut a = TestMember::start(0xa);
+    let b = TestMember::start(0xb);
     a.transport.send_file(snapshot(&a, &b, 9), file(10));
     assert_eq!(a.input(), PeerInput::Unreachable(b.id));
     assert_eq!(a.input(), ended(b.id, false), "its address is unknown");

@@ -49,8 +49,11 @@ fn appends_of_etcd_round_trip_unchanged() {
         let mut decoder = MsgAppDecoder::new(follower, leader);
         let mut encoder = MsgAppEncoder::default();
         decoder.push(msgapp);
-        let (mut start, mut last, mut types) = (0, 0, BTreeSet::new());
-        let (mut read, mut again) = (Vec::new(), BytesMut::new());
+        let mut start = 0;
+        let mut last = 0;
+        let mut types = BTreeSet::new();
+        let mut read = Vec::new();
+        let mut again = BytesMut::new();
         while let Some((decoded, _)) = decoder.next().unwrap() {
             let end = msgapp.len() - decoder.input.bytes.len();
             let theirs = &msgapp[start..end];
@@ -96,7 +99,8 @@ fn appends_of_etcd_round_trip_unchanged() {
 fn messages(stream: &[u8]) -> Vec<Message> {
     let mut decoder = Framed::new(MESSAGE_BYTES_MAX);
     decoder.push(stream);
-    let (mut all, mut beats) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut beats = 0;
     while let Some((decoded, _)) = decoder.next().unwrap() {
         match decoded {
             Decoded::Message(message) => all.push(message),

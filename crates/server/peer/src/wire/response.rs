@@ -144,7 +144,8 @@ mod tests {
 
     /// The content of a body that arrives in pieces of `step` bytes; `None` if it is invalid or incomplete.
     fn content(head: &str, body: &[u8], step: usize) -> Option<Vec<u8>> {
-        let (mut framing, mut content) = (parse_head(head.as_bytes()).ok()??.into_body(), Vec::new());
+        let mut framing = parse_head(head.as_bytes()).ok()??.into_body();
+        let mut content = Vec::new();
         for piece in body.chunks(step) {
             framing.decode(piece, |bytes| content.extend_from_slice(bytes)).ok()?;
         }

@@ -98,8 +98,10 @@ proptest! {
     #[test]
     fn appends_round_trip(steps in prop::collection::vec((1..4u64, 0..4usize, any::<bool>()), 1..20), piece in 1..40usize) {
         let mut encoder = MsgAppEncoder::default();
-        let (mut stream, mut sent) = (BytesMut::new(), Vec::new());
-        let (mut term, mut index) = (1, 0);
+let mut stream = BytesMut::new();
+let mut sent = Vec::new();
+let mut term = 1;
+let mut index = 0;
         for (step, count, jump) in steps {
             let log_term = term;
             if jump {

@@ -49,7 +49,8 @@ impl Listener {
                     _ = &mut stopped => return,
                     accepted = socket.accept() => accepted.unwrap(),
                 };
-                let (server, tls) = (server.clone(), tls.clone());
+                let server = server.clone();
+                let tls = tls.clone();
                 tokio::task::spawn_local(async move {
                     match tls {
                         None => serve(server, remote, stream, cluster).await,
@@ -85,7 +86,8 @@ async fn serve(
 ) {
     let remote = remote.to_string();
     let service = service_fn(|request: Request<Incoming>| {
-        let (server, remote) = (server.clone(), remote.clone());
+        let server = server.clone();
+        let remote = remote.clone();
         async move {
             let path = request.uri().path();
             Ok::<_, Infallible>(if is_answered(path) {

@@ -27,7 +27,8 @@ fn until(what: impl Fn() -> bool) {
 #[test]
 fn a_renamed_file_is_reopened() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, moved) = (dir.path().join("audit"), dir.path().join("audit.1"));
+    let path = dir.path().join("audit");
+    let moved = dir.path().join("audit.1");
     let log = AuditLog::start(AuditOutput::File(path.clone()), false).unwrap();
     log.write("one\n".into());
     until(|| lines(&path) == ["one"]);
@@ -61,7 +62,8 @@ fn half_a_line_does_not_spoil_the_next() {
             Ok(())
         }
     }
-    let (mut disk, mut is_cut) = (Disk { text: vec![], free: 2 }, false);
+    let mut disk = Disk { text: vec![], free: 2 };
+    let mut is_cut = false;
     writer::append(&mut disk, b"one\n", &mut is_cut).unwrap_err();
     writer::append(&mut disk, b"two\n", &mut is_cut).unwrap_err();
     disk.free = 100;
@@ -178,7 +180,8 @@ fn operation(request: Request) -> RequestOp {
 }
 
 fn deletion(key: &str, range_end: &str) -> RequestOp {
-    let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
+    let key = key.to_owned().into();
+    let range_end = range_end.to_owned().into();
     operation(Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false }))
 }
 

@@ -204,7 +204,9 @@ impl Record {
         if self.gateway {
             out.extend_from_slice(b",\"gateway\":true");
         }
-        let (service, method, code) = (self.method.service(), self.method.name(), code.name());
+        let service = self.method.service();
+        let method = self.method.name();
+        let code = code.name();
         let head = format!(",\"method\":\"{service}/{method}\",\"request\":{request},\"code\":\"{code}\"");
         out.extend_from_slice(head.as_bytes());
         if let Some(error) = error.filter(|error| !error.is_empty()) {

@@ -108,7 +108,8 @@ impl Call {
             }
         };
         let common_name = if head.from_gateway { None } else { peer.common_name.clone() };
-        let (len_max, share) = (thread.common.message_bytes_max(), Rc::clone(&thread.net.share));
+        let len_max = thread.common.message_bytes_max();
+        let share = Rc::clone(&thread.net.share);
         let time_limit = thread.common.limits.sender_timeout;
         let messages = || {
             let mut framed = Framed::new(body, encoding, len_max, share, time_limit);
@@ -150,7 +151,8 @@ impl Call {
             traceparent: None,
             open_requests: 1,
         };
-        let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));
+        let settings = Settings::new(thread, head);
+        let messages = || Messages::Json(Box::new(documents));
         Call::new(Rc::clone(thread), method, &settings, (common_name, false), origin, messages, exchange)
     }
 

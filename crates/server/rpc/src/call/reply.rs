@@ -61,13 +61,15 @@ impl Call {
         append: impl FnOnce(&P, usize, &mut Vec<u8>),
         reply: &P,
     ) -> Result<Option<Bytes>, End> {
-        let (len, encoding) = (reply.encoded_len(), self.exchange.encoding());
+        let len = reply.encoded_len();
+        let encoding = self.exchange.encoding();
         let at_once = !message::is_compressed(len, encoding) && self.takes_answer(PREFIX_LEN + len);
         if at_once {
             self.hold_reply(PREFIX_LEN + len)?;
         }
         let late = self.late();
-        let (trail, remote) = (self.trail.as_deref(), &self.remote);
+        let trail = self.trail.as_deref();
+        let remote = &self.remote;
         let look = |reply: &[u8]| {
             trail.into_iter().for_each(|trail| trail.answered(reply));
             let reply = slow::Reply { bytes: reply, len: reply.len(), count: 0 };

@@ -296,7 +296,8 @@ mod tests {
         let bytes: Vec<u8> = [0, 1, 300].into_iter().flat_map(framed).collect();
         for size in 1..=bytes.len() {
             let replies = Rc::new(ReplyBuffer::default());
-            let (parts, source) = (bytes.clone(), Rc::clone(&replies));
+            let parts = bytes.clone();
+            let source = Rc::clone(&replies);
             let call = async move {
                 for part in parts.chunks(size) {
                     poll_fn(|_| if source.is_free() { Poll::Ready(()) } else { Poll::Pending }).await;

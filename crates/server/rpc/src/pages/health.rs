@@ -27,7 +27,8 @@ pub(super) async fn page(thread: &Thread, request: &Parts, path: &str) -> Option
 /// The checks of `/TYPE` or `/TYPE/NAME`, as indexes into [`CHECKS`].
 pub(super) fn checks_of(path: &str) -> Option<Vec<usize>> {
     let mut parts = path.strip_prefix('/')?.splitn(2, '/');
-    let (kind, name) = (parts.next()?, parts.next());
+    let kind = parts.next()?;
+    let name = parts.next();
     let selected: Vec<_> = (0..CHECKS.len())
         .filter(|&i| CHECKS[i].0 == kind && name.is_none_or(|name| CHECKS[i].1 == name))
         .collect();

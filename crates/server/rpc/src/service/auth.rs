@@ -64,7 +64,8 @@ pub(super) async fn authenticate(call: &mut Call) -> Result<(), End> {
         match &login {
             Ok(_) | Err(Reason::AuthNotEnabled) => {}
             Err(reason) => {
-                let (user, error) = (clipped(&r.name), reason.to_string());
+                let user = clipped(&r.name);
+                let error = reason.to_string();
                 (common.notify)(Notice::LoginFailed { user, error });
             }
         }

@@ -55,7 +55,8 @@ struct KeyCreation<'a> {
 impl Drop for KeyCreation<'_> {
     fn drop(&mut self) {
         let Some(txn) = self.txn.take() else { return };
-        let (inner, key) = (self.inner.clone(), self.key.clone());
+        let inner = self.inner.clone();
+        let key = self.key.clone();
         self.inner.thread.net.run_detached(REQUEST_COPIES * key.len(), async move {
             // If the key existed before, it belongs to another call of the same session.
             if let Ok(reply) = txn.await
@@ -103,7 +104,9 @@ impl Drop for Claim {
         if self.kept {
             return;
         }
-        let (inner, key, revision) = (self.inner.clone(), self.key.clone(), self.revision);
+        let inner = self.inner.clone();
+        let key = self.key.clone();
+        let revision = self.revision;
         self.inner.thread.net.run_detached(REQUEST_COPIES * key.len(), async move {
             let _ = inner.remove(key, revision).await;
         });

@@ -56,7 +56,8 @@ impl Watching {
 }
 
 fn decode(frame: &WatchFrame) -> Result<pb::WatchResponse, Reason> {
-    let (head, body) = (frame.head(), frame.body());
+    let head = frame.head();
+    let body = frame.body();
     let mut bytes = BytesMut::with_capacity(head.len() + body.len());
     bytes.put_slice(head);
     bytes.put_slice(body);

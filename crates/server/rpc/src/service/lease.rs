@@ -27,7 +27,8 @@ const KEYS_AT_ONCE: usize = 4096;
 /// Sends one reply for each request, in order, until the client closes its side.
 pub(super) async fn keep_alive(call: &mut Call) -> Result<(), End> {
     call.begin_stream()?;
-    let (member, caller) = (call.thread.member.clone(), call.take_caller());
+    let member = call.thread.member.clone();
+    let caller = call.take_caller();
     let renewal_bytes = RENEWAL_BYTES + TOKEN_COPIES * caller.token.as_ref().map_or(0, String::len);
     let mut under_way = FuturesOrdered::new();
     // The reason why no more requests are read. It is returned after all earlier requests have been answered.
@@ -70,7 +71,8 @@ pub(super) async fn keep_alive(call: &mut Call) -> Result<(), End> {
 pub(super) async fn time_to_live(call: &mut Call) -> Result<(), End> {
     let request = call.unary_request().await?;
     call.admit(false)?;
-    let (member, caller) = (call.thread.member.clone(), call.take_caller());
+    let member = call.thread.member.clone();
+    let caller = call.take_caller();
     let reply = call.exchange.wait(pin!(member.lease_time_to_live(caller, request))).await??;
     if reply.keys.len() > KEYS_AT_ONCE {
         return Box::pin(call.send_body(Charged::new(LeaseKeys::new(reply), call.rows_charge())?)).await;

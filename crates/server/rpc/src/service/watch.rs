@@ -246,7 +246,8 @@ fn record_answer(frame: &WatchFrame, trail: Option<&Trail>, watchers: &Watchers<
 
 /// Appends a message. Returns its body when that is too long to copy.
 fn append(batch: &mut Vec<u8>, frame: &WatchFrame, shard: &Shard) -> Result<Bytes, End> {
-    let (head, body) = (frame.head(), frame.body());
+    let head = frame.head();
+    let body = frame.body();
     let len = head.len() + body.len();
     shard.method(Method::Watch).sent.add(1);
     shard.sent_bytes.add(len as u64);

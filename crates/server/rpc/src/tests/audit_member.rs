@@ -71,7 +71,8 @@ async fn watchers_are_logged_as_they_were_decoded() {
 #[tokio::test]
 async fn operations_are_logged_as_they_were_decoded() {
     let (lines, _) = logged("etcdserverpb.KV/Txn", async |running| {
-        let (put, delete) = (2, 3);
+        let put = 2;
+        let delete = 3;
         let replaced = [field(put, &field(1, b"decoy")), field(delete, &field(1, b"a"))].concat();
         let merged = [field(delete, &field(2, b"z")), field(delete, &field(1, b"b"))].concat();
         let txn = [field(2, &replaced), field(2, &merged)].concat();

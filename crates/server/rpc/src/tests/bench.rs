@@ -51,7 +51,8 @@ fn header_blocks() -> (Vec<u8>, Vec<u8>) {
         ("te", "trailers"),
         ("client-api-version", "3.7"),
     ];
-    let (mut first, mut later) = (vec![0x83, 0x86], vec![0x83, 0x86]);
+    let mut first = vec![0x83, 0x86];
+    let mut later = vec![0x83, 0x86];
     for (i, (name, value)) in fields.iter().enumerate() {
         first.push(0x40);
         for text in [name, value] {
@@ -124,7 +125,8 @@ async fn large_ranges() {
     builder.initial_window_size(16 << 20).initial_connection_window_size(16 << 20);
     let client = super::client::Client::tcp(harness.port(0), builder).await;
     let range = pb::RangeRequest { key: "rows:10000".into(), ..Default::default() };
-    let (cpu, start) = (Duration::ZERO, Instant::now());
+    let cpu = Duration::ZERO;
+    let start = Instant::now();
     let mut bytes = 0;
     for _ in 0..100 {
         let reply = client.unary("/etcdserverpb.KV/Range", &range).await;
@@ -149,7 +151,8 @@ fn small_puts() {
         let harness = Harness::start(config());
         let mut clients: Vec<_> = (0..connections).map(|_| Blaster::connect(harness.port(0))).collect();
         let headers = header_blocks().1;
-        let (cpu, start) = (thread_cpu("net-0"), Instant::now());
+        let cpu = thread_cpu("net-0");
+        let start = Instant::now();
         let mut calls = 0;
         clients.iter_mut().for_each(|client| client.send(in_flight, &headers));
         while start.elapsed() < Duration::from_secs(seconds) {

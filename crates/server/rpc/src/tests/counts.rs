@@ -59,7 +59,8 @@ async fn a_lost_connection_ends_its_calls() {
     let stream = tokio::net::TcpStream::connect(("127.0.0.1", harness.port(0))).await.unwrap();
     let (io, cut) = tokio::io::duplex(64 << 10);
     let copying = tokio::spawn(async move {
-        let (mut cut, mut stream) = (cut, stream);
+        let mut cut = cut;
+        let mut stream = stream;
         tokio::io::copy_bidirectional(&mut cut, &mut stream).await
     });
     let client = Client::over(io, Builder::new()).await;

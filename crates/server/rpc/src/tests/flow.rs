@@ -318,7 +318,8 @@ async fn silent_streams_of_one_connection_leave_memory_to_others() {
     let mut config = config();
     config.limits.bytes_in_flight_max = 60_000;
     let harness = Harness::start(config);
-    let (client, other) = (harness.client().await, harness.client().await);
+    let client = harness.client().await;
+    let other = harness.client().await;
     let mut silent = Vec::new();
     for _ in 0..50 {
         let (send, response) = client.open(WATCH, &[]).await;

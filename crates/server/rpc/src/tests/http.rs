@@ -84,7 +84,8 @@ async fn names_of_headers_are_written_as_in_go() {
 #[tokio::test]
 async fn health_pages() {
     let harness = Harness::start(config());
-    let (port, knobs) = (harness.port(0), &harness.knobs);
+    let port = harness.port(0);
+    let knobs = &harness.knobs;
     let healthy = (200, r#"{"health":"true","reason":""}"#.to_owned());
     let health = async |query: &str| {
         let (status, _, body) = get(port, &format!("/health{query}")).await;

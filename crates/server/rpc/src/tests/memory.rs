@@ -78,7 +78,8 @@ impl Stream {
 #[tokio::test]
 async fn watchers_leave_memory_to_other_connections_and_calls() {
     let running = start();
-    let (greedy, other) = (running.client().await, running.client().await);
+    let greedy = running.client().await;
+    let other = running.client().await;
     let mut first = Stream::open(&greedy).await;
     assert_eq!(first.fill().await, 3);
     assert_eq!(Stream::open(&greedy).await.fill().await, 0, "the limit is that of the connection");

@@ -83,7 +83,8 @@ async fn is_served(files: &Files, port: u16, identity: Option<(String, String)>)
 
 #[tokio::test]
 async fn members_show_certificates_of_their_own_authority() {
-    let (clients, peers) = (Files::new(), Files::new());
+    let clients = Files::new();
+    let peers = Files::new();
     let demanding = |files: &Files| {
         Some(Tls { trusted_ca: Some(files.path("ca.pem")), client_cert_auth: true, ..files.tls() })
     };

@@ -183,7 +183,8 @@ async fn snapshot_ends_with_its_digest() {
         reply.messages.into_iter().map(|m| pb::SnapshotResponse::decode(m).unwrap()).collect();
     assert!(parts.iter().all(|part| part.version == "3.7.0" && part.header.is_none()));
     let digest = parts.pop().unwrap();
-    let (mut left, mut hash) = (3u64 << 20, Sha256::new());
+    let mut left = 3u64 << 20;
+    let mut hash = Sha256::new();
     for part in &parts {
         assert_eq!(part.blob.len(), 32 << 10);
         left -= part.blob.len() as u64;
@@ -203,7 +204,8 @@ async fn streams_that_need_a_leader_end_without_one() {
     send.send_data(create("idle"), false).unwrap();
     let (mut other_send, other) = client.open(WATCH, &[]).await;
     other_send.send_data(create("idle"), false).unwrap();
-    let (mut inbox, mut other) = (Inbox::open(response).await, Inbox::open(other).await);
+    let mut inbox = Inbox::open(response).await;
+    let mut other = Inbox::open(other).await;
     assert!(inbox.next::<pb::WatchResponse>().await.unwrap().created);
     assert!(other.next::<pb::WatchResponse>().await.unwrap().created);
     harness.knobs.leaderless.store(true, SeqCst);

@@ -46,7 +46,8 @@ fn writes(ops: &[RequestOp]) -> Result<Writes<'_>, Reason> {
     }
     for op in ops {
         if let Some(Request::RequestTxn(txn)) = &op.request {
-            let (success, failure) = (writes(&txn.success)?, writes(&txn.failure)?);
+            let success = writes(&txn.success)?;
+            let failure = writes(&txn.failure)?;
             for branch in [&success, &failure] {
                 ensure(disjoint(&level.puts, &branch.puts) && !level.deletes.cover_any(&branch.puts))?;
             }

@@ -181,7 +181,8 @@ impl Db {
 
     /// Marks the run that contains the used `page` as changed, and returns it. `None` if it was already marked.
     fn move_run_of(&mut self, page: PageId) -> Result<Option<Run>, BoltError> {
-        let (high_water, page_size) = (self.current.meta().high_water, self.store.page_size);
+        let high_water = self.current.meta().high_water;
+        let page_size = self.store.page_size;
         // Nearly always `page` begins its run. Only a file that was received during a rotation has runs whose
         // pages differ in their keys.
         for start in (FIRST_DATA_PAGE.max(page.saturating_sub(HEAD_SEARCH_MAX))..=page).rev() {
@@ -212,7 +213,8 @@ impl Db {
     pub(crate) fn erase_free_pages(&mut self) -> Result<(), BoltError> {
         let mut pages = std::mem::take(&mut self.sweep.to_erase);
         pages.retain(|page| self.space.is_free(*page));
-        let (file, page_size) = (&self.store.file, self.store.page_size);
+        let file = &self.store.file;
+        let page_size = self.store.page_size;
         for neighbours in pages.chunk_by(|a, b| a + 1 == *b) {
             let mut nonces = file.nonces(neighbours.len() as u64, page_size)?;
             let zeros = vec![&ZEROS[..page_size]; neighbours.len()];

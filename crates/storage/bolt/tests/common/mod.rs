@@ -137,7 +137,8 @@ pub fn first_difference(found: &Model, model: &Model) -> String {
     }
     for (bucket, rows) in model {
         for key in rows.keys().chain(found[bucket].keys()) {
-            let (a, b) = (found[bucket].get(key).map(Vec::len), rows.get(key).map(Vec::len));
+            let a = found[bucket].get(key).map(Vec::len);
+            let b = rows.get(key).map(Vec::len);
             if found[bucket].get(key) != rows.get(key) {
                 return format!("{bucket} {key:02x?}: {a:?} bytes, expected {b:?}");
             }

@@ -87,7 +87,8 @@ fn no_changed_or_lost_sector_gives_a_wrong_answer() {
 fn an_authentic_page_of_an_earlier_commit_is_damage_and_a_whole_copy_is_not() {
     encrypt();
     let (disk, mut model) = sample(&opts());
-    let (path, before) = (Path::new(DB_PATH), model.clone());
+    let path = Path::new(DB_PATH);
+    let before = model.clone();
     let old = disk.contents(path).unwrap();
     let mut db = open(&disk, &opts());
     for n in 0..4 {
@@ -189,7 +190,8 @@ fn a_reader_keeps_its_pages_and_delays_the_end() {
         let options = options(page_size, 0, true);
         let (disk, mut model) = sample(&options);
         let mut db = open(&disk, &options);
-        let (reader, before) = (db.snapshot(), model.clone());
+        let reader = db.snapshot();
+        let before = model.clone();
         keys.rotate(1).unwrap();
         put(&mut db, &mut model, "key", b"new", b"row");
         assert_eq!(reencrypt(&mut db).unwrap(), bolt::Reencryption::Waits);
@@ -225,7 +227,8 @@ fn a_file_that_was_received_during_a_rotation_gets_one_key() {
     let (clear, model) = sample(&opts());
     let image = image_bytes(&open(&clear, &opts()).snapshot().image());
     for border in (0..image.len()).step_by(4096) {
-        let (keys, disk) = (encrypt(), disk());
+        let keys = encrypt();
+        let disk = disk();
         let file = cipher::open(&*opened(&disk), Path::new(DB_PATH), OpenMode::Create).unwrap();
         file.write_all_at(&image, 0).unwrap();
         keys.rotate(1).unwrap();
@@ -242,7 +245,8 @@ fn a_file_that_was_received_during_a_rotation_gets_one_key() {
 fn a_cursor_gets_the_same_rows_and_errors_with_a_feeder() {
     encrypt();
     let disk = disk();
-    let (mut db, mut model) = (open(&disk, &opts()), Model::new());
+    let mut db = open(&disk, &opts());
+    let mut model = Model::new();
     for n in 0..3000 {
         put(&mut db, &mut model, "key", &appended_key(n), &value(n, if n % 300 == 7 { 20_000 } else { 500 }));
     }
@@ -261,7 +265,8 @@ fn a_cursor_gets_the_same_rows_and_errors_with_a_feeder() {
         disk.read_count() - before
     };
     let read_all = |snapshot: &bolt::Snapshot| assert!(contents(snapshot) == model);
-    let (alone, with_feeder) = (reads(&|| read_all(&db.snapshot())), reads(&|| fed(&read_all)));
+    let alone = reads(&|| read_all(&db.snapshot()));
+    let with_feeder = reads(&|| fed(&read_all));
     assert!(with_feeder < alone * 3 / 2, "leaves are read twice: {with_feeder} reads, {alone} without");
     fed(&|_| {});
     fed(&|snapshot| assert_same(snapshot, &model));

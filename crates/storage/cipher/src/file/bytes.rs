@@ -36,7 +36,8 @@ impl EncryptedFile {
         }
         let len = self.extend_to(offset, write)?;
         while !buf.is_empty() {
-            let (block, inside) = (offset / BLOCK, (offset % BLOCK) as usize);
+            let block = offset / BLOCK;
+            let inside = (offset % BLOCK) as usize;
             let mut merged;
             let (clear, taken) = if inside == 0 && buf.len() >= BLOCK_BYTES {
                 let whole = buf.len() - buf.len() % BLOCK_BYTES;
@@ -106,7 +107,8 @@ impl File for EncryptedFile {
         if len == wanted {
             return Ok(());
         }
-        let (block, rest) = (wanted / BLOCK, (wanted % BLOCK) as usize);
+        let block = wanted / BLOCK;
+        let rest = (wanted % BLOCK) as usize;
         let last = if rest == 0 { Vec::new() } else { self.read_block(block, len)? };
         self.set_blocks(block)?;
         self.write_all_at(&last[..rest], block * BLOCK)

@@ -178,7 +178,8 @@ fn named_frame(bytes: &[u8], at: usize, is_encrypted: bool) -> Option<(Row, usiz
     let frame = bytes.get(at..end)?;
     let (head, data) = frame_parts(frame)?;
     let (index, term) = decode_unverified(&head, data, is_encrypted)?.place();
-    let (length, crc) = (frame.len() as u32, crc32c::crc32c(frame));
+    let length = frame.len() as u32;
+    let crc = crc32c::crc32c(frame);
     Some((Row { offset: at as u64, kind: head.kind, length, crc, index, term }, end))
 }
 
@@ -192,7 +193,8 @@ pub(crate) fn make_side_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 /// Begins the next segment (contract/semantics.md 14.20). The log on disk is complete after every step.
 /// Writes are blocked until this function returns, so it syncs only what the next batch depends on.
 pub(crate) fn cut(wal: &mut Wal) -> Result<(), WalError> {
-    let (old, old_path) = (wal.tail_file()?, wal.tail_path());
+    let old = wal.tail_file()?;
+    let old_path = wal.tail_path();
     if old.len().doing("measure", &old_path)? != wal.end {
         old.set_len(wal.end).doing("cut", &old_path)?;
         wal.unsynced = true;

@@ -15,7 +15,8 @@ fn measure(count: u64, len: usize, side: bool) -> (f64, f64) {
         WalOptions { side_dir: side.then(|| dir.path().join("mainstay/wal")), ..WalOptions::default() };
     let mut wal = Wal::create(Arc::new(RealDisk), &dir.path().join("wal"), METADATA, options).unwrap();
     let batches = 50_000_000 / (count * (len as u64 + 80));
-    let (mut appending, mut syncing) = (0, 0);
+    let mut appending = 0;
+    let mut syncing = 0;
     for _ in 0..batches {
         let last = wal.last_index();
         let batch = entries(last + 1..=last + count, 1, len);
@@ -47,7 +48,8 @@ fn of_an_entry() {
 #[ignore = "measures speed; run it alone in a release build"]
 fn of_opening() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-    let (wal_dir, side) = (dir.path().join("wal"), dir.path().join("mainstay/wal"));
+    let wal_dir = dir.path().join("wal");
+    let side = dir.path().join("mainstay/wal");
     let options = |side_dir| WalOptions { side_dir, ..WalOptions::default() };
     let mut wal = Wal::create(Arc::new(RealDisk), &wal_dir, METADATA, options(Some(side.clone()))).unwrap();
     for batch in 0..4000 {

@@ -271,7 +271,8 @@ fn damage_in_an_older_segment_is_never_torn() {
 fn zero_records(disk: &SimDisk, from: usize, to: usize) {
     let mut places = Vec::new();
     scan(disk, &wal_dir(), None, |l| places.push((l.offset, l.length))).unwrap();
-    let (start, end) = (places[from].0, places[to].0 + places[to].1);
+    let start = places[from].0;
+    let end = places[to].0 + places[to].1;
     let segment = last_segment(disk);
     for sector in start.div_ceil(512)..end / 512 {
         disk.zero_sector(&segment, sector).unwrap();
@@ -362,7 +363,8 @@ fn a_stale_batch_without_rows_is_detected() {
     // A checksum with leading zeros is shorter, so not every payload leads to the same positions.
     let older = (4..=u8::MAX).map(written).find(|older| places(older) == now).unwrap();
     // After the three initial records, each batch is an entry and a hard state.
-    let (from, to) = (now[5], now[7]);
+    let from = now[5];
+    let to = now[7];
 
     let side = side_files(&disk).pop().unwrap();
     let row = (2_u64 << 56 | from).to_le_bytes();

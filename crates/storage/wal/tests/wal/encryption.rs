@@ -61,12 +61,13 @@ fn changed_and_moved_records_with_valid_checksums_are_damage() {
         let disk = log();
         let frames = records(&disk);
         let of_kind = |kind| frames.iter().filter(move |frame| frame.record.kind() == kind);
-        let (entry, other) =
-            (of_kind(RecordKind::Entry).next().unwrap(), of_kind(RecordKind::Entry).nth(1).unwrap());
+        let entry = of_kind(RecordKind::Entry).next().unwrap();
+        let other = of_kind(RecordKind::Entry).nth(1).unwrap();
         let state = of_kind(RecordKind::HardState).next_back().unwrap();
         let segment = last_segment(&disk);
         let mut bytes = disk.contents(&segment).unwrap();
-        let (at, len) = (entry.offset as usize, entry.length as usize);
+        let at = entry.offset as usize;
+        let len = entry.length as usize;
         match attempt % 3 {
             0 => bytes[at + 60] ^= 1,
             1 => {
@@ -121,7 +122,8 @@ fn two_copies_of_a_log_encrypt_the_same_entry_differently() {
 #[test]
 fn old_keys_leave_with_their_segments() {
     let keys = encrypt();
-    let (disk, options) = (log(), options(1 << 20, true));
+    let disk = log();
+    let options = options(1 << 20, true);
     let (mut wal, _) = open(&disk, &options).unwrap();
     assert_eq!(wal.leave_old_keys(1).unwrap(), None);
     keys.rotate(1).unwrap();

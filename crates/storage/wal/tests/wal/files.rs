@@ -62,7 +62,8 @@ fn create_refuses_an_existing_log() {
 /// A dedicated file system for the log contains `lost+found`, and its mount point cannot be renamed.
 #[test]
 fn a_log_is_created_beside_unrelated_files() {
-    let (disk, options) = (disk(), options(1 << 20, false));
+    let disk = disk();
+    let options = options(1 << 20, false);
     disk.create_dir_all(&wal_dir().join("lost+found")).unwrap();
     disk.open(&wal_dir().join(".keep"), OpenMode::Create).unwrap();
     disk.sync_dir(&wal_dir()).unwrap();
@@ -180,7 +181,8 @@ fn prepared_segments_contain_zeros_and_are_used() {
 /// Writes wait for all syncs of a cut, and each can take long on a busy disk.
 #[test]
 fn a_cut_makes_three_syncs_and_leaves_the_side_files_for_later() {
-    let (disk, options) = (disk(), options(600_000, true));
+    let disk = disk();
+    let options = options(600_000, true);
     let mut wal = create(&disk, &options);
     assert!(wal.preparer().prepare().unwrap());
     while wal.size() < options.segment_bytes {
@@ -289,7 +291,8 @@ fn a_power_loss_beside_zeros_loses_nothing() {
     run(&whole, &mut 0).unwrap();
     assert!(whole.contents(&last_segment(&whole)).unwrap().len() > 500 << 10);
     for call in whole.io_count() * 9 / 10..whole.io_count() {
-        let (disk, mut synced) = (disk(), 0);
+        let disk = disk();
+        let mut synced = 0;
         disk.fail_at(call, Fault::Crash);
         // The last call writes to the side file, whose errors do not matter.
         assert!(run(&disk, &mut synced).is_err() || synced == 270);
@@ -550,7 +553,8 @@ impl Disk for Purging {
 
 #[test]
 fn a_reader_retries_when_segments_were_purged() {
-    let (disk, options) = (disk(), options(2000, false));
+    let disk = disk();
+    let options = options(2000, false);
     let mut wal = create(&disk, &options);
     for index in 1..=30 {
         wal.append(&[entry(index, 1, 600)], state(1, index)).unwrap();
@@ -595,7 +599,8 @@ fn leftovers_of_a_purge_are_ignored() {
         let (mut wal, found) = open(&disk, &options).unwrap();
         assert_eq!(found.entries.last().map(|entry| entry.index), Some(33));
         wal.purge(1, 24).unwrap();
-        let (first, last) = (&segments(&disk)[0], segments(&disk).pop().unwrap());
+        let first = &segments(&disk)[0];
+        let last = segments(&disk).pop().unwrap();
         assert!(!all[..3].contains(first), "{first:?}");
         drop(wal);
         // A segment that is needed at startup.

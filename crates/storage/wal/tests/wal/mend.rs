@@ -78,7 +78,8 @@ fn a_lost_tail_and_scattered_sectors_are_restored() {
         // The repaired log is durable.
         let image = image.crash(CrashPlan::LoseUnsynced);
         for file in &files {
-            let (mended, before) = (image.contents(file).unwrap(), disk.contents(file).unwrap());
+            let mended = image.contents(file).unwrap();
+            let before = disk.contents(file).unwrap();
             assert_eq!(mended[..], before[..mended.len()]);
             assert!(before[mended.len()..].iter().all(|b| *b == 0));
         }

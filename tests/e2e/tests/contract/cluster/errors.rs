@@ -113,7 +113,8 @@ fn a_lost_leader() {
     let lost = (0..ATTEMPTS).any(|_| {
         let cluster = Cluster::start(3, &[]);
         let (leader, others) = cluster.leader();
-        let (writer, reader) = (cluster.members[others[0]].address(), cluster.members[others[1]].address());
+        let writer = cluster.members[others[0]].address();
+        let reader = cluster.members[others[1]].address();
         let members = Client::connect(writer).ok(pb::MemberListRequest::default()).members;
         let update = pb::MemberUpdateRequest { id: members[0].id, peer_ur_ls: members[0].peer_ur_ls.clone() };
         cluster.members[leader].signal("STOP");

@@ -52,7 +52,8 @@ fn members_count_what_they_send() {
         }
     }
     for follower in others {
-        let (to, from) = ([("To", ids[follower].as_str())], [("From", ids[leader].as_str())]);
+        let to = [("To", ids[follower].as_str())];
+        let from = [("From", ids[leader].as_str())];
         wait_for(&cluster, leader, "bytes sent", |page| {
             page.find("etcd_network_peer_sent_bytes_total", &to).is_some_and(|bytes| bytes > 10_000.0)
         });
@@ -117,7 +118,8 @@ fn members_count_snapshots() {
     let mut cluster = Cluster::start(3, &OFTEN);
     let (leader, others) = cluster.leader();
     let lost = others[0];
-    let (to, from) = (hex(&cluster, lost), hex(&cluster, leader));
+    let to = hex(&cluster, lost);
+    let from = hex(&cluster, leader);
     cluster.members[lost].kill();
     outrun(&cluster, leader);
     cluster.restart(lost);

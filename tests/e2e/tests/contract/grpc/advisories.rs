@@ -170,7 +170,8 @@ fn key_names_of_leases() {
     let lease = grant(&root, 600);
     root.ok(pb::PutRequest { lease, ..put("k", "v") });
     let ask = |keys| pb::LeaseTimeToLiveRequest { id: lease, keys };
-    let (ann, eve) = (login(&client, "ann"), login(&client, "eve"));
+    let ann = login(&client, "ann");
+    let eve = login(&client, "eve");
     assert_eq!(ann.ok(ask(true)).keys, ["k"]);
     assert_eq!(eve.fails(ask(true)), denied());
     assert_eq!(eve.ok(ask(false)).granted_ttl, 600);

@@ -155,11 +155,9 @@ fn permissions_are_granted_and_revoked() {
         perm.iter().map(|p| (p.perm_type, text(&p.key), text(&p.range_end))).collect()
     };
     let expected = |kind: Type, key: &str, end: &str| (kind as i32, key.to_owned(), end.to_owned());
-    let (a, k, z) = (
-        expected(Type::Readwrite, "a", ""),
-        expected(Type::Write, "k", "m"),
-        expected(Type::Readwrite, "z", "\0"),
-    );
+    let a = expected(Type::Readwrite, "a", "");
+    let k = expected(Type::Write, "k", "m");
+    let z = expected(Type::Readwrite, "z", "\0");
     assert_eq!(permissions(), [a.clone(), k, z.clone()], "by key; an equal range gets the new kind");
     client.ok(revoke_permission("r", "k", "m"));
     assert_eq!(permissions(), [a, z]);

@@ -54,7 +54,8 @@ fn put_makes_one_revision() {
 fn put_keeps_and_moves_leases() {
     let server = Server::shared();
     let client = server.client();
-    let (first, second) = (grant(&client, 100), grant(&client, 100));
+    let first = grant(&client, 100);
+    let second = grant(&client, 100);
     let lease_of = |key| client.ok(range(key)).kvs[0].lease;
     client.ok(pb::PutRequest { lease: first, ..put("lease/k", "v") });
     assert_eq!(lease_of("lease/k"), first);
@@ -125,7 +126,9 @@ fn range_sorts_filters_and_limits() {
         let keys: String = reply.kvs.iter().map(|kv| kv.key[0] as char).collect();
         (keys, reply.more, reply.count)
     };
-    let (ascend, descend, none) = (SortOrder::Ascend, SortOrder::Descend, SortOrder::None);
+    let ascend = SortOrder::Ascend;
+    let descend = SortOrder::Descend;
+    let none = SortOrder::None;
     assert_eq!(sorted(SortTarget::Key, descend, 0), ("zyxw".into(), false, 4));
     assert_eq!(sorted(SortTarget::Key, descend, 1), ("z".into(), true, 4));
     assert_eq!(sorted(SortTarget::Mod, ascend, 0).0, "xyzw");
@@ -381,7 +384,8 @@ fn revisions_survive_a_restart() {
     let client = server.client();
     let after = client.ok(range("k"));
     assert_eq!((&after.kvs, revision(&after.header)), (&before.kvs, 4));
-    let (old, new) = (before.header.unwrap(), after.header.unwrap());
+    let old = before.header.unwrap();
+    let new = after.header.unwrap();
     assert_eq!((old.cluster_id, old.member_id), (new.cluster_id, new.member_id));
     assert!(new.raft_term > old.raft_term);
     assert_eq!(client.fails(RangeRequest { revision: 2, ..range("k") }), promised("ErrGRPCCompacted"));

@@ -117,7 +117,9 @@ fn permissions() {
     let server = server();
     let client = server.client();
     people(&client);
-    let (ann, bob, eve) = (login(&client, "ann"), login(&client, "bob"), login(&client, "eve"));
+    let ann = login(&client, "ann");
+    let bob = login(&client, "bob");
+    let eve = login(&client, "eve");
     let denied = promised("ErrGRPCPermissionDenied");
     put_ok(&bob, "k", "v");
     assert_eq!(get(&ann, "k").as_deref(), Some("v"));
@@ -230,7 +232,8 @@ fn tokens_end() {
     assert!(ended.is_some());
     assert_eq!(unused.fails(range("k")), invalid);
     assert_eq!(get(&root, "k"), None);
-    let (ann, bob) = (login(&client, "ann"), login(&client, "bob"));
+    let ann = login(&client, "ann");
+    let bob = login(&client, "bob");
     root.ok(pb::AuthUserChangePasswordRequest {
         name: "ann".into(),
         password: "other".into(),

@@ -133,7 +133,8 @@ fn hash_kv_by_revision() {
         put_ok(&client, "k", value);
     }
     let at = |revision| client.ok(HashKvRequest { revision });
-    let (third, now) = (at(3), at(0));
+    let third = at(3);
+    let now = at(0);
     assert_eq!((now.hash_revision, now.compact_revision, revision(&now.header)), (4, -1, 4));
     assert_ne!(third.hash, now.hash);
     assert_eq!(at(4).hash, now.hash);

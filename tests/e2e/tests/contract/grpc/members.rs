@@ -71,7 +71,8 @@ fn learners_are_added_and_removed() {
     let own = updated.members.iter().find(|known| known.id == before[0].id).unwrap();
     assert_eq!(*own, before[0], "the others stay as they are");
     client.ok(update(before[0].id, "http://127.0.0.1:6"));
-    let (local, remote) = (format!("{:x}", before[0].id), format!("{:x}", member.id));
+    let local = format!("{:x}", before[0].id);
+    let remote = format!("{:x}", member.id);
     let known = [("Local", local.as_str()), ("Remote", remote.as_str())];
     assert_eq!(server.metrics().value("etcd_network_known_peers", &known), 1.0);
     let kept = list(&client);

@@ -209,7 +209,8 @@ fn registrations_end_with_the_proxy() {
         [format!("--advertise-client-url={url}"), "--resolver-prefix=p".into(), "--resolver-ttl=60".into()]
     };
     let run = |url| before(&server, &flags(url).each_ref().map(String::as_str));
-    let (one, mut two) = (run("one:1"), run("two:2"));
+    let one = run("one:1");
+    let mut two = run("two:2");
     let client = one.client();
     let is_told = |urls: &[&str]| {
         let told = poll(|| {
@@ -257,7 +258,8 @@ fn messages_are_bounded() {
 
 /// Two separate clusters stand in for members at different revisions.
 fn no_reply_is_older_than_one_before() {
-    let (far, behind) = (Server::start(&[]), Server::start(&[]));
+    let far = Server::start(&[]);
+    let behind = Server::start(&[]);
     for value in ["1", "2", "3"] {
         put_ok(&far.client(), "k", value);
     }
@@ -305,8 +307,10 @@ fn owned_keys_are_read_from_memory() {
 fn deleted_ranges_invalidate_owned_keys() {
     let server = Server::start(&[]);
     let run = || before(&server, &["--experimental-leasing-prefix=own/"]);
-    let (one, mut two) = (run(), run());
-    let (first, second) = (one.client(), two.client());
+    let one = run();
+    let mut two = run();
+    let first = one.client();
+    let second = two.client();
     let owns = |client: &e2e::client::Client, key: &str| {
         let owned = poll(|| {
             get(client, key);
@@ -473,7 +477,8 @@ fn members_speak_tls() {
         "--client-cert-auth".to_owned(),
     ];
     let server = Server::start_unasked(&flags.each_ref().map(String::as_str)).unwrap();
-    let (cert, key) = (authority.flag("cert", "plain.cert"), authority.flag("key", "plain.key"));
+    let cert = authority.flag("cert", "plain.cert");
+    let key = authority.flag("key", "plain.key");
     let ca = authority.flag("cacert", "ca");
     for trust in [ca.as_str(), "--insecure-skip-tls-verify"] {
         let proxy = before(&server, &[&cert, &key, trust]);

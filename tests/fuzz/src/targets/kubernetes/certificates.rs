@@ -53,7 +53,8 @@ fn run(input: &[u8]) {
         }
     };
     let encoded = |text: &str| BASE64_STANDARD.encode(text);
-    let (certificate, key) = (pem("CERTIFICATE"), pem("PRIVATE KEY"));
+    let certificate = pem("CERTIFICATE");
+    let key = pem("PRIVATE KEY");
     written("CertificateSigningRequest", "", |object| {
         set(object, "spec.request", encoded(&pem("CERTIFICATE REQUEST")));
     });
@@ -72,7 +73,8 @@ fn run(input: &[u8]) {
 /// Applies `change` to the example of `kind`, then creates the object or writes it to `subresource`.
 fn written(kind: &str, subresource: &str, change: impl FnOnce(&mut Value)) {
     let (resource, example) = EXAMPLES.iter().find(|(resource, _)| resource.kind == kind).unwrap();
-    let (mut object, mut old) = (example.clone(), example.clone());
+    let mut object = example.clone();
+    let mut old = example.clone();
     change(&mut object);
     old["status"] = Value::Null;
     write(resource, subresource, object, Some(&old).filter(|_| !subresource.is_empty())).unwrap();

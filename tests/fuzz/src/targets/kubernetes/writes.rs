@@ -80,7 +80,8 @@ pub(crate) const APPLY: Target = Target {
 fn applies(bytes: &[u8]) {
     let input = &mut Input(bytes);
     let (resource, example) = example(input);
-    let (api_version, mut stored) = (resource.api_version(), None::<Value>);
+    let api_version = resource.api_version();
+    let mut stored = None::<Value>;
     for _ in 0..3 {
         let manager = FieldManager {
             name: ["one", "kubectl"][input.choice(2)],
@@ -92,7 +93,8 @@ fn applies(bytes: &[u8]) {
             unowned: &["status"],
             now: NOW,
         };
-        let (old, action) = (stored.as_ref(), input.choice(4));
+        let old = stored.as_ref();
+        let action = input.choice(4);
         let sent = changed(old.filter(|_| action == 0).unwrap_or(example), input);
         let new = match action {
             0 => codec::shaped(resource, sent, &mut Vec::new()).ok().map(|mut new| {
@@ -180,8 +182,10 @@ pub(super) fn write(
 ) -> Option<Value> {
     let (strategy, mut object) =
         Write::of(resource, subresource).zip(codec::shaped(resource, object, &mut Vec::new()).ok())?;
-    let (user, options) = (User::default(), Options::default());
-    let (group, version) = (&resource.group, &resource.version);
+    let user = User::default();
+    let options = Options::default();
+    let group = &resource.group;
+    let version = &resource.version;
     let cx = kube_validation::Context { now: NOW, user: &user, group, version, options: &options };
     strategy.default(&mut object);
     strategy.prepare(&mut object, old, &cx);

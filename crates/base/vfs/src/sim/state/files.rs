@@ -182,7 +182,8 @@ fn supersede(given_up: &mut Vec<Ordered<FileChange>>, newer: &FileChange) {
                     FileChange::Write { offset, data } => (*offset, offset + data.len() as u64),
                     FileChange::SetLen(len) => (*len, u64::MAX),
                 };
-                let (before, after) = (end.min(from), offset.max(to));
+                let before = end.min(from);
+                let after = offset.max(to);
                 if before > offset {
                     keep(FileChange::Write { offset, data: data.slice(..(before - offset) as usize) });
                 }
@@ -212,7 +213,8 @@ fn kept(data: &[u8]) -> Bytes {
 
 /// Whether the data belongs to [`ZEROS`].
 pub(super) fn are_known_zeros(data: &[u8]) -> bool {
-    let (all, some) = (ZEROS.as_ptr_range(), data.as_ptr_range());
+    let all = ZEROS.as_ptr_range();
+    let some = data.as_ptr_range();
     all.start <= some.start && some.end <= all.end
 }
 

@@ -146,7 +146,8 @@ impl State {
 
     pub(in crate::sim) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let crash = self.begin_other()?;
-        let (from, to) = (self.parent(from)?, self.parent(to)?);
+        let from = self.parent(from)?;
+        let to = self.parent(to)?;
         let ino = *self.dir(from.0)?.live.get(&from.1).ok_or(Errno::NOENT)?;
         if let Some(old) = self.dir(to.0)?.live.get(&to.1) {
             match (&self.inodes[&ino], &self.inodes[old]) {

@@ -34,7 +34,8 @@ impl Leader {
     /// judging by the terms in its own log. Combining the hint with the leader's terms skips all indexes that cannot
     /// match, so that probing needs at most one round per term, not one per entry.
     fn on_rejection<S: LogStore>(core: &mut Core<S>, message: &Message) {
-        let (id, from) = (core.id(), message.from);
+        let id = core.id();
+        let from = message.from;
         note!(
             core.journal,
             Debug,
@@ -58,7 +59,8 @@ impl Leader {
     }
 
     fn on_acknowledgement<S: LogStore>(&mut self, core: &mut Core<S>, message: &Message) {
-        let (own, from) = (core.id(), message.from);
+        let own = core.id();
+        let from = message.from;
         if !Self::record_acknowledgement(core, from, message.index) {
             return;
         }

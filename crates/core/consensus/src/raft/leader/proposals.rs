@@ -53,7 +53,8 @@ impl Leader {
             let Some(change) = change else { continue };
             match self.misfit(core, &change) {
                 Some(why) if core.config.conf_change_validation => {
-                    let (id, active) = (core.id(), &core.tracker.config);
+                    let id = core.id();
+                    let active = &core.tracker.config;
                     note!(
                         core.journal,
                         Info,
@@ -100,7 +101,8 @@ impl Leader {
             return false;
         }
         self.uncommitted_bytes = total;
-        let (term, first) = (core.term, core.log.last().index + 1);
+        let term = core.term;
+        let first = core.log.last().index + 1;
         for (index, entry) in (first..).zip(&mut entries) {
             entry.term = term;
             entry.index = index;

@@ -12,7 +12,8 @@ impl Leader {
     /// Starts a transfer to a voter. Once the voter has the whole log, it is asked to campaign. The transfer fails
     /// after an election timeout. A new transfer replaces any that is in progress.
     pub(super) fn transfer_to<S: LogStore>(&mut self, core: &mut Core<S>, to: u64) {
-        let (id, term) = (core.id(), core.term);
+        let id = core.id();
+        let term = core.term;
         if !core.tracker.may_lead(to) {
             note!(core.journal, Debug, "{id:x} is learner. Ignored transferring leadership");
             return;

@@ -40,7 +40,9 @@ impl Node {
             inner.changed(child, &change, last);
             return (change, last);
         }
-        let (mut total, mut last, mut next) = (Stats::default(), first.0, Some(first));
+        let mut total = Stats::default();
+        let mut last = first.0;
+        let mut next = Some(first);
         while let (Node::Leaf(leaf), Some((key, with))) = (&mut *self, next) {
             total.add(&upsert_leaf(leaf, key, |head| update(with, head)));
             last = key;

@@ -44,7 +44,8 @@ fn check_node(
             for (i, child) in inner.children.iter().enumerate() {
                 let child_low = (i > 0).then(|| inner.separators.key(i - 1));
                 let child_high = (i + 1 < inner.children.len()).then(|| inner.separators.key(i));
-                let (low, high) = (child_low.as_deref().or(low), child_high.as_deref().or(high));
+                let low = child_low.as_deref().or(low);
+                let high = child_high.as_deref().or(high);
                 let stats = check_node(child, low, high, level + 1, depth, keys);
                 let newest = inner.stats[i].newest;
                 assert!(newest >= stats.newest);
@@ -71,7 +72,8 @@ fn check(tree: &Tree, model: &BTreeMap<Vec<u8>, i64>, bounds: &[(u16, u16)]) {
     tree.check();
     assert_eq!(tree.total().live, model.len() as u64);
     for (low, high) in bounds {
-        let (low, high) = (key(*low), key(*high));
+        let low = key(*low);
+        let high = key(*high);
         let mut found = Vec::new();
         let _ = tree.walk(Some(&low), Some(&high), &mut |_| false, &mut |entry| {
             let mut key = Vec::new();
@@ -138,7 +140,9 @@ proptest! {
     fn many_changes_at_once_are_those_in_turn(
         batches in proptest::collection::vec((any::<bool>(), proptest::collection::vec(0_u16..9000, 0..2000)), 1..6),
     ) {
-        let (mut tree, mut model, mut main) = (Tree::default(), BTreeMap::new(), 0);
+let mut tree = Tree::default();
+let mut model = BTreeMap::new();
+let mut main = 0;
         for (is_sorted, numbers) in batches {
             let mut keys: Vec<Vec<u8>> = numbers.into_iter().map(key).collect();
             if is_sorted {

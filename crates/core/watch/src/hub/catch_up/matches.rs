@@ -156,7 +156,10 @@ impl Reply {
         options: Options,
         limits: ReplyLimits,
     ) -> Reply {
-        let (mut end, mut len, mut events, mut revisions) = (start, 0, 0, 0);
+        let mut end = start;
+        let mut len = 0;
+        let mut events = 0;
+        let mut revisions = 0;
         for revision in found[start..].chunk_by(|a, b| a.0 == b.0) {
             let main = slice.batches[revision[0].0].main;
             let wanted =

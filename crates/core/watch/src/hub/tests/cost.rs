@@ -72,7 +72,8 @@ impl Bench {
     }
 
     fn report(&mut self, name: &str, changes: &[Vec<Change>]) {
-        let (mut notify, mut events) = (Duration::ZERO, 0);
+        let mut notify = Duration::ZERO;
+        let mut events = 0;
         let all = Instant::now();
         for changes in changes {
             let start = Instant::now();
@@ -188,10 +189,14 @@ fn cost_of_10_000_slow_streams() {
     let mut bench = Bench::new(STREAMS + 1);
     bench.watch(STREAMS + 1, STREAMS + 1, |_| on("k"));
     let value = "v".repeat(3 << 10);
-    let (mut notify, mut catch_up, mut read) = (Spent::default(), Spent::default(), Spent::default());
+    let mut notify = Spent::default();
+    let mut catch_up = Spent::default();
+    let mut read = Spent::default();
     let mut reads = 0;
     let mut queued = vec![0_usize; STREAMS as usize + 1];
-    let (mut fast, mut slow, mut bytes_max) = (0, 0, 0);
+    let mut fast = 0;
+    let mut slow = 0;
+    let mut bytes_max = 0;
     for number in 0..SECONDS * 1000 {
         let changes = bench.store.write(&[put("k", &value)]);
         notify

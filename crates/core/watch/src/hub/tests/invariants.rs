@@ -37,7 +37,9 @@ impl Hub {
     }
 
     fn check_states(&self) {
-        let (mut lagging, mut gathering, mut listed) = (0, 0, 0);
+        let mut lagging = 0;
+        let mut gathering = 0;
+        let mut listed = 0;
         for (slot, watcher) in self.registry.watchers.iter() {
             let list = match watcher.state {
                 State::Compacted => continue,

@@ -24,7 +24,8 @@ fn with_prev() -> Create {
 #[test]
 fn a_large_revision_is_read_in_parts_and_sent_as_one_reply() {
     let mut world = filled(1 << 20);
-    let (stream, other) = (world.open(1), world.open(2));
+    let stream = world.open(1);
+    let other = world.open(2);
     world.create(stream, with_prev());
     world.create(other, on("x"));
     world.write(&KEYS.map(delete));
@@ -48,7 +49,8 @@ fn a_large_revision_is_read_in_parts_and_sent_as_one_reply() {
 #[test]
 fn a_reply_without_memory_cancels_its_watchers_before_any_row_is_read() {
     let mut world = filled(5_000);
-    let (stream, other) = (world.open(1), world.open(2));
+    let stream = world.open(1);
+    let other = world.open(2);
     world.create(stream, with_prev());
     world.create(other, over("a", "z"));
     world.write(&KEYS.map(delete));

@@ -205,7 +205,8 @@ fn r5_5_a_slow_watcher_is_cancelled_after_a_compaction() {
 #[test]
 fn slow_watchers_are_listed_with_their_ranges() {
     let mut world = World::new(Limits { stream_bytes_max: 1, ..Limits::default() });
-    let (slow, quick) = (world.open(1), world.open(2));
+    let slow = world.open(1);
+    let quick = world.open(2);
     world.create(slow, on("a"));
     world.create(quick, on("b"));
     for value in ["1", "2", "3"] {
@@ -455,7 +456,8 @@ fn r5_15_refusals_contain_the_given_reason() {
 #[test]
 fn r5_18_a_full_stream_loses_nothing_and_delays_no_others() {
     let mut world = World::new(Limits { stream_bytes_max: 1000, recent_bytes_max: 0, ..Limits::default() });
-    let (slow, fast) = (world.open(1), world.open(2));
+    let slow = world.open(1);
+    let fast = world.open(2);
     world.create(slow, on("a"));
     world.create(fast, on("a"));
     world.drain(fast);

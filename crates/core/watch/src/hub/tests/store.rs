@@ -79,7 +79,8 @@ impl Store {
             let revision = Revision::new(main, sub);
             let (Op::Put(key, _) | Op::Delete(key)) = op;
             let found = self.pair_before(key.as_bytes(), revision);
-            let (before, prev) = (found.map(|made| made.kv.clone()), found.map(Made::row));
+            let before = found.map(|made| made.kv.clone());
+            let prev = found.map(Made::row);
             let key = Bytes::from_static(key.as_bytes());
             let stored = match (op, &before) {
                 (Op::Delete(_), None) => continue,
@@ -116,7 +117,8 @@ impl Store {
 
     /// Whether a watch may miss a change: at a compacted revision, only the last change of each key remains.
     pub(super) fn may_be_gone(&self, made: &Made) -> bool {
-        let (revision, key) = (made.change.revision, made.change.key());
+        let revision = made.change.revision;
+        let key = made.change.key();
         let mut later = self.history[&revision.main].iter().skip(revision.sub as usize + 1);
         self.compactions.contains(&revision.main) && later.any(|later| later.change.key() == key)
     }

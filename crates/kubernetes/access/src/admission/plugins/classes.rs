@@ -39,7 +39,8 @@ pub(super) fn of_storage(attributes: &Attributes<'_>, object: &mut Value, _: Opt
 
 pub(super) fn of_ingress(attributes: &Attributes<'_>, object: &mut Value, _: Option<&Value>) -> Result<()> {
     const MARKS: [&str; 1] = ["ingressclass.kubernetes.io/is-default-class"];
-    let (ingress, classes) = (Ingress::of(object), BuiltIn("networking.k8s.io", "ingressclasses"));
+    let ingress = Ingress::of(object);
+    let classes = BuiltIn("networking.k8s.io", "ingressclasses");
     let has_class = ingress.spec().ingress_class_name().is_set()
         || ingress.metadata().annotations().contains("kubernetes.io/ingress.class");
     if attributes.creates()

@@ -40,12 +40,14 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
 type Defaults<'a> = BTreeMap<&'a str, &'a str>;
 
 fn fill_in(pod: &mut Value, range: LimitRange<'_>) {
-    let (mut requests, mut limits) = (Defaults::new(), Defaults::new());
+    let mut requests = Defaults::new();
+    let mut limits = Defaults::new();
     for item in range.spec().limits().iter().filter(|item| item.r#type() == "Container") {
         requests.extend(item.default_request().iter().map(|(name, amount)| (name, amount.text())));
         limits.extend(item.default().iter().map(|(name, amount)| (name, amount.text())));
     }
-    let (mut pod, mut notes) = (PodMut::of(pod), Vec::new());
+    let mut pod = PodMut::of(pod);
+    let mut notes = Vec::new();
     let mut fill = |mut container: ContainerMut<'_>, what: &str| {
         for (part, word, defaults) in
             [(Part::Requests, "request", &requests), (Part::Limits, "limit", &limits)]
@@ -216,7 +218,8 @@ mod tests {
         let container = |request: &str, limit: &str| json!({"resources": {"requests": {"cpu": request}, "limits": {"cpu": limit}}});
         let pod = json!({"spec": {"containers": [container("200m", "2"), container("1", "1")]}});
         let faults = |item: Value| {
-            let (item, mut faults) = (LimitRangeItem::of(&item), Vec::new());
+            let item = LimitRangeItem::of(&item);
+            let mut faults = Vec::new();
             of_pod(Pod::of(&pod))
                 .iter()
                 .filter(|own| item.r#type() == own.kind)

@@ -95,7 +95,8 @@ pub(super) fn check_features(attributes: &Attributes<'_>, pod: &Value, old: Opti
     if needed.is_empty() {
         return Ok(());
     }
-    let (needed, node) = (needed.join(", "), pod.spec().node_name().get());
+    let needed = needed.join(", ");
+    let node = pod.spec().node_name().get();
     Err(attributes.forbidden(&format!(
         "pod update requires features {needed} which are not available on node {}",
         quote(node)
@@ -126,7 +127,8 @@ pub(super) fn check_resize(attributes: &Attributes<'_>, pod: &Value, old: Option
             format!("pod resize is only supported on linux nodes, node {} is {}", quote(name), quote(system)),
         );
     }
-    let (requests, mut lacking) = (Part::Requests.total_with_overhead(pod.spec()), Vec::new());
+    let requests = Part::Requests.total_with_overhead(pod.spec());
+    let mut lacking = Vec::new();
     for (name, unit) in [("cpu", ONE / 1000), ("memory", ONE)] {
         let amounts =
             [requests.get(name).copied().unwrap_or_default(), node.status().allocatable().get(name).get()];

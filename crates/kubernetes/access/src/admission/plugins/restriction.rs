@@ -62,7 +62,8 @@ pub(super) fn restrict(attributes: &Attributes<'_>, object: &mut Value, old: Opt
         return Err(attributes
             .forbidden(&format!("could not determine node from user {}", quote(&attributes.user.name))));
     }
-    let (object, old) = (&*object, old.unwrap_or(&Value::Null));
+    let object = &*object;
+    let old = old.unwrap_or(&Value::Null);
     let is_own =
         if attributes.operation == Operation::Delete { meta(old) } else { meta(object) }.name() == node;
     let check = |is_met: bool, why: &str| attributes.demand(is_met, || why.to_owned());
@@ -109,7 +110,8 @@ fn check_node(attributes: &Attributes<'_>, node: &str, new: Node<'_>, old: Node<
         attributes.demand(is_met, || format!("node {} is not allowed to {what}", quote(node)))
     };
     check(attributes.name == node, &format!("modify node {}", quote(attributes.name)))?;
-    let (labels, before) = (new.metadata().labels(), old.metadata().labels());
+    let labels = new.metadata().labels();
+    let before = old.metadata().labels();
     let is_changed = |key: &&str| {
         labels.get(key).get() != before.get(key).get() || labels.contains(key) != before.contains(key)
     };
@@ -117,7 +119,8 @@ fn check_node(attributes: &Attributes<'_>, node: &str, new: Node<'_>, old: Node<
         labels.keys().chain(before.keys()).filter(is_changed).filter(|key| is_reserved(key)).collect();
     reserved.sort_unstable();
     reserved.dedup();
-    let (source, reserved) = (new.spec().config_source(), reserved.join(", "));
+    let source = new.spec().config_source();
+    let reserved = reserved.join(", ");
     match attributes.operation {
         Operation::Create => {
             check(!source.is_set(), "create pods with a non-nil configSource")?;

@@ -30,7 +30,8 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
         return Ok(());
     }
     let class = class_of(attributes, Pod::of(pod))?;
-    let (class, mut pod) = (RuntimeClass::of(&class), PodMut::of(pod));
+    let class = RuntimeClass::of(&class);
+    let mut pod = PodMut::of(pod);
     let mut spec = pod.spec();
     if let Some(overhead) = class.overhead().given() {
         if spec.overhead().is_set() && !spec.read().overhead().same(overhead.pod_fixed()) {
@@ -62,7 +63,8 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
     if !attributes.creates() {
         return Ok(());
     }
-    let (class, own) = (class_of(attributes, Pod::of(pod))?, Pod::of(pod).spec().overhead());
+    let class = class_of(attributes, Pod::of(pod))?;
+    let own = Pod::of(pod).spec().overhead();
     match RuntimeClass::of(&class).overhead().given() {
         Some(overhead) if !own.same(overhead.pod_fixed()) => Err(attributes.forbidden(MISMATCH)),
         None if own.is_set() => Err(attributes.forbidden(UNDEFINED)),

@@ -37,8 +37,8 @@ pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Opti
         None => default_class(attributes)?.unwrap_or_default(),
     };
     let class = PriorityClass::of(&class);
-    let (value, policy) =
-        (class.value().get(), class.preemption_policy().opt().unwrap_or("PreemptLowerPriority"));
+    let value = class.value().get();
+    let policy = class.preemption_policy().opt().unwrap_or("PreemptLowerPriority");
     let differs = |field: &str, given: String, computed: String| {
         Err(attributes.forbidden(&format!(
             "the {field} ({given}) must not be provided in pod spec; priority admission controller computed {computed} from the given PriorityClass name"

@@ -101,7 +101,8 @@ pub(super) fn check_namespace(
     if !attributes.subresource().is_empty() {
         return Ok(());
     }
-    let (now, before) = (Labels::of(attributes, namespace), old.map(|old| Labels::of(attributes, old)));
+    let now = Labels::of(attributes, namespace);
+    let before = old.map(|old| Labels::of(attributes, old));
     if !now.invalid.is_empty() && before.as_ref().is_none_or(|before| before.invalid != now.invalid) {
         return Err(Status::invalid(attributes.resource.named_kind(), attributes.name, now.invalid));
     }
@@ -144,7 +145,9 @@ fn has_exempt_class(attributes: &Attributes<'_>, pod: PodTemplateSpec<'_>) -> bo
 }
 
 fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Result<()> {
-    let (cluster, notes, catalog) = (attributes.cluster, attributes.notes, attributes.cluster.catalog());
+    let cluster = attributes.cluster;
+    let notes = attributes.notes;
+    let catalog = attributes.cluster.catalog();
     let resource = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
     let total = cluster.versions(resource, attributes.name).len();
     if total > PODS_MAX {

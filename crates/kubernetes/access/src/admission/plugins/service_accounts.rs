@@ -39,7 +39,8 @@ pub(super) fn mutate(attributes: &Attributes<'_>, object: &mut Value, _: Option<
         .unwrap_or("default")
         .to_owned();
     let account = account(attributes, &name)?;
-    let (account, mut pod) = (ServiceAccount::of(&account), PodMut::of(object));
+    let account = ServiceAccount::of(&account);
+    let mut pod = PodMut::of(object);
     let mut spec = pod.spec();
     spec.service_account_name().set(&name);
     spec.service_account().set(&name);
@@ -56,7 +57,8 @@ pub(super) fn mutate(attributes: &Attributes<'_>, object: &mut Value, _: Option<
 
 /// Checks what a pod refers to, after all mutations.
 pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Value>) -> Result<()> {
-    let (spec, is_mirror) = (Pod::of(pod).spec(), Pod::of(pod).metadata().annotations().contains(MIRROR));
+    let spec = Pod::of(pod).spec();
+    let is_mirror = Pod::of(pod).metadata().annotations().contains(MIRROR);
     let name = spec.service_account_name().get();
     let checked = if attributes.subresource() == "ephemeralcontainers" {
         let known = BuiltIn::SERVICE_ACCOUNTS
@@ -172,7 +174,8 @@ fn mount(mut spec: PodSpecMut<'_>) -> Result<()> {
         .iter()
         .map(|volume| volume.name().to_string())
         .find(|name| name.starts_with(VOLUME));
-    let (is_new, name) = (known.is_none(), known.map_or_else(|| generated(VOLUME), Ok)?);
+    let is_new = known.is_none();
+    let name = known.map_or_else(|| generated(VOLUME), Ok)?;
     let mut is_used = false;
     let mut add = |mut container: ContainerMut<'_>| {
         if !container.read().volume_mounts().iter().any(|mount| mount.mount_path() == MOUNT) {

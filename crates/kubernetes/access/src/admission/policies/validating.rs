@@ -87,7 +87,8 @@ impl Policies<Validating> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let (mut refusals, mut annotations) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        let mut refusals = Vec::new();
+        let mut annotations = BTreeMap::<String, Vec<String>>::new();
         let mut audited = Vec::new();
         for invocation in self.invocations(attributes, object, old).await? {
             let invocation = match invocation {
@@ -120,7 +121,8 @@ impl Invocation<Validating> {
     /// If an expression cannot be evaluated, the `failurePolicy` applies. The results of other expressions are
     /// unaffected.
     fn judge(&self, facts: &Facts<'_>) -> Findings<'_> {
-        let (common, mut findings) = (&self.policy.common, Findings::default());
+        let common = &self.policy.common;
+        let mut findings = Findings::default();
         match common.conditions.hold(facts, &self.params) {
             Ok(true) => facts.with(&self.params, |names| {
                 let mut evaluation = common.evaluation(names);
@@ -181,7 +183,8 @@ impl Invocation<Validating> {
         findings: &Findings<'_>,
         audited: &mut Vec<String>,
     ) -> Option<Status> {
-        let (binding, subject) = (&self.binding, subject(&self.policy.common, &self.binding));
+        let binding = &self.binding;
+        let subject = subject(&self.policy.common, &self.binding);
         if binding.does("Warn") {
             for (_, why, _) in &findings.faults {
                 attributes

@@ -86,7 +86,8 @@ impl Keys {
 
     async fn fetch(&self) -> Result<Arc<[(String, PublicKey)]>, String> {
         let document = self.discovery.call(None).await?;
-        let (named, url) = (text(&document, "issuer"), text(&document, "jwks_uri"));
+        let named = text(&document, "issuer");
+        let url = text(&document, "jwks_uri");
         if named != self.issuer {
             return Err(format!("the discovery document of {:?} names the issuer {named:?}", self.issuer));
         }

@@ -22,9 +22,11 @@ fn issue(accounts: &ServiceAccounts, spec: Value) -> Result<String> {
 
 #[test]
 fn tokens_are_verified() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let accounts = open(dir.path());
-    let (ours, now) = (accounts.audiences(), Moment::now().seconds);
+    let ours = accounts.audiences();
+    let now = Moment::now().seconds;
     let token = issue(&accounts, json!({})).unwrap();
     let claims = accounts.read(&token, ours, now).unwrap();
     assert_eq!((claims.namespace.as_str(), claims.account.name.as_str()), ("n", "a"));
@@ -39,7 +41,8 @@ fn tokens_are_verified() {
     let elsewhere = issue(&accounts, json!({"audiences": ["others"]})).unwrap();
     assert_eq!(accounts.read(&elsewhere, ours, now), None);
     assert!(accounts.read(&elsewhere, &["more".to_owned(), "others".to_owned()], now).is_some());
-    let (mut forged, index) = (token.clone(), token.len() - 4);
+    let mut forged = token.clone();
+    let index = token.len() - 4;
     forged.replace_range(index..=index, if token.as_bytes()[index] == b'A' { "B" } else { "A" });
     let unsigned =
         format!("{}.{}.", URL_SAFE_NO_PAD.encode("{\"alg\":\"none\"}"), token.split('.').nth(1).unwrap());

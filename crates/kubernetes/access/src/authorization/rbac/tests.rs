@@ -32,7 +32,9 @@ fn gets(rbac: &Rbac, user: &User, namespace: &str, resource: &str) -> bool {
 
 #[test]
 fn each_change_takes_effect_and_leaves_nothing_behind() {
-    let (rbac, jane, joe) = (Rbac::default(), user("jane", &[]), user("joe", &["devs"]));
+    let rbac = Rbac::default();
+    let jane = user("jane", &[]);
+    let joe = user("joe", &["devs"]);
     rbac.update(RbacKind::RoleBinding, "n", "b", Some(&binding("Role", "r", "User", "jane")));
     assert!(!gets(&rbac, &jane, "n", "pods"));
     rbac.update(RbacKind::Role, "n", "r", Some(&role("pods")));
@@ -53,7 +55,8 @@ fn each_change_takes_effect_and_leaves_nothing_behind() {
 
 #[test]
 fn a_decision_ends_when_its_effort_is_spent() {
-    let (rbac, jane) = (Rbac::default(), user("jane", &[]));
+    let rbac = Rbac::default();
+    let jane = user("jane", &[]);
     let wide = json!({"rules": [{"apiGroups": [""], "resources": vec!["other"; 60_000], "verbs": ["get"]}]});
     rbac.update(RbacKind::ClusterRole, "", "wide", Some(&wide));
     rbac.update(RbacKind::ClusterRole, "", "r", Some(&role("pods")));
@@ -66,8 +69,8 @@ fn a_decision_ends_when_its_effort_is_spent() {
         );
     };
     let quickly = || {
-        let (target, effort) =
-            (Target { is_resource: true, resource: "pods".into(), ..Target::default() }, Effort::small());
+        let target = Target { is_resource: true, resource: "pods".into(), ..Target::default() };
+        let effort = Effort::small();
         (matches!(rbac.decide(&jane, &target, &effort), Decision::Allow(_)), effort.is_spent())
     };
     bind("z", "r");

@@ -59,7 +59,8 @@ pub(super) fn allocate(
 ) -> std::result::Result<Vec<IpAddr>, Refusal> {
     let mut allocated = Vec::new();
     for index in missing(spec.read(), old) {
-        let (list, family) = (spec.read().cluster_ips(), spec.read().ip_families().get(index));
+        let list = spec.read().cluster_ips();
+        let family = spec.read().ip_families().get(index);
         let is_ipv6 = family == "IPv6";
         let mut networks = networks.iter().filter(|network| network.is_ipv6() == is_ipv6);
         if let Some(wanted) = parse_ip(list.get(index).get()) {

@@ -90,7 +90,8 @@ impl<'a> NodePorts<'a> {
 
     /// Reserves the node ports that the client has chosen.
     fn reserve_named(&mut self, spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Result<(), Refusal> {
-        let (kept, mut seen) = (kept(old), BTreeSet::new());
+        let kept = kept(old);
+        let mut seen = BTreeSet::new();
         for (index, entry) in spec.ports().iter().enumerate() {
             let Some(wanted) = entry.node_port().opt() else { continue };
             // A create may repeat a node port only for the same port; an update may repeat it for any port.

@@ -38,7 +38,8 @@ pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<
     record.spec().parent_ref().resource().set("services");
     record.spec().parent_ref().namespace().set(call.namespace());
     record.spec().parent_ref().name().set(service);
-    let (target, query) = (Target { verb: Verb::Create, ..Target::default() }, Query::default());
+    let target = Target { verb: Verb::Create, ..Target::default() };
+    let query = Query::default();
     let call = Call::new(call.engine, records, &target, &query, call.user, "kube-apiserver")?;
     let (key, value) = prepared(&call, Body::from(object))?;
     Ok((key, value.into()))
@@ -55,7 +56,8 @@ pub(in crate::engine) async fn release(
     if !is_of_services(call) {
         return;
     }
-    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
+    let catalog = call.engine.registry.catalog();
+    let store = &call.engine.store;
     let Ok(records) = resource(&catalog) else { return };
     let kept = now.map(addresses).unwrap_or_default();
     for address in addresses(old).into_iter().filter(|address| !kept.contains(address)) {

@@ -42,7 +42,8 @@ async fn a_definition_takes_only_its_own_objects_along() {
 #[tokio::test]
 async fn a_namespace_keeps_its_other_objects_until_its_pods_are_gone() {
     let api = Api::with_controllers().await;
-    let (web, settings) = ("/api/v1/namespaces/n/pods/web", "/api/v1/namespaces/n/configmaps/settings");
+    let web = "/api/v1/namespaces/n/pods/web";
+    let settings = "/api/v1/namespaces/n/configmaps/settings";
     api.ok("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "n"}})).await;
     let held = with(pod("web"), &json!({"metadata": {"finalizers": ["example.com/hold"]}}));
     api.ok("POST", "/api/v1/namespaces/n/pods", &held).await;

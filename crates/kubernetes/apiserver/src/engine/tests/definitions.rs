@@ -20,8 +20,8 @@ fn conditions(object: &Value) -> Vec<String> {
 async fn a_definition_waits_for_names_that_another_has() {
     let api = Api::start().await;
     let is_served = || api.0.registry.catalog().resource("example.com", "v1", "cogs").is_some();
-    let (gears, cogs) =
-        (format!("{DEFINITIONS}/gears.example.com"), format!("{DEFINITIONS}/cogs.example.com"));
+    let gears = format!("{DEFINITIONS}/gears.example.com");
+    let cogs = format!("{DEFINITIONS}/cogs.example.com");
     api.ok("POST", DEFINITIONS, &definition("gears", "Gear")).await;
     api.ok("POST", DEFINITIONS, &definition("cogs", "Cog")).await;
     assert_eq!(conditions(&api.get(&cogs).await), ["False ShortNamesConflict", "False NotAccepted"]);
@@ -47,7 +47,8 @@ async fn a_definition_waits_for_names_that_another_has() {
 
 #[tokio::test]
 async fn an_api_service_without_a_server_is_not_available() {
-    let (api, path) = (Api::start().await, format!("{API_SERVICES}/v1.example.com"));
+    let api = Api::start().await;
+    let path = format!("{API_SERVICES}/v1.example.com");
     let spec =
         json!({"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1});
     api.ok("POST", API_SERVICES, &json!({"metadata": {"name": "v1.example.com"}, "spec": spec})).await;

@@ -6,7 +6,8 @@ const NONE: &Value = &Value::Null;
 
 #[tokio::test]
 async fn options_are_validated_and_preconditions_checked() {
-    let (api, path) = (Api::start().await, format!("{MAPS}/a"));
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a");
     let made = api.ok("POST", MAPS, &map("a")).await;
     for (options, code, text) in [
         (json!({"propagationPolicy": ""}), 422, "propagationPolicy: Unsupported value"),
@@ -28,7 +29,8 @@ async fn options_are_validated_and_preconditions_checked() {
 
 #[tokio::test]
 async fn finalizers_keep_an_object_and_record_the_policy() {
-    let (api, path) = (Api::start().await, format!("{MAPS}/a"));
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a");
     api.ok("POST", MAPS, &with(map("a"), &json!({"metadata": {"finalizers": ["x.io/y"]}}))).await;
     for (query, code, finalizers) in [
         ("orphanDependents=false", 202, json!(["x.io/y"])),
@@ -49,7 +51,8 @@ async fn finalizers_keep_an_object_and_record_the_policy() {
 
 #[tokio::test]
 async fn a_grace_period_can_only_become_shorter() {
-    let (api, path) = (Api::start().await, format!("{PODS}/a"));
+    let api = Api::start().await;
+    let path = format!("{PODS}/a");
     api.ok("POST", PODS, &with(pod("a"), &json!({"spec": {"nodeName": "n"}}))).await;
     for (asked, granted, stays) in
         [("30", 30, true), ("50", 30, true), ("10", 10, true), ("-1", 1, true), ("0", 0, false)]

@@ -27,7 +27,8 @@ async fn a_service_that_a_status_update_creates_must_be_valid_as_it_is_sent() {
 async fn an_address_has_one_holder() {
     // Besides the service `kubernetes`, this network has room for 10.0.0.2.
     let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/30"]).await);
-    let (any, named) = (json!({}), json!({"clusterIP": "10.0.0.2"}));
+    let any = json!({});
+    let named = json!({"clusterIP": "10.0.0.2"});
     assert_eq!(
         api.ok("POST", SERVICES, &service("a", &any)).await["spec"]["clusterIPs"],
         json!(["10.0.0.2"])
@@ -55,7 +56,8 @@ async fn an_address_has_one_holder() {
 async fn a_service_gains_and_releases_its_second_family() {
     let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/24,fd00::/120"]).await);
     api.ok("POST", SERVICES, &service("a", &json!({"ipFamilies": ["IPv6"]}))).await;
-    let (path, record) = (format!("{SERVICES}/a"), format!("{NETWORKING}/ipaddresses/10.0.0.16"));
+    let path = format!("{SERVICES}/a");
+    let record = format!("{NETWORKING}/ipaddresses/10.0.0.16");
     let policy = |policy: &str| json!({"spec": {"ipFamilyPolicy": policy}});
     let both = api.ok("MERGE", &path, &policy("RequireDualStack")).await;
     assert_eq!(both["spec"]["clusterIPs"], json!(["fd00::10", "10.0.0.16"]));

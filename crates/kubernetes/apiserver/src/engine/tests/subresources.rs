@@ -4,7 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn a_scale_has_the_owners_of_the_replicas() {
-    let (api, path) = (Api::start().await, "/apis/apps/v1/namespaces/default/deployments/a");
+    let api = Api::start().await;
+    let path = "/apis/apps/v1/namespaces/default/deployments/a";
     let labels = json!({"b": "2"});
     let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}, "spec": {
         "replicas": 2, "selector": {"matchLabels": labels, "matchExpressions": [{"key": "a", "operator": "DoesNotExist"}]},
@@ -92,7 +93,8 @@ async fn an_eviction_takes_from_the_budget_and_marks_the_pod() {
     }
     let budget = api.get(&format!("{BUDGETS}/all")).await;
     assert_eq!(budget["status"]["disruptedPods"].as_object().unwrap().keys().collect::<Vec<_>>(), ["a"]);
-    let (evicted, kept) = (api.get(&format!("{PODS}/a")).await, api.get(&format!("{PODS}/b")).await);
+    let evicted = api.get(&format!("{PODS}/a")).await;
+    let kept = api.get(&format!("{PODS}/b")).await;
     assert!(meta(&evicted).deletion_timestamp().is_set() && meta(&kept).deletion_timestamp().is_nil());
     assert_eq!(evicted["status"]["conditions"][1]["reason"], "EvictionByEvictionAPI");
     assert!(kept["status"]["conditions"][1].is_null());

@@ -22,7 +22,8 @@ impl Api {
 
     /// Writes to the store, as another server does.
     async fn overwrite(&self, path: &str, value: &[u8]) {
-        let (store, key) = (&self.0.store, self.locate(path).1);
+        let store = &self.0.store;
+        let key = self.locate(path).1;
         let seen = store.get(&key).await.unwrap().map(|entry| entry.mod_revision).unwrap_or_default();
         let written = store.update_if(key, seen, value.to_vec()).await.unwrap();
         until(path, async || store.cache.any().revision() >= written).await;

@@ -39,7 +39,8 @@ async fn a_creation_sets_the_metadata_of_the_server() {
 
 #[tokio::test]
 async fn an_update_names_what_it_replaces() {
-    let (api, path) = (Api::start().await, format!("{MAPS}/a"));
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a");
     api.refused("PUT", &path, &map("a"), 404, "not found").await;
     let first = api.ok("POST", MAPS, &map("a")).await;
     assert_eq!(api.ok("PUT", &path, &map("a")).await, first, "an update without a change is not stored");
@@ -63,8 +64,8 @@ async fn an_update_names_what_it_replaces() {
         api.refused("MERGE", &path, &change, patched, text).await;
     }
 
-    let (lease, path) =
-        (json!({"metadata": {"name": "a"}}), "/apis/coordination.k8s.io/v1/namespaces/default/leases/a");
+    let lease = json!({"metadata": {"name": "a"}});
+    let path = "/apis/coordination.k8s.io/v1/namespaces/default/leases/a";
     api.refused(
         "PUT",
         path,
@@ -79,7 +80,8 @@ async fn an_update_names_what_it_replaces() {
 
 #[tokio::test]
 async fn concurrent_patches_are_all_applied() {
-    let (api, path) = (Api::start().await, format!("{MAPS}/a"));
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a");
     api.ok("POST", MAPS, &map("a")).await;
     let changes = [
         json!({"data": {"b": "2"}}),
@@ -125,7 +127,8 @@ async fn owners_are_recorded_before_the_server_adds_its_fields() {
 
 #[tokio::test]
 async fn an_apply_reads_yaml_and_is_stored_once() {
-    let (api, path) = (Api::start().await, format!("{MAPS}/a?fieldManager=one"));
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a?fieldManager=one");
     let bare = json!("{apiVersion: v1, kind: ConfigMap, metadata: {name: a},}");
     let made = api.ask("APPLY", &path, &bare).await;
     assert_eq!((made.code, managers(&made.body).len()), (201, 0));
@@ -171,7 +174,8 @@ async fn an_update_of_a_version_that_only_the_cache_has_is_a_conflict() {
     let options = kube_storage::Options { gate: Some(Arc::clone(&barrier) as _), ..Default::default() };
     let api = Api(crate::testing::engine_with(&[], options).await);
     let store = &api.0.store;
-    let (old, key) = (api.ok("POST", MAPS, &map("m")).await, store.own_key("configmaps/default/m"));
+    let old = api.ok("POST", MAPS, &map("m")).await;
+    let key = store.own_key("configmaps/default/m");
     let entry = store.cache.latest().await.unwrap().get(&key).unwrap().clone();
     barrier.0.send_replace(Some(entry.value.to_vec()));
     store.update_if(key.clone(), entry.mod_revision, entry.value).await.unwrap();

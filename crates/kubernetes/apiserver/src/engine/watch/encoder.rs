@@ -126,8 +126,8 @@ impl Encoder {
         revision: Revision,
         converted: Option<Value>,
     ) -> Result<Bytes> {
-        let (resource, raw) =
-            (&*self.resource, codec::Raw { revision: revision.0, ..kube_storage::raw(object) });
+        let resource = &*self.resource;
+        let raw = codec::Raw { revision: revision.0, ..kube_storage::raw(object) };
         if self.form.view == View::Whole && converted.is_none() {
             if let (Media::Protobuf, Schema::BuiltIn(id)) = (self.form.media, &resource.schema) {
                 let message = codec::message(resource, *id, raw)?;

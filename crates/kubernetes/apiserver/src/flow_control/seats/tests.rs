@@ -182,7 +182,8 @@ fn random_requests_and_changes_keep_the_rules() {
 
 #[test]
 fn many_refused_requests_are_asked_to_come_back_at_different_times() {
-    let (mut seats, now) = (Seats::default(), Instant::now());
+    let mut seats = Seats::default();
+    let now = Instant::now();
     seats.configure(&["busy", "other"].map(|name| (name.into(), Limits::default())).into());
     let delays: Vec<u8> = (0..10_000).map(|_| seats.retry_after("busy", now)).collect();
     assert_eq!([delays[0], delays[1000], delays[9999]], [1, 5, 32]);

@@ -60,7 +60,8 @@ impl<'a> List<'a> {
             let mut seen = BTreeSet::new();
             list.retain(|value| seen.insert(value.to_string()));
         }
-        let (mut indexes, stored) = (self.indexes(list.iter())?, list.len());
+        let mut indexes = self.indexes(list.iter())?;
+        let stored = list.len();
         self.merge.spend(indexes.keys().map(String::len).sum::<usize>() / NAME_BYTES)?;
         for change in &changes {
             match indexes.entry(self.name_of(change)?) {
@@ -85,14 +86,16 @@ impl<'a> List<'a> {
     /// Orders a list that is not merged.
     pub(super) fn reorder(&mut self, list: &mut Vec<Value>, order: &[Value]) -> Result<()> {
         self.merge.spend(list.len())?;
-        let (indexes, stored) = (self.indexes(list.iter())?, list.len());
+        let indexes = self.indexes(list.iter())?;
+        let stored = list.len();
         self.merge.spend(indexes.keys().map(String::len).sum::<usize>() / NAME_BYTES)?;
         self.sort(list, &self.indexes(order.iter())?, &indexes, stored)
     }
 
     /// Deletes the elements that have `$patch: delete`. Returns whether there is a `$patch: replace`.
     fn apply_directives(&self, list: &mut Vec<Value>, directives: &[&Value]) -> Result<bool> {
-        let (mut deleted, mut replaces) = (BTreeSet::new(), false);
+        let mut deleted = BTreeSet::new();
+        let mut replaces = false;
         for directive in directives {
             match directive[PATCH].as_str() {
                 Some("delete") => drop(deleted.insert(self.name_of(directive)?)),
@@ -112,7 +115,8 @@ impl<'a> List<'a> {
     /// Sorts the ranked elements by rank. Each unranked element goes before the first ranked element that followed it
     /// in the stored list. The first `stored` elements come from the stored list.
     fn sort(&self, list: &mut Vec<Value>, ranks: &Indexes, indexes: &Indexes, stored: usize) -> Result<()> {
-        let (mut ranked, mut others) = (Vec::new(), Vec::new());
+        let mut ranked = Vec::new();
+        let mut others = Vec::new();
         for (at, element) in std::mem::take(list).into_iter().enumerate() {
             let name = self.name_of(&element)?;
             let index = indexes.get(&name).copied().unwrap_or(at);

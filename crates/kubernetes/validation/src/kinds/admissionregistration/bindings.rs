@@ -21,7 +21,8 @@ impl Strategy for Validating {
     fn validate_create(new: ValidatingAdmissionPolicyBinding<'_>, _: &Context<'_>, e: &mut Errors) {
         names::validate(new.metadata().name(), e);
         binding(new.spec(), e);
-        let (actions, mut seen) = (new.spec().validation_actions(), HashSet::new());
+        let actions = new.spec().validation_actions();
+        let mut seen = HashSet::new();
         for action in actions {
             e.check(action).one_of(&["Audit", "Deny", "Warn"]);
             if !seen.insert(action.get()) {
@@ -63,7 +64,8 @@ fn binding(spec: ValidatingAdmissionPolicyBindingSpec<'_>, e: &mut Errors) {
 }
 
 fn params(reference: ParamRef<'_>, e: &mut Errors) {
-    let (name, selector) = (reference.name(), reference.selector());
+    let name = reference.name();
+    let selector = reference.selector();
     e.check(name).format(Format::PathSegment);
     e.label_selector(selector);
     match (name.is_set(), selector.is_set()) {

@@ -86,7 +86,8 @@ pub(super) fn variables<'a>(
 ) -> Fields<'a> {
     let mut known = Fields::new();
     for variable in variables {
-        let (name, source) = (variable.name(), variable.expression());
+        let name = variable.name();
+        let source = variable.expression();
         match name.get().trim() {
             "" => e.required(name, "name is not specified"),
             _ => drop(

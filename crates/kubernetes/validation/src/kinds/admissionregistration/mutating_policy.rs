@@ -36,8 +36,9 @@ impl Strategy for Policies {
 }
 
 fn mutation(mutation: Mutation<'_>, scope: Scope<'_>, e: &mut Errors) {
-    let (kind, patch, config) =
-        (mutation.patch_type(), mutation.json_patch(), mutation.apply_configuration());
+    let kind = mutation.patch_type();
+    let patch = mutation.json_patch();
+    let config = mutation.apply_configuration();
     if !e.check(kind).required().one_of(&["ApplyConfiguration", "JSONPatch"]).ok() {
         return;
     }

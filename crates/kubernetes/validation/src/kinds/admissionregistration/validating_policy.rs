@@ -40,8 +40,9 @@ impl Strategy for Policies {
 }
 
 fn validation(validation: Validation<'_>, scope: Scope<'_>, e: &mut Errors) {
-    let (source, computed, message) =
-        (validation.expression(), validation.message_expression(), validation.message());
+    let source = validation.expression();
+    let computed = validation.message_expression();
+    let message = validation.message();
     match source.get().trim() {
         "" => e.required(source, "expression is not specified"),
         _ => scope.compile(source, source.get(), &["bool"], e),
@@ -58,13 +59,15 @@ fn validation(validation: Validation<'_>, scope: Scope<'_>, e: &mut Errors) {
 }
 
 fn audit_annotations(policy: Policy<'_>, scope: Scope<'_>, e: &mut Errors) {
-    let (annotations, mut seen) = (policy.spec().audit_annotations(), HashSet::new());
+    let annotations = policy.spec().audit_annotations();
+    let mut seen = HashSet::new();
     e.check(annotations).that(
         annotations.len() <= ANNOTATIONS_MAX,
         format!("must not have more than {ANNOTATIONS_MAX} auditAnnotations"),
     );
     for annotation in annotations {
-        let (key, value) = (annotation.key(), annotation.value_expression());
+        let key = annotation.key();
+        let value = annotation.value_expression();
         // In an audit event, the name of the policy is the prefix of the key.
         match policy.metadata().name().opt().map(|name| format!("{name}/{key}")) {
             Some(whole) => Format::QualifiedName

@@ -31,7 +31,8 @@ pub fn is_waiting_for_names(stored: &Value) -> bool {
 /// Returns the CRD with each of its names accepted, unless one of `others` (the other resources in its group) uses that
 /// name. Once all names are accepted, the CRD is established permanently. `None` if nothing changes.
 pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) -> Option<Value> {
-    let (old, mut conflict) = (Definition::of(stored), None);
+    let old = Definition::of(stored);
+    let mut conflict = None;
     let resources =
         others.iter().flat_map(|other| other.short_names.iter().chain([&other.plural, &other.singular]));
     let resources: HashSet<&str> = resources.map(String::as_str).collect();
@@ -46,7 +47,8 @@ pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) ->
         }
         false
     };
-    let (wanted, mut status) = (old.spec().names(), old.status().json().clone());
+    let wanted = old.spec().names();
+    let mut status = old.status().json().clone();
     let mut new = StatusMut::of(&mut status);
     let mut accepted = new.accepted_names();
     if is_free(&[wanted.plural().get()], &resources, "PluralConflict") {

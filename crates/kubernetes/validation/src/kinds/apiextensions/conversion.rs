@@ -5,16 +5,19 @@ use kube_model::api::apiextensions_v1::CustomResourceDefinitionSpec as Spec;
 use crate::{kinds::admissionregistration::client, prelude::*};
 
 pub(super) fn validate(spec: Spec<'_>, old: Option<Spec<'_>>, e: &mut Errors) {
-    let (conversion, strategy) = (spec.conversion(), spec.conversion().strategy());
+    let conversion = spec.conversion();
+    let strategy = spec.conversion().strategy();
     e.check(strategy).that(
         strategy == "None" || !spec.preserve_unknown_fields().get(),
         "must be None if spec.preserveUnknownFields is true",
     );
     e.check(strategy).required().one_of(&["None", "Webhook"]);
     // Errors use the field names of an older API version.
-    let (path, client_path) = (conversion.field_path(), conversion.field_path().child("webhookClientConfig"));
+    let path = conversion.field_path();
+    let client_path = conversion.field_path().child("webhookClientConfig");
     let webhook = conversion.webhook().at(&path);
-    let (config, versions) = (webhook.client_config().at(&client_path), webhook.conversion_review_versions());
+    let config = webhook.client_config().at(&client_path);
+    let versions = webhook.conversion_review_versions();
     if strategy != "Webhook" {
         for part in [config.node(), versions.node()] {
             e.check(part).forbidden("should not be set when strategy is not set to Webhook");

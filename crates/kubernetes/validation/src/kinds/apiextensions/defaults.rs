@@ -59,7 +59,8 @@ fn walk(defaults: &mut Defaults, schema: Schema<'_>, position: Position<'_>, e: 
 }
 
 fn default(defaults: &mut Defaults, schema: Schema<'_>, position: Position<'_>, e: &mut Errors) {
-    let (default, is_root) = (schema.default(), matches!(position, Position::Root));
+    let default = schema.default();
+    let is_root = matches!(position, Position::Root);
     if let Position::Metadata(way) = position {
         if let Some(why) = metadata_problem(defaults, default.json(), way) {
             return e.invalid(default, format!("must result in valid metadata: {why}"));

@@ -57,7 +57,8 @@ impl Strategy for Definitions {
 
     fn validate_update(new: Definition<'_>, old: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
         validate(new, Some(old), e);
-        let (spec, old) = (new.spec(), old.spec());
+        let spec = new.spec();
+        let old = old.spec();
         e.check(spec.scope()).immutable(old.scope());
         e.check(spec.names().kind()).immutable(old.names().kind());
         e.check(spec.group()).immutable(old.group());
@@ -134,7 +135,8 @@ fn validate_names(names: Names<'_>, e: &mut Errors) {
 }
 
 fn stored_versions(definition: Definition<'_>, e: &mut Errors) {
-    let (stored, versions) = (definition.status().stored_versions(), definition.spec().versions());
+    let stored = definition.status().stored_versions();
+    let versions = definition.spec().versions();
     if !e.check(stored).that(stored.is_set(), "must have at least one stored version").ok() {
         return;
     }
@@ -163,8 +165,8 @@ fn validate_approval(definition: Definition<'_>, e: &mut Errors) {
     if !group.ends_with(".k8s.io") && !group.ends_with(".kubernetes.io") {
         return;
     }
-    let (given, rule) =
-        (approval(definition), format!("protected groups must have approval annotation \"{APPROVAL}\""));
+    let given = approval(definition);
+    let rule = format!("protected groups must have approval annotation \"{APPROVAL}\"");
     let is_link = Url::parse(given.get()).is_ok_and(|url| !url.scheme.is_empty() && !url.host.is_empty());
     if given.is_empty() {
         e.required(given, format!("{rule}, {APPROVAL_HELP}"));

@@ -85,7 +85,8 @@ struct Within<'a> {
 }
 
 fn walk(schema: Schema<'_>, within: Within<'_>, faulty: &mut Faulty, e: &mut Errors) {
-    let (path, before) = (schema.field_path(), e.len());
+    let path = schema.field_path();
+    let before = e.len();
     let schema = schema.at(&path);
     words(schema, within, e);
     let is_object = within.is_root || schema.x_kubernetes_embedded_resource().get();
@@ -156,10 +157,8 @@ fn list(schema: Schema<'_>, e: &mut Errors) {
         needs(schema.r#type(), "array", "if x-kubernetes-list-type is specified", e);
     }
     if let Some(items) = schema.item_schema().filter(|_| kind == "set" && schema.r#type() == "array") {
-        let (why, inner) = (
-            "must be atomic as item of a list with x-kubernetes-list-type=set",
-            items.x_kubernetes_list_type(),
-        );
+        let why = "must be atomic as item of a list with x-kubernetes-list-type=set";
+        let inner = items.x_kubernetes_list_type();
         match items.r#type().get() {
             "array" => drop(e.check(inner).that(inner == "atomic", why)),
             "object" if items.x_kubernetes_map_type() != "atomic" => {
@@ -190,9 +189,11 @@ fn keys(list: Schema<'_>, e: &mut Errors) {
             .that(false, "must only have a single schema if x-kubernetes-list-type is map");
         return;
     };
-    let (kind, because) = (items.r#type(), "if parent array's x-kubernetes-list-type is map");
+    let kind = items.r#type();
+    let because = "if parent array's x-kubernetes-list-type is map";
     e.check(kind).that(kind == "object", format!("must be object {because}"));
-    let (mut seen, required) = (HashSet::new(), items.required().texts().collect::<HashSet<_>>());
+    let mut seen = HashSet::new();
+    let required = items.required().texts().collect::<HashSet<_>>();
     for key in keys.texts() {
         let field = items.properties().get(key);
         if kind == "object" {

@@ -22,7 +22,9 @@ const REASONS: [&str; 4] =
 pub(super) fn validate_words(rule: ValidationRule<'_>, schema: Schema<'_>, e: &mut Errors) {
     let is_blank = |text: Text<'_>| text.is_set() && text.get().trim().is_empty();
     let has_lines = |text: &str| text.contains(['\n', '\r']);
-    let (source, message, path) = (rule.rule().get().trim(), rule.message(), rule.field_path());
+    let source = rule.rule().get().trim();
+    let message = rule.message();
+    let path = rule.field_path();
     if source.is_empty() {
         e.required(rule.rule(), "rule is not specified");
     } else if is_blank(message) {

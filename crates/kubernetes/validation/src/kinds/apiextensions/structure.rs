@@ -93,10 +93,12 @@ impl Subject {
 impl Walk {
     fn schema(&mut self, schema: Schema<'_>, subject: Subject) {
         let path = schema.field_path();
-        let (schema, e) = (schema.at(&path), &mut self.found);
-        let (kind, is_root) = (schema.r#type(), subject == Subject::Root);
-        let (embedded, preserves) =
-            (schema.x_kubernetes_embedded_resource(), schema.x_kubernetes_preserve_unknown_fields());
+        let schema = schema.at(&path);
+        let e = &mut self.found;
+        let kind = schema.r#type();
+        let is_root = subject == Subject::Root;
+        let embedded = schema.x_kubernetes_embedded_resource();
+        let preserves = schema.x_kubernetes_preserve_unknown_fields();
         if kind == "array" && schema.item_schema().is_none() {
             e.required(schema.items(), "must be specified");
         }
@@ -210,7 +212,8 @@ fn root_metadata(metadata: Schema<'_>, e: &mut Errors) {
 /// Checks that a restriction of the root only refers to fields that `schema` has.
 fn is_covered(restriction: Schema<'_>, schema: Schema<'_>, e: &mut Errors) {
     let paths = [restriction, schema].map(|schema| schema.field_path());
-    let (restriction, schema) = (restriction.at(&paths[0]), schema.at(&paths[1]));
+    let restriction = restriction.at(&paths[0]);
+    let schema = schema.at(&paths[1]);
     if !schema.json().is_object() {
         return e.required(schema, format!("because it is defined in {}", paths[0]));
     }

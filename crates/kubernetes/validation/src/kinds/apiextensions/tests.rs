@@ -78,7 +78,8 @@ fn only_new_rules_must_be_cheap() {
 #[test]
 fn a_stored_object_gets_the_defaults_of_the_version_in_the_store() {
     let field = |default: &str| json!({"type": "string", "default": default});
-    let (stored, other) = (json!({"both": field("v1")}), json!({"both": field("v2"), "only": field("v2")}));
+    let stored = json!({"both": field("v1")});
+    let other = json!({"both": field("v2"), "only": field("v2")});
     let created =
         create(VERSION, PLURAL, definition(&[version("v1", true, stored), version("v2", false, other)]));
     let read = kube_model::codec::load(
@@ -106,10 +107,12 @@ fn a_stored_object_within_another_may_stay_invalid_although_its_metadata_is_prun
     let field = json!({"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true});
     let served = resources(&create(VERSION, PLURAL, with_field(field)).object).unwrap();
     let object = |metadata: Value| json!({"metadata": {"name": "a"}, "a": {"metadata": metadata}});
-    let (user, options) = (kube_model::user::User::default(), crate::Options::default());
+    let user = kube_model::user::User::default();
+    let options = crate::Options::default();
     let cx =
         crate::Context { now: Moment::now(), user: &user, group: "g.io", version: "v1", options: &options };
-    let (write, stored) = (crate::Write::of(&served[0], "").unwrap(), object(json!({"unknown": 1})));
+    let write = crate::Write::of(&served[0], "").unwrap();
+    let stored = object(json!({"unknown": 1}));
     assert!(write.validate(&object(json!({})), Some(&stored), &cx).is_empty());
     assert!(!write.validate(&object(json!({"name": "other"})), Some(&stored), &cx).is_empty());
 }

@@ -52,7 +52,8 @@ pub(super) fn label(name: Text<'_>, e: &mut Errors) {
 
 /// Validates the versions, without the parts that all have in common.
 pub(super) fn validate_each(spec: Spec<'_>, e: &mut Errors) {
-    let (versions, shared) = (spec.versions(), Shared::of(spec));
+    let versions = spec.versions();
+    let shared = Shared::of(spec);
     for version in versions {
         e.check(version.schema().open_api_v3_schema()).required();
     }
@@ -92,8 +93,10 @@ pub(super) fn validate_each(spec: Spec<'_>, e: &mut Errors) {
 
 /// Validates the parts that all versions have in common.
 pub(super) fn validate_shared(spec: Spec<'_>, e: &mut Errors) {
-    let (path, shared) = (spec.field_path(), Shared::of(spec));
-    let (first, schema_path) = (spec.versions().first().at(&path), path.child("validation"));
+    let path = spec.field_path();
+    let shared = Shared::of(spec);
+    let first = spec.versions().first().at(&path);
+    let schema_path = path.child("validation");
     let schema = first.schema().at(&schema_path).open_api_v3_schema();
     if shared.schema {
         structure::validate(
@@ -163,10 +166,8 @@ fn scale(scale: Scale<'_>, e: &mut Errors) {
 }
 
 fn columns<'a>(columns: List<'a, Column<'a>>, e: &mut Errors) {
-    let (types, formats) = (
-        format!("must be one of {}", COLUMN_TYPES.join(",")),
-        format!("must be one of {}", COLUMN_FORMATS.join(",")),
-    );
+    let types = format!("must be one of {}", COLUMN_TYPES.join(","));
+    let formats = format!("must be one of {}", COLUMN_FORMATS.join(","));
     for column in columns {
         e.check(column.name()).required();
         e.check(column.r#type()).required_because(&types).that(column.r#type().is_any(&COLUMN_TYPES), &types);

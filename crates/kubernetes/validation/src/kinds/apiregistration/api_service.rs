@@ -44,7 +44,8 @@ impl Strategy for ApiServices {
             e.check(priority)
                 .that((1..=max).contains(&priority.get()), format!("must be positive and less than {max}"));
         }
-        let (bundle, skips) = (spec.ca_bundle(), spec.insecure_skip_tls_verify());
+        let bundle = spec.ca_bundle();
+        let skips = spec.insecure_skip_tls_verify();
         if let Some(service) = spec.service().given() {
             e.check(service.namespace()).required();
             e.check(service.name()).required();

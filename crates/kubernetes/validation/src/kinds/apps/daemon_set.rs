@@ -63,7 +63,8 @@ impl Strategy for DaemonSets {
     }
 
     fn validate_create(set: DaemonSet<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, selector) = (set.spec(), set.spec().selector());
+        let spec = set.spec();
+        let selector = set.spec().selector();
         if workload::selector(selector, e) {
             workload::selects_template(selector, spec.template(), e);
         }
@@ -94,8 +95,8 @@ fn strategy(strategy: DaemonSetUpdateStrategy<'_>, e: &mut Errors) {
         "RollingUpdate" => {}
         _ => return internal::unsupported(e, strategy, &["RollingUpdate", "OnDelete"]),
     }
-    let (unavailable, surge) =
-        (strategy.rolling_update().max_unavailable(), strategy.rolling_update().max_surge());
+    let unavailable = strategy.rolling_update().max_unavailable();
+    let surge = strategy.rolling_update().max_surge();
     e.check(unavailable).count_or_percent().at_most_100_percent();
     e.check(surge).count_or_percent().at_most_100_percent();
     match (rolling::is_zero(unavailable), rolling::is_zero(surge)) {

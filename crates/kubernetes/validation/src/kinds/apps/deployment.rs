@@ -82,7 +82,8 @@ fn strategy(strategy: DeploymentStrategy<'_>, e: &mut Errors) {
             e.check(update).forbidden("may not be specified when strategy `type` is 'Recreate'");
         }
         "RollingUpdate" => {
-            let (unavailable, surge) = (update.max_unavailable(), update.max_surge());
+            let unavailable = update.max_unavailable();
+            let surge = update.max_surge();
             e.check(unavailable).count_or_percent();
             e.check(surge).count_or_percent();
             let can_progress = !(rolling::is_zero(unavailable) && rolling::is_zero(surge));
@@ -103,9 +104,11 @@ impl Subresource for Status {
 
     fn validate(deployment: Deployment<'_>, old: Deployment<'_>, _: &Context<'_>, e: &mut Errors) {
         let status = deployment.status();
-        let (all, ready, available) =
-            (status.replicas(), status.ready_replicas(), status.available_replicas());
-        let (updated, collisions) = (status.updated_replicas(), status.collision_count());
+        let all = status.replicas();
+        let ready = status.ready_replicas();
+        let available = status.available_replicas();
+        let updated = status.updated_replicas();
+        let collisions = status.collision_count();
         workload::not_negative(&[status.observed_generation(), all, updated, ready, available], e);
         workload::not_negative(
             &[status.unavailable_replicas(), status.terminating_replicas(), collisions],

@@ -73,8 +73,9 @@ impl Subresource for Status {
 
     fn validate(set: ReplicaSet<'_>, _: ReplicaSet<'_>, _: &Context<'_>, e: &mut Errors) {
         let status = set.status();
-        let (all, ready, available) =
-            (status.replicas(), status.ready_replicas(), status.available_replicas());
+        let all = status.replicas();
+        let ready = status.ready_replicas();
+        let available = status.available_replicas();
         let labeled = status.fully_labeled_replicas();
         workload::not_negative(
             &[all, labeled, ready, available, status.observed_generation(), status.terminating_replicas()],

@@ -64,7 +64,8 @@ impl Strategy for StatefulSets {
     }
 
     fn validate_update(set: StatefulSet<'_>, old: StatefulSet<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, old) = (set.spec(), old.spec());
+        let spec = set.spec();
+        let old = old.spec();
         common(spec, cx, e);
         internal::immutable(e, spec.selector(), old.selector());
         internal::immutable(e, spec.volume_claim_templates(), old.volume_claim_templates());
@@ -106,7 +107,8 @@ fn common(spec: StatefulSetSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
         return internal::invalid(e, selector, "");
     }
     workload::selects_template(selector, spec.template(), e);
-    let (mut tree, path) = (spec.template().json().clone(), spec.template().field_path());
+    let mut tree = spec.template().json().clone();
+    let path = spec.template().field_path();
     let mut template = PodTemplateSpecMut::of(&mut tree);
     complete_like_controller(template.reborrow(), spec);
     workload::lasting_template(template.read().at(&path), "StatefulSet", cx, e);
@@ -160,9 +162,11 @@ impl Subresource for Status {
 
     fn validate(set: StatefulSet<'_>, old: StatefulSet<'_>, _: &Context<'_>, e: &mut Errors) {
         let status = set.status();
-        let (all, ready, available) =
-            (status.replicas(), status.ready_replicas(), status.available_replicas());
-        let (current, updated) = (status.current_replicas(), status.updated_replicas());
+        let all = status.replicas();
+        let ready = status.ready_replicas();
+        let available = status.available_replicas();
+        let current = status.current_replicas();
+        let updated = status.updated_replicas();
         workload::not_negative(&[all, ready, current, updated, available], e);
         workload::not_negative(&[status.observed_generation(), status.collision_count()], e);
         workload::parts_of(all, "status.replicas", &[ready, current, updated, available], e);

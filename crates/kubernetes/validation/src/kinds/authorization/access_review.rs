@@ -52,7 +52,8 @@ impl Strategy for LocalAccessReviews {
 
     /// The permission to create these reviews applies to one namespace, so they can only ask about that namespace.
     fn validate_create(review: LocalSubjectAccessReview<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (resource, url) = (review.spec().resource_attributes(), review.spec().non_resource_attributes());
+        let resource = review.spec().resource_attributes();
+        let url = review.spec().non_resource_attributes();
         about_user(review.spec(), e);
         no_metadata(review.metadata(), "must be empty except for namespace", e);
         if resource.is_set() && !resource.namespace().same(review.metadata().namespace()) {

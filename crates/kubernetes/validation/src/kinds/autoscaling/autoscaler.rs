@@ -41,7 +41,9 @@ impl Strategy for Autoscalers {
 
     fn validate_create(autoscaler: Autoscaler<'_>, _: &Context<'_>, e: &mut Errors) {
         let spec = autoscaler.spec();
-        let (min, max, target) = (spec.min_replicas(), spec.max_replicas(), spec.scale_target_ref());
+        let min = spec.min_replicas();
+        let max = spec.max_replicas();
+        let target = spec.scale_target_ref();
         e.check(max).that(
             min.opt().is_none_or(|min| min <= max.get()),
             "must be greater than or equal to `minReplicas`",

@@ -74,7 +74,8 @@ impl Strategy for Jobs {
     }
 
     fn validate_create(job: Job<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, name) = (job.spec(), job.metadata().name());
+        let spec = job.spec();
+        let name = job.metadata().name();
         if !spec.manual_selector().get() {
             generated_selector(job, e);
         }
@@ -88,7 +89,8 @@ impl Strategy for Jobs {
     }
 
     fn validate_update(job: Job<'_>, old: Job<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, before) = (job.spec(), old.spec());
+        let spec = job.spec();
+        let before = old.spec();
         with_selector(spec, cx, e);
         let completions = spec.completions();
         if !spec::is_indexed(spec) {
@@ -119,13 +121,15 @@ impl Strategy for Jobs {
 
 /// The labels that tie pods to their job, with and without the prefix.
 fn generated_labels<'a>(job: Job<'a>) -> [(&'static str, &'a str); 4] {
-    let (uid, name) = (job.metadata().uid().get(), job.metadata().name().get());
+    let uid = job.metadata().uid().get();
+    let name = job.metadata().name().get();
     [("controller-uid", uid), ("job-name", name), (UID_LABEL, uid), ("batch.kubernetes.io/job-name", name)]
 }
 
 /// Without `manualSelector`, the selector may not ask for more than the generated labels.
 fn generated_selector(job: Job<'_>, e: &mut Errors) {
-    let (selector, labels) = (job.spec().selector(), job.spec().template().metadata().labels());
+    let selector = job.spec().selector();
+    let labels = job.spec().template().metadata().labels();
     let mut generated = json!({});
     for (key, value) in generated_labels(job) {
         if labels.get(key) != value {

@@ -144,7 +144,8 @@ impl Subresource for Status {
                 );
             }
         }
-        let (certificate, before) = (request.status().certificate(), old.status().certificate());
+        let certificate = request.status().certificate();
+        let before = old.status().certificate();
         if certificate.same(before) {
             return;
         }

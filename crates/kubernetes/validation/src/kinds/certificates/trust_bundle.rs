@@ -41,7 +41,8 @@ impl Strategy for TrustBundles {
 
 /// A bundle's name begins with its signer's name, so that no other signer can take it.
 fn validate_names(bundle: ClusterTrustBundle<'_>, e: &mut Errors) {
-    let (meta, signer) = (bundle.metadata(), bundle.spec().signer_name());
+    let meta = bundle.metadata();
+    let signer = bundle.spec().signer_name();
     let prefix = signer.opt().map(|signer| format!("{}:", signer.replace('/', ":"))).unwrap_or_default();
     // Characters will be appended to `generateName`, so it can end with a dash.
     let start = meta.generate_name().get();

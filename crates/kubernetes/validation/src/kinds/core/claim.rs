@@ -145,7 +145,8 @@ fn spec_with(spec: Spec<'_>, group: Format, e: &mut Errors) {
         e.check(spec.storage_class_name()).format(Format::DnsSubdomain);
     }
     e.check(spec.volume_mode()).one_of(&["Block", "Filesystem"]);
-    let (local, other) = (spec.data_source(), spec.data_source_ref());
+    let local = spec.data_source();
+    let other = spec.data_source_ref();
     for given in [local, other.cast()].into_iter().filter(|given| given.is_set()) {
         source(given, group, e);
     }
@@ -181,7 +182,8 @@ fn source(source: TypedLocalObjectReference<'_>, group: Format, e: &mut Errors) 
 }
 
 fn update(claim: Claim<'_>, old: Claim<'_>, e: &mut Errors) {
-    let (now, before) = (claim.spec(), old.spec());
+    let now = claim.spec();
+    let before = old.spec();
     // The stored spec, with the changes that are allowed.
     let mut tree = before.json().clone();
     let mut allowed = SpecMut::of(&mut tree);
@@ -203,8 +205,8 @@ fn update(claim: Claim<'_>, old: Claim<'_>, e: &mut Errors) {
         let at = claim.metadata().annotations().field_path().child(CLASS_ANNOTATION);
         e.invalid_value(at, annotation.get(), "field is immutable");
     }
-    let (size, old_size) =
-        (now.resources().requests().get(STORAGE), before.resources().requests().get(STORAGE));
+    let size = now.resources().requests().get(STORAGE);
+    let old_size = before.resources().requests().get(STORAGE);
     let is_bound = claim.status().phase() == "Bound";
     if is_bound && now.resources().requests().is_set() {
         allowed.resources().requests().entry(STORAGE).copy_from(size);

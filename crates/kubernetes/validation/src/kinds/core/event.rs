@@ -25,7 +25,8 @@ impl Strategy for Events {
 
 /// `reporter` is the field `reportingComponent`, under the name that it has in the request.
 pub(crate) fn validate(event: Event<'_>, reporter: Text<'_>, e: &mut Errors) {
-    let (own, subject) = (event.metadata().namespace(), event.involved_object().namespace());
+    let own = event.metadata().namespace();
+    let subject = event.involved_object().namespace();
     // Only the newer style of events has `eventTime`.
     let is_new_style = event.event_time().is_set();
     let fits = match subject.is_set() {

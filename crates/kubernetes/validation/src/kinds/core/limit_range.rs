@@ -120,7 +120,8 @@ fn ordered(item: LimitRangeItem<'_>, name: &str, e: &mut Errors) {
     }
     let differ = limit.is_set() && request.is_set() && limit.get() != request.get();
     if has_defaults && differ && !resources::can_overcommit(name) {
-        let (limit, amount) = (limit.text(), request.text());
+        let limit = limit.text();
+        let amount = request.text();
         e.invalid(
             request,
             format!("default value {limit} must equal to defaultRequest value {amount} in {name}"),

@@ -24,7 +24,8 @@ impl Strategy for Nodes {
     fn defaults(mut node: NodeMut<'_>) {
         // If the two fields differ, the older field wins: it was changed by a client that does not know `podCIDRs`.
         let spec = node.read().spec();
-        let (single, first) = (spec.pod_cidr().get().to_owned(), spec.pod_cidrs().first().get().to_owned());
+        let single = spec.pod_cidr().get().to_owned();
+        let first = spec.pod_cidrs().first().get().to_owned();
         if single.is_empty() {
             node.spec().pod_cidr().set(&first);
         } else if single != first {
@@ -61,7 +62,8 @@ impl Strategy for Nodes {
     fn validate_update(node: Node<'_>, old: Node<'_>, _: &Context<'_>, e: &mut Errors) {
         validate(node, e);
         unique_addresses(node.status(), e);
-        let (spec, old) = (node.spec(), old.spec());
+        let spec = node.spec();
+        let old = old.spec();
         if old.pod_cidrs().is_set() && !spec.pod_cidrs().same(old.pod_cidrs()) {
             e.forbidden(spec.pod_cidrs(), "node updates may not change podCIDR except from \"\" to valid");
         }

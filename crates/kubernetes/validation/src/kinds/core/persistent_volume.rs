@@ -37,7 +37,8 @@ impl Strategy for PersistentVolumes {
     }
 
     fn validate_create(volume: PersistentVolume<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (spec, capacity) = (volume.spec(), volume.spec().capacity());
+        let spec = volume.spec();
+        let capacity = volume.spec().capacity();
         e.check(spec.access_modes()).required();
         claim::access_modes(spec.access_modes(), e);
         e.check(capacity).required();
@@ -88,14 +89,16 @@ impl Strategy for PersistentVolumes {
         e: &mut Errors,
     ) {
         Self::validate_create(volume, cx, e);
-        let (spec, old) = (volume.spec(), old.spec());
+        let spec = volume.spec();
+        let old = old.spec();
         // The secret for expansions can be added later.
         let mut tree = spec.json().clone();
         let mut rest = PersistentVolumeSpecMut::of(&mut tree);
         if old.csi().is_set() && !old.csi().controller_expand_secret_ref().is_set() {
             rest.csi().controller_expand_secret_ref().clear();
         }
-        let (now, before) = (rest.read().as_persistent_volume_source(), old.as_persistent_volume_source());
+        let now = rest.read().as_persistent_volume_source();
+        let before = old.as_persistent_volume_source();
         if !now.same(before) {
             let at = spec.field_path().child("persistentvolumesource");
             e.forbidden(&at, format!("{at} is immutable after creation\n{}", internal::diff(before, now)));
@@ -116,7 +119,8 @@ impl Strategy for PersistentVolumes {
         _: &Context<'_>,
         w: &mut Warnings,
     ) {
-        let (annotations, spec) = (volume.metadata().annotations(), volume.spec());
+        let annotations = volume.metadata().annotations();
+        let spec = volume.spec();
         claim::warn_of_class_annotation(annotations, w);
         if let Some(options) = annotations.get(MOUNT_OPTIONS).given() {
             w.at(options, r#"deprecated since v1.31; use "mountOptions" attribute instead"#);
@@ -277,7 +281,8 @@ impl Subresource for Status {
 
     /// Keeps the time of the last change of phase, unless the writer sets it.
     fn prepare(mut volume: PersistentVolumeMut<'_>, old: PersistentVolume<'_>, cx: &Context<'_>) {
-        let (mut status, old) = (volume.status(), old.status());
+        let mut status = volume.status();
+        let old = old.status();
         let time = status.read().last_phase_transition_time();
         if status.read().phase().same(old.phase()) {
             if !time.is_set() {

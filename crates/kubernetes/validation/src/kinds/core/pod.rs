@@ -174,8 +174,8 @@ fn select_by_own_labels(mut pod: PodMut<'_>) {
         }
     };
     let to_term = |mut term: PodAffinityTermMut<'_>| {
-        let (matched, mismatched) =
-            (term.match_label_keys().json().clone(), term.mismatch_label_keys().json().clone());
+        let matched = term.match_label_keys().json().clone();
+        let mismatched = term.mismatch_label_keys().json().clone();
         add(term.label_selector(), matched, "In");
         add(term.label_selector(), mismatched, "NotIn");
     };

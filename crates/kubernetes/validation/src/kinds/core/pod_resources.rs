@@ -41,7 +41,8 @@ fn has_own_resources(spec: PodSpec<'_>) -> bool {
 fn of_containers(spec: PodSpec<'_>, part: Part) -> Amounts {
     let of = |container: Container<'_>| amounts(part(container.resources())).collect::<Vec<_>>();
     // Init containers run one at a time, beside the sidecars that have already started.
-    let (mut running, mut peak) = (Amounts::new(), Amounts::new());
+    let mut running = Amounts::new();
+    let mut peak = Amounts::new();
     for container in spec.init_containers() {
         for (name, amount) in of(container) {
             if is_sidecar(container) {
@@ -70,10 +71,12 @@ pub(super) fn quality(spec: PodSpec<'_>) -> &'static str {
     } else {
         regular_and_init(spec).map(|container| container.resources()).collect()
     };
-    let (mut any, mut all) = (false, true);
+    let mut any = false;
+    let mut all = true;
     for resources in holders {
         for name in CPU_AND_MEMORY {
-            let (limit, request) = (resources.limits().get(name).get(), resources.requests().get(name).get());
+            let limit = resources.limits().get(name).get();
+            let request = resources.requests().get(name).get();
             any |= limit != 0 || request != 0;
             all &= limit > 0 && limit == request;
         }
@@ -106,7 +109,8 @@ pub(super) fn complete(mut spec: PodSpecMut<'_>) {
     let texts = |list: ResourceList<'_>| -> BTreeMap<String, String> {
         list.iter().map(|(name, amount)| (name.to_owned(), amount.text().to_owned())).collect()
     };
-    let (mut requests, mut limits) = (texts(own.requests()), texts(own.limits()));
+    let mut requests = texts(own.requests());
+    let mut limits = texts(own.limits());
     let allowed = of_containers(read, LIMITS);
     for (name, total) in
         allowed.iter().filter(|(name, _)| is_huge_pages(name) && !requests.contains_key(*name))

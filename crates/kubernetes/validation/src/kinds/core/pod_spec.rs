@@ -110,7 +110,8 @@ fn resource_claims(spec: PodSpec<'_>, e: &mut Errors) {
         } else {
             e.check(claim.name()).required().format(Format::DnsLabel);
         }
-        let (name, template) = (claim.resource_claim_name(), claim.resource_claim_template_name());
+        let name = claim.resource_claim_name();
+        let template = claim.resource_claim_template_name();
         match (name.is_set(), template.is_set()) {
             (false, false) => {
                 internal::invalid(

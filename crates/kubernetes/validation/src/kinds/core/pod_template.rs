@@ -54,7 +54,8 @@ pub(crate) fn prepare(mut template: PodTemplateSpecMut<'_>, old: Option<PodTempl
 pub(crate) fn validate(template: PodTemplateSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
     // Error paths omit the `metadata` segment.
     let path = template.field_path();
-    let (metadata, spec) = (template.metadata().at(&path), template.spec());
+    let metadata = template.metadata().at(&path);
+    let spec = template.spec();
     e.labels(metadata.labels());
     e.annotations(metadata.annotations());
     annotations::validate(metadata.annotations(), spec, e);

@@ -36,7 +36,8 @@ impl Strategy for ReplicationControllers {
     }
 
     fn validate_create(controller: ReplicationController<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, template) = (controller.spec(), controller.spec().template());
+        let spec = controller.spec();
+        let template = controller.spec().template();
         e.check(spec.selector()).required();
         if e.check(template).required().ok() {
             let labels = template.metadata().labels();
@@ -83,8 +84,9 @@ impl Subresource for Status {
         e: &mut Errors,
     ) {
         let status = new.status();
-        let (all, ready, available) =
-            (status.replicas(), status.ready_replicas(), status.available_replicas());
+        let all = status.replicas();
+        let ready = status.ready_replicas();
+        let available = status.available_replicas();
         let labeled = status.fully_labeled_replicas();
         workload::not_negative(&[all, labeled, ready, available, status.observed_generation()], e);
         workload::parts_of(all, "status.replicas", &[labeled, ready, available], e);

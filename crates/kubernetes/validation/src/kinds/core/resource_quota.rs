@@ -60,7 +60,8 @@ impl Strategy for ResourceQuotas {
 
     fn validate_update(quota: ResourceQuota<'_>, old: ResourceQuota<'_>, cx: &Context<'_>, e: &mut Errors) {
         Self::validate_create(quota, cx, e);
-        let (scopes, before) = (quota.spec().scopes(), old.spec().scopes());
+        let scopes = quota.spec().scopes();
+        let before = old.spec().scopes();
         let are_same = scopes.texts().collect::<BTreeSet<_>>() == before.texts().collect();
         e.check(scopes).that(are_same, "field is immutable");
     }
@@ -68,12 +69,15 @@ impl Strategy for ResourceQuotas {
     fn warnings(quota: ResourceQuota<'_>, old: Option<ResourceQuota<'_>>, _: &Context<'_>, w: &mut Warnings) {
         let hard = quota.spec().hard();
         for name in ["cpu", "memory", "storage", "ephemeral-storage"].into_iter().filter(|_| old.is_none()) {
-            let (long_name, limit_name) = (format!("requests.{name}"), format!("limits.{name}"));
+            let long_name = format!("requests.{name}");
+            let limit_name = format!("limits.{name}");
             let request_name =
                 if hard.contains(&long_name) || !OF_PODS.contains(&name) { &long_name } else { name };
-            let (request, limit) = (hard.get(request_name), hard.get(&limit_name));
+            let request = hard.get(request_name);
+            let limit = hard.get(&limit_name);
             if request.is_set() && limit.is_set() && request.get() > limit.get() {
-                let (request, limit) = (request.text(), limit.text());
+                let request = request.text();
+                let limit = limit.text();
                 w.add(format!(
                     "ResourceQuota {request_name} ({request}) should be less than {limit_name} ({limit})"
                 ));
@@ -117,7 +121,8 @@ fn conflict(scopes: &BTreeSet<&str>) -> bool {
 }
 
 fn scopes(spec: ResourceQuotaSpec<'_>, e: &mut Errors) {
-    let (list, misfits) = (spec.scopes(), misfits(spec));
+    let list = spec.scopes();
+    let misfits = misfits(spec);
     let scopes: BTreeSet<&str> = list.texts().collect();
     e.check(list)
         .that(scopes.iter().all(|scope| is_known(scope)), "unsupported scope")
@@ -126,15 +131,17 @@ fn scopes(spec: ResourceQuotaSpec<'_>, e: &mut Errors) {
 }
 
 fn scope_selector(spec: ResourceQuotaSpec<'_>, e: &mut Errors) {
-    let (list, misfits) = (spec.scope_selector().match_expressions(), misfits(spec));
+    let list = spec.scope_selector().match_expressions();
+    let misfits = misfits(spec);
     let scopes: BTreeSet<&str> = list.iter().map(|requirement| requirement.scope_name().get()).collect();
     if !scopes.is_disjoint(&misfits) {
         e.invalid_shown(list, &go_struct(spec.scope_selector()), "unsupported scope applied to resource");
     }
     let path = list.field_path();
     for requirement in list.iter().map(|requirement| requirement.at(&path)) {
-        let (scope, operator, values) =
-            (requirement.scope_name(), requirement.operator(), requirement.values());
+        let scope = requirement.scope_name();
+        let operator = requirement.operator();
+        let values = requirement.values();
         e.check(scope).that(is_known(scope.get()), "unsupported scope");
         if SCOPES.iter().any(|(known, _, has_values)| scope == *known && !has_values) {
             e.check(operator).that(operator == "Exists", "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity");

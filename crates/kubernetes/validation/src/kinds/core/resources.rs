@@ -108,7 +108,8 @@ pub(crate) fn requirements(
     valid_name: fn(&Path, &str, &mut Errors),
     e: &mut Errors,
 ) {
-    let (limits, requests) = (resources.limits(), resources.requests());
+    let limits = resources.limits();
+    let requests = resources.requests();
     for (name, limit) in limits {
         entry(name, limit, valid_name, e);
     }

@@ -51,7 +51,8 @@ impl Strategy for Services {
             _ => {}
         }
         for mut port in spec.ports() {
-            let (number, target) = (port.read().port().get(), port.read().target_port().get());
+            let number = port.read().port().get();
+            let target = port.read().target_port().get();
             if matches!(target, IntOr::Int(0) | IntOr::Text("")) {
                 port.target_port().set(number);
             }
@@ -78,7 +79,8 @@ impl Strategy for Services {
     }
 
     fn validate_update(service: Service<'_>, old: Service<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (spec, old) = (service.spec(), old.spec());
+        let spec = service.spec();
+        let old = old.spec();
         if !is_external_name(spec) && !is_external_name(old) {
             families::validate_change(spec, old, e);
         }
@@ -108,8 +110,9 @@ impl Strategy for Services {
             warn_ip(address, w);
         }
         spec.load_balancer_source_ranges().iter().for_each(|range| warn_cidr(range, w));
-        let (headless, named, has_ips) =
-            (is_headless(spec), is_external_name(spec), spec.external_ips().is_set());
+        let headless = is_headless(spec);
+        let named = is_external_name(spec);
+        let has_ips = spec.external_ips().is_set();
         let cases = [
             (
                 headless && spec.load_balancer_ip().is_set(),
@@ -145,8 +148,10 @@ impl Strategy for Services {
 }
 
 fn validate(service: Service<'_>, e: &mut Errors) {
-    let (spec, annotations) = (service.spec(), service.metadata().annotations());
-    let (mode, hints) = (annotations.get(TOPOLOGY_MODE), annotations.get(TOPOLOGY_HINTS));
+    let spec = service.spec();
+    let annotations = service.metadata().annotations();
+    let mode = annotations.get(TOPOLOGY_MODE);
+    let hints = annotations.get(TOPOLOGY_HINTS);
     if mode.is_set() && hints.is_set() && !mode.same(hints) {
         e.invalid(mode, format!("must match annotations[{TOPOLOGY_HINTS}] when both are specified"));
     }
@@ -223,7 +228,8 @@ fn source_ranges(service: Service<'_>, e: &mut Errors) {
 
 fn traffic(spec: ServiceSpec<'_>, e: &mut Errors) {
     const POLICIES: &[&str] = &["Cluster", "Local"];
-    let (policy, port) = (spec.external_traffic_policy(), spec.health_check_node_port());
+    let policy = spec.external_traffic_policy();
+    let port = spec.health_check_node_port();
     match is_external(spec) {
         true => e.check(policy).required().one_of(POLICIES),
         false => e.check(policy).that(!policy.is_set(), "may only be set for externally-accessible services"),

@@ -20,7 +20,8 @@ impl Strategy for TokenRequests {
     }
 
     fn validate_create(request: TokenRequest<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (spec, seconds) = (request.spec(), request.spec().expiration_seconds().get());
+        let spec = request.spec();
+        let seconds = request.spec().expiration_seconds().get();
         e.check(spec.expiration_seconds())
             .that(seconds >= LIFETIME_SECONDS_MIN, "may not specify a duration less than 10 minutes")
             .that(seconds <= LIFETIME_SECONDS_MAX, "may not specify a duration larger than 2^32 seconds");

@@ -6,7 +6,9 @@ use crate::prelude::*;
 
 pub(crate) fn validate(tolerations: List<'_, Toleration<'_>>, e: &mut Errors) {
     for toleration in tolerations {
-        let (operator, effect, value) = (toleration.operator(), toleration.effect(), toleration.value());
+        let operator = toleration.operator();
+        let effect = toleration.effect();
+        let value = toleration.value();
         e.check(toleration.key()).optional().format(Format::QualifiedName);
         e.check(operator).that(
             toleration.key().is_set() || operator == "Exists",

@@ -29,7 +29,8 @@ pub(super) fn validate<'a>(
     let generated: BTreeSet<String> = volumes.iter().filter_map(generated_claim).collect();
     let mut valid = BTreeMap::new();
     for volume in volumes {
-        let (before, name) = (e.len(), volume.name());
+        let before = e.len();
+        let name = volume.name();
         source(volume, e);
         if let Some(claim) = generated_claim(volume).filter(|_| name.is_set()) {
             for problem in Format::DnsSubdomain.problems(&claim) {

@@ -68,7 +68,8 @@ fn spec(spec: FlowSchemaSpec<'_>, name: &str, e: &mut Errors) {
             precedence != 1 || name == "exempt",
             "only the schema named 'exempt' may have matchingPrecedence 1",
         );
-    let (method, methods) = (spec.distinguisher_method(), ["ByNamespace", "ByUser"]);
+    let method = spec.distinguisher_method();
+    let methods = ["ByNamespace", "ByUser"];
     if method.is_set() && !method.r#type().is_any(&methods) {
         e.unsupported_value(method.r#type(), json!({"Type": method.r#type().get()}), &methods);
     }

@@ -26,7 +26,8 @@ impl Strategy for PriorityLevels {
         Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]).resets(&["status"]);
 
     fn validate_create(level: PriorityLevelConfiguration<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (name, annotations) = (level.metadata().name().get(), level.metadata().annotations());
+        let name = level.metadata().name().get();
+        let annotations = level.metadata().annotations();
         if annotations.contains(ZERO_SHARES) {
             e.forbidden(annotations, format!("annotation '{ZERO_SHARES}' is forbidden"));
         }
@@ -76,7 +77,8 @@ fn spec(spec: PriorityLevelConfigurationSpec<'_>, name: &str, e: &mut Errors) {
 }
 
 fn limited(limited: LimitedPriorityLevelConfiguration<'_>, e: &mut Errors) {
-    let (shares, borrowed) = (limited.nominal_concurrency_shares(), limited.borrowing_limit_percent());
+    let shares = limited.nominal_concurrency_shares();
+    let borrowed = limited.borrowing_limit_percent();
     e.check(shares).that(shares.get() >= 0, NOT_NEGATIVE);
     e.check(limited.lendable_percent()).between(0, 100);
     e.check(borrowed).that(borrowed.get() >= 0, format!("if specified, {NOT_NEGATIVE}"));
@@ -91,7 +93,8 @@ fn limited(limited: LimitedPriorityLevelConfiguration<'_>, e: &mut Errors) {
 
 #[allow(clippy::cast_precision_loss, reason = "both numbers have 32 bits")]
 fn queuing(queuing: QueuingConfiguration<'_>, e: &mut Errors) {
-    let (queues, hand) = (queuing.queues().get(), queuing.hand_size().get());
+    let queues = queuing.queues().get();
+    let hand = queuing.hand_size().get();
     for number in [queuing.queue_length_limit(), queuing.queues(), queuing.hand_size()] {
         e.check(number).that(number.get() > 0, "must be positive");
     }

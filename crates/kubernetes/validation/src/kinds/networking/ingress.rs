@@ -18,8 +18,8 @@ impl Strategy for Ingresses {
 
     fn validate_create(ingress: Ingress<'_>, _: &Context<'_>, e: &mut Errors) {
         spec(ingress.spec(), e);
-        let (annotation, field) =
-            (ingress.metadata().annotations().get(CLASS), ingress.spec().ingress_class_name());
+        let annotation = ingress.metadata().annotations().get(CLASS);
+        let field = ingress.spec().ingress_class_name();
         if annotation.is_set() && field.is_set() && annotation != field.get() {
             let why = "must match `ingressClassName` when both are specified";
             e.invalid_value(Path::new("annotations").child(CLASS), annotation, why);
@@ -71,7 +71,8 @@ fn host(name: Text<'_>, e: &mut Errors) {
 }
 
 fn route(route: HTTPIngressPath<'_>, e: &mut Errors) {
-    let (kind, path) = (route.path_type(), route.path());
+    let kind = route.path_type();
+    let path = route.path();
     if !kind.is_set() {
         return e.required(kind, "pathType must be specified");
     }
@@ -102,7 +103,8 @@ fn backend(backend: IngressBackend<'_>, e: &mut Errors) {
         }
         (None, Some(service)) => {
             e.check(service.name()).required().format(Format::DnsLabel);
-            let (name, number) = (service.port().name(), service.port().number());
+            let name = service.port().name();
+            let number = service.port().number();
             if name.is_set() && number.is_set() {
                 e.invalid_value(backend, "", "cannot set both port name & port number");
             } else if !name.is_set() && !number.is_set() {

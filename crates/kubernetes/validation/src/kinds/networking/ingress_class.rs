@@ -19,7 +19,8 @@ impl Strategy for IngressClasses {
         e.domain_prefixed_path(class.spec().controller());
         let Some(parameters) = class.spec().parameters().given() else { return };
         reference::validate(parameters.api_group(), parameters.kind(), parameters.name(), e);
-        let (scope, namespace) = (parameters.scope(), parameters.namespace());
+        let scope = parameters.scope();
+        let namespace = parameters.namespace();
         e.check(scope).required().one_of(&["Cluster", "Namespace"]);
         let why = format!("`parameters.scope` is set to '{scope}'");
         if scope == "Namespace" {

@@ -57,7 +57,8 @@ fn rules(
 }
 
 fn port(range: NetworkPolicyPort<'_>, e: &mut Errors) {
-    let (first, last) = (range.port(), range.end_port());
+    let first = range.port();
+    let last = range.end_port();
     e.check(range.protocol()).one_of(&["TCP", "UDP", "SCTP"]);
     e.check(first).port_or_name();
     match first.opt() {

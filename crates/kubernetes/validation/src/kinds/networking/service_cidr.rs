@@ -27,7 +27,8 @@ impl Strategy for ServiceCidrs {
 
     /// The only allowed change is to add a network of the other family.
     fn validate_update(range: ServiceCIDR<'_>, old: ServiceCIDR<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (list, old) = (range.spec().cidrs(), old.spec().cidrs());
+        let list = range.spec().cidrs();
+        let old = old.spec().cidrs();
         let grows = old.len() == 1 && list.len() == 2;
         if list.len() != old.len() && !grows {
             return e.invalid(list, "field is immutable");

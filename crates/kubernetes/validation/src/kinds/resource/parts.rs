@@ -102,7 +102,8 @@ pub(super) fn taint(taint: DeviceTaint<'_>, e: &mut Errors) {
 }
 
 pub(super) fn toleration(toleration: DeviceToleration<'_>, e: &mut Errors) {
-    let (operator, value) = (toleration.operator(), toleration.value());
+    let operator = toleration.operator();
+    let value = toleration.value();
     if operator == "Exists" {
         e.check(value).that(!value.is_set(), "must be empty for operator `Exists`");
     } else if operator == "Equal" {

@@ -54,7 +54,8 @@ impl Strategy for Slices {
 
     fn validate_update(slice: ResourceSlice<'_>, old: ResourceSlice<'_>, _: &Context<'_>, e: &mut Errors) {
         validate(slice.spec(), Some(old.spec()), e);
-        let (spec, old) = (slice.spec(), old.spec());
+        let spec = slice.spec();
+        let old = old.spec();
         e.check(spec.pool().name()).immutable(old.pool().name());
         e.check(spec.driver()).immutable(old.driver());
         e.check(spec.node_name()).immutable(old.node_name());

@@ -23,7 +23,8 @@ impl Strategy for TaintRules {
 
     /// Eviction delays are measured from `timeAdded`, so it is reset if `effect` changes and `timeAdded` does not.
     fn prepare_update(mut rule: DeviceTaintRuleMut<'_>, old: DeviceTaintRule<'_>, cx: &Context<'_>) {
-        let (taint, before) = (rule.read().spec().taint(), old.spec().taint());
+        let taint = rule.read().spec().taint();
+        let before = old.spec().taint();
         if !taint.effect().same(before.effect()) && taint.time_added().same(before.time_added()) {
             rule.spec().taint().time_added().set(cx.now);
         }

@@ -90,7 +90,8 @@ impl Strategy for Nodes {
             if !names.insert(driver.name().get()) {
                 e.duplicate(driver.name());
             }
-            let (path, mut keys) = (driver.field_path(), BTreeSet::new());
+            let path = driver.field_path();
+            let mut keys = BTreeSet::new();
             for key in driver.topology_keys().iter().map(|key| key.at(&path)) {
                 e.check(key).not_empty();
                 if !keys.insert(key.get()) {

@@ -37,7 +37,8 @@ impl Subresource for Status {
     const RESETS: &'static [&'static str] = &["metadata", "spec"];
 
     fn validate(migration: Self::Object<'_>, old: Self::Object<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (version, conditions) = (migration.status().resource_version(), migration.status().conditions());
+        let version = migration.status().resource_version();
+        let conditions = migration.status().conditions();
         let is_number =
             !version.get().starts_with('0') && version.get().bytes().all(|byte| byte.is_ascii_digit());
         e.check(version).that(is_number, format!("resource version is not well formed: {version}"));

@@ -84,7 +84,8 @@ fn a_bundle_holds_distinct_authorities() {
 
 #[test]
 fn the_certificate_of_a_pod_must_fit_its_request() {
-    let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let key = KeyPair::generate().unwrap();
+    let other = KeyPair::generate().unwrap();
     let meta = json!({"name": "r", "namespace": "n", "resourceVersion": "1"});
     let old = json!({"metadata": meta, "spec": {"stubPKCS10Request": STANDARD.encode(request(&key))}});
     let issue = |key: &KeyPair, [start, refresh, end]: [u32; 3]| {
@@ -107,7 +108,8 @@ fn the_certificate_of_a_pod_must_fit_its_request() {
 
 #[test]
 fn a_tls_secret_with_another_key_gets_a_warning() {
-    let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let key = KeyPair::generate().unwrap();
+    let other = KeyPair::generate().unwrap();
     let warnings = |private: &KeyPair| {
         let data =
             json!({"tls.crt": certificate(&key, IsCa::NoCa, [0, 1]), "tls.key": private.serialize_pem()});

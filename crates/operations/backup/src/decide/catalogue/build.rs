@@ -70,7 +70,8 @@ impl Catalogue {
             claimed_by_fulls: Vec::new(),
             kept_from: documents.pruned.kept_from.get(&lineage.to_string()).copied().unwrap_or(0),
         };
-        let (mut snapshots, mut sealed) = (BTreeMap::new(), BTreeSet::new());
+        let mut snapshots = BTreeMap::new();
+        let mut sealed = BTreeSet::new();
         for (name, bytes) in objects {
             match name {
                 Name::Full(full, form) => drop(snapshots.insert(*full, (*bytes, *form))),

@@ -14,7 +14,8 @@ impl Catalogue {
     pub(crate) fn exact_since(&self, points: u64, now: Time) -> Time {
         let times = self.recorded();
         let mut at = times.first().map_or(now, |newest| now.max(*newest));
-        let (mut since, mut left) = (at, points);
+        let mut since = at;
+        let mut left = points;
         for time in times {
             let passed = at.since(time).min(APART);
             if passed > left {

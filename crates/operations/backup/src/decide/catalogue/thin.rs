@@ -48,7 +48,8 @@ impl CoveredRanges {
 impl Catalogue {
     /// Plans for this lineage that members may still have to restore.
     pub(super) fn plans_of(&self, lineage: Lineage, now: Time) -> impl Iterator<Item = &Plan> {
-        let (lineage, now) = (lineage.to_string(), self.judged_at(now));
+        let lineage = lineage.to_string();
+        let now = self.judged_at(now);
         let holds = move |plan: &&Plan| {
             plan.lineage == lineage && now.since(plan.time) < PLAN_HOLDS && plan.time.since(now) < PLAN_AHEAD
         };
@@ -71,7 +72,8 @@ impl History {
     /// The states to apply after revision `from` to get as close to `to` as possible.
     pub(super) fn steps(&self, from: i64, to: i64) -> Vec<DeltaName> {
         let covered = CoveredRanges::of(&self.deltas);
-        let (mut at, mut steps) = (covered.reach(from), Vec::new());
+        let mut at = covered.reach(from);
+        let mut steps = Vec::new();
         for state in &self.thinned {
             if state.first <= at.saturating_add(1) && at < state.last && state.last <= to {
                 steps.push(*state);
@@ -84,7 +86,8 @@ impl History {
     /// The first revision of each run of changes that could be reduced. A run begins after a full backup and any states
     /// that follow it.
     pub(crate) fn thinnable(&self) -> Vec<i64> {
-        let (all, thinned) = (CoveredRanges::of(&self.deltas), CoveredRanges::of(&self.thinned));
+        let all = CoveredRanges::of(&self.deltas);
+        let thinned = CoveredRanges::of(&self.thinned);
         let firsts = self.fulls.iter().map(|full| thinned.reach(full.revision()));
         firsts.filter(|from| all.reach(*from) > *from).map(|from| from.saturating_add(1)).collect()
     }

@@ -39,7 +39,8 @@ pub struct Gap {
 
 /// The ranges and gaps of all lineages, the oldest first.
 pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Range>, Vec<Gap>) {
-    let (mut ranges, mut gaps) = (Vec::<Range>::new(), Vec::new());
+    let mut ranges = Vec::<Range>::new();
+    let mut gaps = Vec::new();
     let newest = catalogue.lineages.last().map(|history| history.lineage);
     let restorable = catalogue.restorable().map(|history| history.lineage);
     for history in catalogue.lineages.iter().filter(|history| !history.fulls.is_empty()) {
@@ -54,7 +55,8 @@ pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Rang
             gaps.push(Gap { revisions: None, from, until: first.from, is_lost: false, is_last: false });
         }
         gaps.extend(own.windows(2).filter(|pair| pair[0].last + 1 < pair[1].first).map(|pair| {
-            let (first, last) = (pair[0].last + 1, pair[1].first - 1);
+            let first = pair[0].last + 1;
+            let last = pair[1].first - 1;
             let is_thinned = history.thinned.iter().any(|state| state.first <= first && last < state.last);
             let is_lost = !is_thinned && claims.within(first, last).is_some();
             Gap { until: pair[1].from, is_lost, ..Gap::lost(first, last, pair[0].until) }

@@ -24,7 +24,8 @@ impl Location {
         let (bucket, prefix) = name.split_once('/').unwrap_or((name, ""));
         let is_plain = bucket.chars().all(|c| c.is_ascii_alphanumeric() || BUCKET.contains(c));
         if !is_plain || bucket.trim_matches('.').is_empty() {
-            let (scheme, noun) = (provider.scheme(), provider.noun());
+            let scheme = provider.scheme();
+            let noun = provider.noun();
             return Err(format!(
                 "a {noun}'s name may contain letters, digits, dots and dashes: write {scheme}://{}/FOLDER",
                 noun.to_uppercase()
@@ -68,7 +69,8 @@ impl Endpoint {
                 "https" => ("https", 443),
                 _ => return None,
             };
-            let (host, port) = (uri.host()?, uri.port_u16().unwrap_or(usual));
+            let host = uri.host()?;
+            let port = uri.port_u16().unwrap_or(usual);
             let authority = if port == usual { host.to_owned() } else { format!("{host}:{port}") };
             let path = uri.path().trim_end_matches('/').to_owned();
             let is_plain = uri.query().is_none() && !uri.authority()?.as_str().contains('@');

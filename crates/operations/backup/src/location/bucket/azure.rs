@@ -75,8 +75,10 @@ impl<'a> Account<'a> {
 }
 
 pub(super) fn service(container: &str, variables: &Variables, access: Access) -> Result<Service, String> {
-    let (account, network) = (Account::read(variables)?, Network::new(variables)?);
-    let (endpoint, name) = (account.endpoint()?, account.name.unwrap_or_default());
+    let account = Account::read(variables)?;
+    let network = Network::new(variables)?;
+    let endpoint = account.endpoint()?;
+    let name = account.name.unwrap_or_default();
     let (source, credentials) = credentials(&account, variables, &network, access)?;
     let authorizer = Authorizer { account: name.to_owned(), source, credentials: Arc::clone(&credentials) };
     let transport = Transport::new(network, authorizer);
@@ -117,7 +119,8 @@ fn credentials(
             Arc::new(StaticCredentialProvider::new(AzureCredential::SASToken(pairs))),
         ));
     }
-    let (client, tenant) = (variables.first(&["AZURE_CLIENT_ID"])?, variables.first(&["AZURE_TENANT_ID"])?);
+    let client = variables.first(&["AZURE_CLIENT_ID"])?;
+    let tenant = variables.first(&["AZURE_TENANT_ID"])?;
     let builder =
         client.into_iter().fold(MicrosoftAzureBuilder::new(), MicrosoftAzureBuilder::with_client_id);
     let application = |builder: MicrosoftAzureBuilder| {

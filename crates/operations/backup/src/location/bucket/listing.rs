@@ -41,7 +41,8 @@ impl Format {
         if text(&page, "IsTruncated") == Some("true") && !has_next {
             return Err("the server sends a partial listing without a continuation token".to_owned());
         }
-        let (begin, end) = (format!("<{}>", self.object), format!("</{}>", self.object));
+        let begin = format!("<{}>", self.object);
+        let end = format!("</{}>", self.object);
         let mut pieces = page.split(&begin);
         let mut kept = pieces.next().unwrap_or_default().to_owned();
         for piece in pieces {

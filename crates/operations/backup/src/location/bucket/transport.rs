@@ -247,7 +247,8 @@ impl Transport {
     }
 
     async fn attempt(&self, mut request: HttpRequest) -> Result<Response<Bytes>, Failure> {
-        let (listing, is_completion) = (Format::of(request.uri()), is_completion(&request));
+        let listing = Format::of(request.uri());
+        let is_completion = is_completion(&request);
         self.hook.prepare(&mut request).await?;
         let mut response =
             self.exchange(request, if is_completion { SILENCE_COMPLETING } else { SILENCE }).await?;
@@ -271,7 +272,8 @@ impl Transport {
     }
 
     async fn exchange(&self, request: HttpRequest, silence: Duration) -> Result<Response<Bytes>, Failure> {
-        let (uri, body) = (request.uri().clone(), body(&request));
+        let uri = request.uri().clone();
+        let body = body(&request);
         let route = Route {
             is_secure: uri.scheme_str() == Some("https"),
             is_loopback: uri.host().is_some_and(is_loopback),

@@ -56,7 +56,8 @@ impl Word {
         let mut parts = numbers.split(SEPARATOR);
         let revision = parts.next().filter(|_| sum == checksum(numbers, cluster))?.parse().ok()?;
         let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        let (full_time, users_time) = (Time(number()?), Time(number()?));
+        let full_time = Time(number()?);
+        let users_time = Time(number()?);
         let raised_to = Some(i64::try_from(number()?).ok()?).filter(|to| *to != 0);
         Some(Word { revision, full_time, users_time, raised_to, token: number()? })
     }

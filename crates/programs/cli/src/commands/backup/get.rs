@@ -15,7 +15,8 @@ use crate::{
 };
 
 pub(crate) async fn run(context: Context) -> Done {
-    let (to, revision) = (context.arg(0), context.flags.get(flag::REVISION));
+    let to = context.arg(0);
+    let revision = context.flags.get(flag::REVISION);
     let wanted = Some(revision).filter(|_| context.flags.changed(flag::REVISION));
     let full = Archive::read(&target(&context)?)?.get(wanted, Path::new(to))?;
     let length = std::fs::metadata(to).map_err(|error| Failed::new(format!("{to}: {error}")))?.len();

@@ -16,7 +16,8 @@ pub(crate) async fn run(context: Context) -> Done {
     let path = context.arg(0);
     let failed = |error: std::io::Error| Failed::new(format!("{path} cannot be written: {error}"));
     let key = Identity::new().map_err(|error| Failed::new(error.to_string()))?;
-    let (public, secret) = (key.recipient().to_string(), key.secret_text().map_err(Failed::new)?);
+    let public = key.recipient().to_string();
+    let secret = key.secret_text().map_err(Failed::new)?;
     // Never overwrite an existing key: data that is encrypted to it would be lost.
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
     write!(file, "# public key: {public}\n{secret}\n").and_then(|()| file.sync_all()).map_err(failed)?;

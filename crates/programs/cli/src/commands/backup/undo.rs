@@ -81,7 +81,8 @@ fn settings(context: &Context) -> Done<Undo> {
     if flags.get(flag::RESUME) && flags.get(flag::RESTART) {
         return Err(Failed::misused("--resume and --restart cannot be given together"));
     }
-    let (source, until) = (past::source(context)?, until(context)?);
+    let source = past::source(context)?;
+    let until = until(context)?;
     if until == Until::Newest && source.is_none() && !flags.get(flag::RESUME) {
         return Err(Failed::misused("no revision to go back to was given")
             .next("--revision N; `mainstay history KEY` shows the revisions of a key"));
@@ -125,7 +126,8 @@ fn actions(context: &Context) -> Done<Vec<Action>> {
 /// Finds the differences, and asks for confirmation unless this is a dry run.
 async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     let flags = &context.flags;
-    let (client, is_dry) = (context.connect().await?, flags.get(flag::DRY_RUN));
+    let client = context.connect().await?;
+    let is_dry = flags.get(flag::DRY_RUN);
     // By now, "10m ago" may refer to a time after the mistake being undone, so rerunning the command must not silently
     // start over.
     if !is_dry && !flags.get(flag::RESUME) && undo.is_unfinished(&client).await? && !flags.get(flag::RESTART)
@@ -154,7 +156,8 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     }
     listing::preview(&changes, &totals)?;
     if totals.with(Outcome::Pending) > 0 {
-        let (yes, summary) = (flags.get(flag::YES), listing::summary(&changes, &totals));
+        let yes = flags.get(flag::YES);
+        let summary = listing::summary(&changes, &totals);
         if yes {
             output::eprint_text(&format!("{summary}\n"));
         }

@@ -33,7 +33,8 @@ impl Caller {
     /// Opens `count` connections with the settings and credentials of `first`, rotating through its endpoints.
     /// Endpoints that do not serve requests are skipped, unless none of them does.
     pub(super) async fn connect_all(first: &Client, load: &Load, count: usize) -> Done<Vec<Caller>> {
-        let (mut endpoints, mut callers) = (first.settings().endpoints.clone(), Vec::new());
+        let mut endpoints = first.settings().endpoints.clone();
+        let mut callers = Vec::new();
         while callers.len() < count {
             let next = callers.len() % endpoints.len();
             match Caller::connect(first, load, &endpoints[next]).await {

@@ -47,7 +47,9 @@ pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) ->
     prepare(load, first).await?;
     let keys = first.range(pb::RangeRequest { keys_only: true, ..load.all() }).await?.kvs;
     let idle = Rc::new(Idle::new(keys.iter().map(|pair| (pair.key.to_vec(), pair.mod_revision)).collect()));
-    let (mut clients, mut watchers, newest) = (Vec::new(), JoinSet::new(), Rc::new(Cell::new(0)));
+    let mut clients = Vec::new();
+    let mut watchers = JoinSet::new();
+    let newest = Rc::new(Cell::new(0));
     let (last, has_ended) = watch::channel(i64::MAX);
     for settings in first.settings().each() {
         let client = Client::open(&settings).await?;
@@ -61,8 +63,10 @@ pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) ->
         output::count(clients.len() as i64, "endpoint"),
         load.prefix
     ));
-    let (stopwatch, mut due) = (Stopwatch::start(), Instant::now());
-    let (mut calls, mut result) = (JoinSet::new(), Ok(()));
+    let stopwatch = Stopwatch::start();
+    let mut due = Instant::now();
+    let mut calls = JoinSet::new();
+    let mut result = Ok(());
     for number in 0_u64.. {
         // Exponentially distributed pauses make the arrival times independent of each other.
         let chance = (1 + load.random_below(STEPS)) as f64 / STEPS as f64;

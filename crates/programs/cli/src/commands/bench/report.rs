@@ -53,7 +53,8 @@ impl Spent {
     }
 
     fn row(&self, name: &str, times: &mut Times) -> Row {
-        let (requests, seconds) = (times.len(), self.elapsed.as_secs_f64());
+        let requests = times.len();
+        let seconds = self.elapsed.as_secs_f64();
         let rate = (requests as f64 / seconds).round();
         let [p50, p90, p99, longest] = [0.5, 0.9, 0.99, 1.0].map(|share| Times::ms(times.at(share)));
         let numbers = [requests as f64, rate, p50, p90, p99, longest].map(|number| number.to_string());
@@ -75,7 +76,8 @@ impl Spent {
 }
 
 pub(super) fn print(context: &Context, load: &Load, spent: Spent) -> Done {
-    let (times, get_times) = (&mut load.times.borrow_mut(), &mut load.get_times.borrow_mut());
+    let times = &mut load.times.borrow_mut();
+    let get_times = &mut load.get_times.borrow_mut();
     let rows = match load.kind {
         Kind::Everyday => vec![spent.row("update", times), spent.row("get", get_times)],
         kind => vec![spent.row(&format!("{kind:?}").to_lowercase(), times)],

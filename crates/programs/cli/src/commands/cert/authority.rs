@@ -180,7 +180,8 @@ impl Authority {
         // Python 3.13 and later refuses certificates without the identifier of the authority's key.
         params.use_authority_key_identifier_extension = key_id(&self.certificate).is_some();
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        let (server, client) = (ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth);
+        let server = ExtendedKeyUsagePurpose::ServerAuth;
+        let client = ExtendedKeyUsagePurpose::ClientAuth;
         match old {
             Some(old) => params.custom_extensions = names_and_purposes(old),
             None if hosts.is_empty() => params.extended_key_usages = vec![client],

@@ -55,7 +55,9 @@ pub(super) fn bundle(name: &str, chain: &[impl AsRef<[u8]>], key: &[u8]) -> Done
     let letters =
         random::<PASSWORD_LETTERS>()?.map(|byte| char::from(LETTERS[usize::from(byte) % LETTERS.len()]));
     let password = letters.chunks(6).map(String::from_iter).collect::<Vec<_>>().join("-");
-    let (key_salt, vector, mac_salt) = (random()?, random()?, random()?);
+    let key_salt = random()?;
+    let vector = random()?;
+    let mac_salt = random()?;
     let encode = || {
         let content = content(name, chain, &encrypt(key, &password, key_salt, vector)?)?;
         let mac_data = Some(mac(&content, &password, mac_salt)?);

@@ -15,7 +15,10 @@ pub(super) async fn look(
     found: &mut Vec<Finding>,
 ) {
     let settings = space_pages::logged_in(client);
-    let (mut reports, mut lax, mut silent, mut reporter) = (Vec::new(), Vec::new(), Vec::new(), None);
+    let mut reports = Vec::new();
+    let mut lax = Vec::new();
+    let mut silent = Vec::new();
+    let mut reporter = None;
     for member in space_pages::quotas_of(seen, &settings).await {
         match member.report {
             Ok(Some(report)) => {

@@ -49,7 +49,8 @@ pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, timeout: 
     let settings = Settings { dial_timeout: timeout, request_timeout: Some(timeout), ..settings.clone() };
     let mut asked = JoinSet::new();
     for (at, member) in members.iter().enumerate().filter(|(_, member)| member.report.is_ok()) {
-        let (settings, place) = (settings.clone(), member.endpoint.clone());
+        let settings = settings.clone();
+        let place = member.endpoint.clone();
         asked.spawn(async move { (at, report(&settings, &place).await) });
     }
     for (at, report) in asked.join_all().await {

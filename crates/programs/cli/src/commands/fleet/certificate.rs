@@ -22,7 +22,8 @@ pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> 
     for (place, one) in members.iter().enumerate() {
         // A member that was never started has no endpoint.
         if let Ok(endpoint) = Endpoint::parse(&one.endpoint, settings.secure) {
-            let (label, settings) = (one.label(), settings.clone());
+            let label = one.label();
+            let settings = settings.clone();
             asked.spawn(async move { (place, label, end(&endpoint, &settings).await) });
         }
     }

@@ -14,9 +14,11 @@ pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> Str
     let mut sorted: Vec<&Report> = reports.iter().collect();
     sorted.sort_by_key(|report| Reverse(report.health()));
     let (tone, word) = look(sorted.first().map_or(Health::Green, |worst| worst.health()));
-    let (headline, counts) = (headline(reports), counts(reports));
+    let headline = headline(reports);
+    let counts = counts(reports);
     let cards: String = sorted.into_iter().map(card).collect();
-    let (moment, seconds) = (checked.to_string(), interval.as_secs());
+    let moment = checked.to_string();
+    let seconds = interval.as_secs();
     let shown = moment.replace('T', " ").replace('Z', " UTC");
     format!(
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
@@ -90,7 +92,8 @@ fn sentence(text: &str) -> String {
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    let (mut html, mut rest) = (String::new(), text.as_str());
+    let mut html = String::new();
+    let mut rest = text.as_str();
     while let Some((before, after)) = rest.split_once('`')
         && let Some((code, after)) = after.split_once('`')
     {

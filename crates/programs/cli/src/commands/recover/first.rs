@@ -54,7 +54,8 @@ fn directories(here: &Path, usual: impl Iterator<Item = PathBuf>) -> Vec<String>
     let entries = fs::read_dir(here).into_iter().flatten().flatten().take(ENTRIES_MAX);
     let mut all: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     all.sort_unstable();
-    let (mut found, mut seen) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut seen = Vec::new();
     for path in usual.chain(all) {
         if let Ok(database) = fs::canonicalize(path.join("member/snap/db"))
             && !seen.contains(&database)

@@ -96,7 +96,8 @@ fn choice(left: &[Survivor], chosen: usize) -> String {
 /// The steps after `apply`: the survivor starts, and the others join it.
 pub(super) fn after_apply(survivor: &Survivor, key_flags: &str) -> String {
     let Some(own) = survivor.itself() else { return String::new() };
-    let (wal, key) = (wal_flag(survivor), key_flags_of(survivor, key_flags));
+    let wal = wal_flag(survivor);
+    let key = key_flags_of(survivor, key_flags);
     let mut text = format!("Then start it:\n\n  {}{wal}{key}\n", start(own, &survivor.data_dir));
     let others: Vec<&Peer> = survivor.members.iter().filter(|member| member.id != survivor.id).collect();
     let url = own.client_urls.first();
@@ -146,7 +147,8 @@ fn start(member: &Peer, data_dir: &str) -> String {
     ];
     for (urls, listen, advertise) in urls.into_iter().filter(|(urls, ..)| !urls.is_empty()) {
         let listened: Vec<String> = urls.iter().map(|url| listened(url)).collect();
-        let (listened, urls) = (quoted(&listened.join(",")), quoted(&urls.join(",")));
+        let listened = quoted(&listened.join(","));
+        let urls = quoted(&urls.join(","));
         command.push_str(&format!(" \\\n    {listen} {listened} {advertise} {urls}"));
     }
     command

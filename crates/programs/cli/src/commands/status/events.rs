@@ -20,7 +20,8 @@ const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let (settings, address) = (settings.clone(), one.endpoint.clone());
+        let settings = settings.clone();
+        let address = one.endpoint.clone();
         asked.spawn(async move {
             let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
             let page = timeout(TIMEOUT, fetch(&endpoint, &settings, PATH)).await.ok()?.ok()?;

@@ -98,7 +98,8 @@ struct Writer {
 impl Writer {
     /// Takes the number of the next put, waits until it is due, and sends it.
     async fn run(self, next: Arc<AtomicU64>) -> (Vec<f64>, Vec<String>) {
-        let (mut times, mut errors) = (Vec::new(), Vec::new());
+        let mut times = Vec::new();
+        let mut errors = Vec::new();
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             match self.pace {

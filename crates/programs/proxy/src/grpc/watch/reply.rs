@@ -54,7 +54,8 @@ impl Reply {
         let Some((at, first, last)) = find_events(&message)? else {
             return Ok(Reply::decoded(WatchResponse::decode(message)?, namespace));
         };
-        let (head, mut fields) = (message.slice(..at), message.slice(at..));
+        let head = message.slice(..at);
+        let mut fields = message.slice(at..);
         if !namespace.is_empty() {
             let mut all = WatchResponse::decode(fields)?.events;
             all.iter_mut().for_each(|event| namespace.happened(event));

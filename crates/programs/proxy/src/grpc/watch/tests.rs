@@ -76,7 +76,8 @@ impl Etcd {
 
     /// Sends at most `count` events to one watch that is behind. `turn` selects the watch.
     fn send_events(&mut self, count: usize, turn: usize) -> bool {
-        let (revision, header) = (self.revision(), self.header());
+        let revision = self.revision();
+        let header = self.header();
         let mut behind: Vec<_> = self.watches.iter_mut().filter(|(_, (_, next))| *next <= revision).collect();
         if behind.is_empty() {
             return false;

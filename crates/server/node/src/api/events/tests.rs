@@ -50,7 +50,8 @@ fn a_leader_steps_down_only_without_a_successor() {
 
 #[test]
 fn only_a_member_that_was_up_goes_down() {
-    let (up, down) = (Connected(OLD, true), Connected(OLD, false));
+    let up = Connected(OLD, true);
+    let down = Connected(OLD, false);
     let all = [down, up, Refused(OLD), down, up, up, down, down];
     let expected = [EventKind::Down(Cause::ProcessEnded), EventKind::Back, EventKind::Down(Cause::Silent)];
     assert_eq!(events(all.map(|one| (0, one))), expected);

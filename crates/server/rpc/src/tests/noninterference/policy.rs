@@ -17,7 +17,8 @@ pub(super) struct Policy {
 }
 
 fn contains(permission: &Permission, key: &[u8]) -> bool {
-    let (start, end) = (&permission.key[..], &permission.range_end[..]);
+    let start = &permission.key[..];
+    let end = &permission.range_end[..];
     match end {
         b"" => key == start,
         b"\0" => key >= start,
@@ -53,7 +54,8 @@ impl Policy {
                 6..10 => (vec![letter], vec![letter + 1]),
                 10..17 => {
                     let other = (letter + rng.below(2) as u8, b'0' + rng.below(10) as u8);
-                    let (low, high) = ((letter, digit).min(other), (letter, digit).max(other));
+                    let low = (letter, digit).min(other);
+                    let high = (letter, digit).max(other);
                     let high = if low == high { (high.0, high.1 + 1) } else { high };
                     (vec![low.0, low.1], vec![high.0, high.1])
                 }

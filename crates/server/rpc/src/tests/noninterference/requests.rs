@@ -67,7 +67,8 @@ impl Asker<'_> {
             16..19 => Ask::new(Method::RangeStream, &self.range(rng)),
             19..24 => Ask::new(Method::Txn, &self.read_txn(rng)),
             24..27 => {
-                let (id, keys) = (rng.within(0, LEASES), rng.chance(80));
+                let id = rng.within(0, LEASES);
+                let keys = rng.chance(80);
                 Ask::new(Method::LeaseTimeToLive, &LeaseTimeToLiveRequest { id, keys })
             }
             27..29 => Ask::new(Method::LeaseLeases, &LeaseLeasesRequest {}),
@@ -119,7 +120,8 @@ impl Asker<'_> {
             }
             32..34 => Ask::new(Method::LeaseRevoke, &LeaseRevokeRequest { id: rng.within(1, LEASES) }),
             34 => {
-                let (action, alarm) = (rng.within(0, 2) as i32, rng.within(0, 2) as i32);
+                let action = rng.within(0, 2) as i32;
+                let alarm = rng.within(0, 2) as i32;
                 Ask::new(Method::Alarm, &AlarmRequest { action, member_id: 1, alarm })
             }
             _ => self.auth(rng),
@@ -242,7 +244,8 @@ impl Asker<'_> {
 
     fn put(&self, rng: &mut Rng) -> PutRequest {
         let key = Bytes::from(self.written(rng).unwrap_or_else(|| self.guess(rng)));
-        let (ignore_value, ignore_lease) = (rng.chance(10), rng.chance(10));
+        let ignore_value = rng.chance(10);
+        let ignore_lease = rng.chance(10);
         let len = rng.below(6);
         PutRequest {
             key,

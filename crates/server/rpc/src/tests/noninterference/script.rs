@@ -109,7 +109,8 @@ impl Script<'_> {
     fn delete_granted(&self, rng: &mut Rng) -> Twin {
         let permissions: Vec<_> = self.policy.permissions().collect();
         let permission = rng.pick(&permissions);
-        let (key, range_end) = (permission.key.clone(), permission.range_end.clone());
+        let key = permission.key.clone();
+        let range_end = permission.range_end.clone();
         same(Method::DeleteRange, &DeleteRangeRequest { key, range_end, prev_kv: false })
     }
 

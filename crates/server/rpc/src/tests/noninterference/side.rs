@@ -52,7 +52,8 @@ impl Side {
         let node = node::start(config, Arc::new(vfs::SimDisk::new())).expect("a member");
         assert!(node.wait_published(std::time::Duration::from_secs(10)), "the member did not publish itself");
         let config = defaults();
-        let (network, metrics) = (config.network(), Arc::new(Metrics::new(1)));
+        let network = config.network();
+        let metrics = Arc::new(Metrics::new(1));
         let common = Arc::new(Common::new(config, &metrics));
         let local = Local::new(network, |net| Thread::new(MemberClient::new(&node.handle()), common, net));
         let connect = || {

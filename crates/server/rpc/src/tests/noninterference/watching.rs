@@ -105,7 +105,8 @@ pub(super) const AHEAD_MAX: i64 = 4;
 pub(super) fn from_the_future(asker: &Asker<'_>, rng: &mut Rng) -> RequestUnion {
     let (key, range_end) = asker.in_some_mood(rng).span(rng);
     let start_revision = asker.head + rng.within(1, AHEAD_MAX);
-    let (prev_kv, fragment) = (rng.chance(40), rng.chance(30));
+    let prev_kv = rng.chance(40);
+    let fragment = rng.chance(30);
     let create =
         WatchCreateRequest { key, range_end, start_revision, prev_kv, fragment, ..Default::default() };
     RequestUnion::CreateRequest(create)

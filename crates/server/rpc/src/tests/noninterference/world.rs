@@ -285,7 +285,8 @@ impl World {
         }
         let [ones, others] = asked;
         for ((one, other), ask) in ones.into_iter().zip(others).zip(asks) {
-            let (one, other) = (one.answer().await, other.answer().await);
+            let one = one.answer().await;
+            let other = other.answer().await;
             totals.cases += 1;
             totals.granted += u64::from(one.outcome.0 == 0);
             totals.blind_deletions += u64::from(self.is_blind_deletion(ask));
@@ -335,7 +336,8 @@ impl World {
 
     async fn compare_watches(&mut self, watches: &mut [Watching; 2], totals: &mut Totals) {
         let [one, other] = watches;
-        let (one, other) = (one.collect().await, other.collect().await);
+        let one = one.collect().await;
+        let other = other.collect().await;
         totals.events += one.len() as u64;
         let differing = one.iter().zip(&other).find(|(one, other)| one != other);
         assert!(

@@ -16,7 +16,8 @@ use crate::{
 };
 
 pub(super) fn check(attributes: &Attributes<'_>, node: &str, new: &Value, old: &Value) -> Result<()> {
-    let (pod, old) = (Pod::of(new), Pod::of(old));
+    let pod = Pod::of(new);
+    let old = Pod::of(old);
     let check =
         |is_met: bool, what: &str| attributes.demand(is_met, || format!("node {} {what}", quote(node)));
     match (attributes.subresource(), attributes.operation) {
@@ -29,7 +30,8 @@ pub(super) fn check(attributes: &Attributes<'_>, node: &str, new: &Value, old: &
             operation.word()
         ))),
         ("status", _) => {
-            let (status, before) = (pod.status(), old.status());
+            let status = pod.status();
+            let before = old.status();
             check(
                 old.spec().node_name() == node,
                 "can only update pod status for pods with spec.nodeName set to itself",
@@ -93,7 +95,8 @@ fn check_mirror(attributes: &Attributes<'_>, node: &str, pod: Pod<'_>) -> Result
     check(owner.controller().get(), "can only create pods with a controller owner reference set to itself")?;
     check(!owner.block_owner_deletion().get(), "must not set blockOwnerDeletion on an owner reference")?;
     let stored = existing(attributes, BuiltIn::NODES, "", node)?;
-    let (given, uid) = (owner.uid(), meta(&stored).uid());
+    let given = owner.uid();
+    let uid = meta(&stored).uid();
     attributes.demand(given == uid, || format!("node {node} UID mismatch: expected {given} got {uid}"))?;
     referred_to(pod.spec())
         .map_or(Ok(()), |what| check(false, &format!("can not create pods that reference {what}")))

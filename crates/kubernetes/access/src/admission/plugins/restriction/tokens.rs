@@ -116,7 +116,8 @@ fn driver_of(sources: Node<'_>) -> Option<String> {
 pub(super) fn check_certificate(attributes: &Attributes<'_>, node: &str, request: &Value) -> Result<()> {
     let is_creation = attributes.operation == Operation::Create;
     attributes.demand(is_creation, || format!("unexpected operation {}", attributes.operation.word()))?;
-    let (spec, namespace) = (PodCertificateRequest::of(request).spec(), attributes.namespace);
+    let spec = PodCertificateRequest::of(request).spec();
+    let namespace = attributes.namespace;
     let same = |field: &str, given: &str, real: &str| {
         attributes.demand(given == real, || {
             format!(

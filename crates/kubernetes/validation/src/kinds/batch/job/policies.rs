@@ -30,7 +30,9 @@ pub(super) fn failure(spec: JobSpec<'_>, e: &mut Errors) {
         regular_and_init(spec.template().spec()).map(|container| container.name().get()).collect();
     e.check(rules).max_items(RULES_MAX);
     for rule in rules {
-        let (action, codes, conditions) = (rule.action(), rule.on_exit_codes(), rule.on_pod_conditions());
+        let action = rule.action();
+        let codes = rule.on_exit_codes();
+        let conditions = rule.on_pod_conditions();
         choice(action, &["Count", "FailIndex", "FailJob", "Ignore"], e);
         let has_indexes = spec.backoff_limit_per_index().is_set();
         e.check(action)
@@ -64,7 +66,8 @@ fn exit_codes(
     containers: &BTreeSet<&str>,
     e: &mut Errors,
 ) {
-    let (container, values) = (codes.container_name(), codes.values());
+    let container = codes.container_name();
+    let values = codes.values();
     choice(codes.operator(), &["In", "NotIn"], e);
     e.check(container).that(
         containers.contains(container.get()),
@@ -87,7 +90,8 @@ pub(super) fn success(policy: SuccessPolicy<'_>, completions: Int<'_>, e: &mut E
         .max_items(RULES_MAX);
     let Some(completions) = completions.opt() else { return };
     for rule in policy.rules() {
-        let (indexes, count) = (rule.succeeded_indexes(), rule.succeeded_count());
+        let indexes = rule.succeeded_indexes();
+        let count = rule.succeeded_count();
         if !indexes.is_set() && !count.is_set() {
             e.required(rule, "at least one of succeededCount or succeededIndexes must be specified");
         }

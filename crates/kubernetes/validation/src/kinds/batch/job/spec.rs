@@ -29,7 +29,8 @@ pub(crate) fn prepare(mut spec: JobSpecMut<'_>, old: Option<JobSpec<'_>>) {
 }
 
 pub(crate) fn validate(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
-    let (per_index, failed_max) = (spec.backoff_limit_per_index(), spec.max_failed_indexes());
+    let per_index = spec.backoff_limit_per_index();
+    let failed_max = spec.max_failed_indexes();
     workload::not_negative(&[spec.parallelism(), spec.completions(), spec.active_deadline_seconds()], e);
     workload::not_negative(
         &[spec.backoff_limit(), spec.ttl_seconds_after_finished(), per_index, failed_max],
@@ -71,8 +72,9 @@ pub(crate) fn validate(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
 }
 
 fn indexed(spec: JobSpec<'_>, e: &mut Errors) {
-    let (completions, parallelism, failed_max) =
-        (spec.completions(), spec.parallelism(), spec.max_failed_indexes());
+    let completions = spec.completions();
+    let parallelism = spec.parallelism();
+    let failed_max = spec.max_failed_indexes();
     let at_most = |number: Int<'_>, max: i64, when: &str, e: &mut Errors| {
         if number.get() > max {
             e.invalid(number, format!("must be less than or equal to {max}{when}"));

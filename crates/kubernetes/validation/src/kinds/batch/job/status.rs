@@ -49,8 +49,11 @@ fn is_finished(status: JobStatus<'_>) -> bool {
 }
 
 fn counts(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
-    let (spec, status) = (job.spec(), job.status());
-    let (active, ready, uncounted) = (status.active(), status.ready(), status.uncounted_terminated_pods());
+    let spec = job.spec();
+    let status = job.status();
+    let active = status.active();
+    let ready = status.ready();
+    let uncounted = status.uncounted_terminated_pods();
     workload::not_negative(&[active, status.succeeded(), status.failed(), ready, status.terminating()], e);
     let mut pods = BTreeSet::new();
     for uid in uncounted.succeeded().iter().chain(uncounted.failed()) {
@@ -99,8 +102,10 @@ fn conditions(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
 }
 
 fn times(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
-    let (spec, status) = (job.spec(), job.status());
-    let (start, end) = (status.start_time(), status.completion_time());
+    let spec = job.spec();
+    let status = job.status();
+    let start = status.start_time();
+    let end = status.completion_time();
     if has(status, COMPLETE) {
         e.check(end).required_because("completionTime is required for Complete jobs");
     } else {
@@ -121,8 +126,9 @@ fn times(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
 }
 
 fn indexes(job: Job<'_>, e: &mut Errors) {
-    let (spec, completed, failed) =
-        (job.spec(), job.status().completed_indexes(), job.status().failed_indexes());
+    let spec = job.spec();
+    let completed = job.status().completed_indexes();
+    let failed = job.status().failed_indexes();
     if let Some(completions) = spec.completions().opt() {
         let of_completed = Indexes::read(completed, completions, e);
         if spec.backoff_limit_per_index().is_set()

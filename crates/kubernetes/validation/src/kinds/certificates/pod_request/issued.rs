@@ -29,8 +29,8 @@ pub(super) fn validate(request: Request<'_>, now: Moment, e: &mut Errors) {
         return e.invalid(chain, "leaf certificate was not issued to the requested public key");
     }
     if times_are_those_of(&leaf, request.status(), now, e) {
-        let (lifetime, max) =
-            (leaf.not_after - leaf.not_before, request.spec().max_expiration_seconds().get());
+        let lifetime = leaf.not_after - leaf.not_before;
+        let max = request.spec().max_expiration_seconds().get();
         let nanoseconds = lifetime.saturating_mul(1_000_000_000);
         if lifetime < LIFETIME_SECONDS_MIN {
             e.invalid_value(chain, nanoseconds, "leaf certificate lifetime must be >= 1 hour");
@@ -95,7 +95,9 @@ fn times_are_those_of(
     now: Moment,
     e: &mut Errors,
 ) -> bool {
-    let (start, end, errors_before) = (status.not_before(), status.not_after(), e.len());
+    let start = status.not_before();
+    let end = status.not_after();
+    let errors_before = e.len();
     for time in [start, end] {
         e.check(time).required_because("must be present and consistent with the issued certificate");
     }

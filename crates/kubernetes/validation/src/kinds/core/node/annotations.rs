@@ -38,8 +38,8 @@ fn parsed(annotation: Text<'_>, kind: &str, go_type: &str) -> Result<Value, Stri
 /// Each entry names the controller of the pods to avoid. These types are not part of the API, so they have no views.
 fn avoided_pods(avoided: &Value, path: &Path, e: &mut Errors) {
     for (index, entry) in avoided["preferAvoidPods"].as_array().into_iter().flatten().enumerate() {
-        let (owner, owner_path) =
-            (&entry["podSignature"]["podController"], path.index(index).child("PodSignature"));
+        let owner = &entry["podSignature"]["podController"];
+        let owner_path = path.index(index).child("PodSignature");
         if owner.is_null() {
             e.required(owner_path, "");
         } else if !OwnerReference::of(owner).controller().get() {

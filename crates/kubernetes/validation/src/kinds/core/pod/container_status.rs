@@ -15,7 +15,9 @@ type Statuses<'a> = List<'a, ContainerStatus<'a>>;
 
 /// A terminated container stays terminated, unless its policy restarts it.
 pub(super) fn restarts(pod: Pod<'_>, old: Pod<'_>, e: &mut Errors) {
-    let (spec, now, before) = (old.spec(), pod.status(), old.status());
+    let spec = old.spec();
+    let now = pod.status();
+    let before = old.status();
     let restarts_all = regular_and_init(spec).any(|container| {
         container.restart_policy_rules().iter().any(|rule| rule.action() == "RestartAllContainers")
     });
@@ -71,7 +73,8 @@ fn stay_ended(
 }
 
 pub(super) fn validate(pod: Pod<'_>, e: &mut Errors) {
-    let (spec, status) = (pod.spec(), pod.status());
+    let spec = pod.spec();
+    let status = pod.status();
     let lists = [
         status.container_statuses(),
         status.init_container_statuses(),

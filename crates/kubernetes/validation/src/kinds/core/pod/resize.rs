@@ -23,7 +23,8 @@ impl Subresource for Resize {
 
     fn prepare(mut pod: PodMut<'_>, old: Pod<'_>, _: &Context<'_>) {
         let sent = pod.spec().take();
-        let (sent, mut spec) = (PodSpec::of(&sent), pod.spec());
+        let sent = PodSpec::of(&sent);
+        let mut spec = pod.spec();
         let old = old.spec();
         if sent.containers().len() != old.containers().len()
             || sent.init_containers().len() != old.init_containers().len()
@@ -41,7 +42,8 @@ impl Subresource for Resize {
     }
 
     fn validate(pod: Pod<'_>, old: Pod<'_>, cx: &Context<'_>, e: &mut Errors) {
-        let (spec, before) = (pod.spec(), old.spec());
+        let spec = pod.spec();
+        let before = old.spec();
         if is_static(old) || is_windows(before) {
             let what = if is_static(old) { "static" } else { "windows" };
             return e.firm(|e| e.forbidden(Path::new(WHOLE), format!("{what} pods cannot be resized")));
@@ -83,7 +85,8 @@ fn take_resources(stored: ListMut<'_, ContainerMut<'_>>, sent: List<'_, Containe
 }
 
 fn same_names(containers: List<'_, Container<'_>>, old: List<'_, Container<'_>>, e: &mut Errors) -> bool {
-    let (before, what) = (e.len(), containers.field_name());
+    let before = e.len();
+    let what = containers.field_name();
     if containers.len() != old.len() {
         e.forbidden(containers, format!("{what} may not be added or removed on resize"));
         return false;

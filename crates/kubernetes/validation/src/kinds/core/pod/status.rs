@@ -24,7 +24,8 @@ impl Subresource for Status {
 
     /// A client that predates a field must not erase it.
     fn prepare(mut pod: PodMut<'_>, old: Pod<'_>, _: &Context<'_>) {
-        let (mut status, old) = (pod.status(), old.status());
+        let mut status = pod.status();
+        let old = old.status();
         status.qos_class().set_default(old.qos_class().get());
         status.observed_generation().set_default(old.observed_generation().get());
         if status.resource_claim_statuses().json().is_null() {
@@ -103,8 +104,8 @@ fn each_container(mut status: PodStatusMut<'_>, mut change: impl FnMut(Container
 
 pub(super) fn defaults(mut status: PodStatusMut<'_>) {
     // `podIP` is the older field, and takes precedence: the client that wrote it may not know `podIPs`.
-    let (single, first) =
-        (status.read().pod_ip().get().to_owned(), status.read().pod_ips().first().ip().get().to_owned());
+    let single = status.read().pod_ip().get().to_owned();
+    let first = status.read().pod_ips().first().ip().get().to_owned();
     if single.is_empty() {
         status.pod_ip().set_default(&first);
     } else if single != first {

@@ -19,7 +19,8 @@ pub(super) fn validate(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
             return e.forbidden(now, "pod updates may not add or remove containers");
         }
     }
-    let (deadline, before) = (spec.active_deadline_seconds(), old.active_deadline_seconds());
+    let deadline = spec.active_deadline_seconds();
+    let before = old.active_deadline_seconds();
     if !e.check(deadline).between(0, i64::from(i32::MAX)).ok() {
         return;
     }

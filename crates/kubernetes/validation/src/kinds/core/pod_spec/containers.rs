@@ -110,7 +110,8 @@ fn ephemeral(container: EphemeralContainer<'_>, e: &mut Errors) {
 }
 
 fn restart_policy(container: Container<'_>, e: &mut Errors) {
-    let (policy, rules) = (container.restart_policy(), container.restart_policy_rules());
+    let policy = container.restart_policy();
+    let rules = container.restart_policy_rules();
     if !policy.is_set() && rules.is_set() {
         e.required(policy, "must specify restartPolicy when restart rules are used");
     }
@@ -133,7 +134,8 @@ fn resize_policy(container: Container<'_>, scope: &Scope<'_>, e: &mut Errors) {
     let mut names = BTreeSet::new();
     for policy in container.resize_policy() {
         let list = container.resize_policy().field_path();
-        let (name, restart) = (policy.resource_name().at(&list), policy.restart_policy().at(&list));
+        let name = policy.resource_name().at(&list);
+        let restart = policy.restart_policy().at(&list);
         if !names.insert(policy.resource_name().get()) {
             e.duplicate_value(policy, name);
         }
@@ -151,7 +153,8 @@ fn resize_policy(container: Container<'_>, scope: &Scope<'_>, e: &mut Errors) {
 pub(super) fn claims(resources: ResourceRequirements<'_>, scope: &Scope<'_>, e: &mut Errors) {
     let mut used: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for claim in resources.claims() {
-        let (name, request) = (claim.name().get(), claim.request().get());
+        let name = claim.name().get();
+        let request = claim.request().get();
         if name.is_empty() {
             e.required(claim, "");
             continue;

@@ -43,7 +43,8 @@ pub(super) fn validate(container: Container<'_>, e: &mut Errors) {
     }
     for source in container.env_from() {
         e.check(source.prefix()).optional().format(Format::RelaxedEnvVarName);
-        let (map, secret) = (source.config_map_ref(), source.secret_ref());
+        let map = source.config_map_ref();
+        let secret = source.secret_ref();
         for name in [map.given().map(|map| map.name()), secret.given().map(|secret| secret.name())]
             .into_iter()
             .flatten()
@@ -105,7 +106,8 @@ fn source(variable: EnvVar<'_>, e: &mut Errors) {
 
 /// Validates a reference to a field of the pod: one of `shown`, or a single label or annotation.
 pub(crate) fn field(selector: ObjectFieldSelector<'_>, shown: &[&str], e: &mut Errors) {
-    let (version, path) = (selector.api_version(), selector.field_path());
+    let version = selector.api_version();
+    let path = selector.field_path();
     if !e.check(version).required().ok() || !e.check(path).required().ok() {
         return;
     }
@@ -137,7 +139,8 @@ pub(crate) fn field(selector: ObjectFieldSelector<'_>, shown: &[&str], e: &mut E
 
 /// Validates a reference to a request or a limit.
 pub(crate) fn resource(selector: ResourceFieldSelector<'_>, e: &mut Errors) {
-    let (resource, divisor) = (selector.resource(), selector.divisor());
+    let resource = selector.resource();
+    let divisor = selector.divisor();
     let name = ["limits.", "requests."]
         .iter()
         .find_map(|part| resource.get().strip_prefix(part))

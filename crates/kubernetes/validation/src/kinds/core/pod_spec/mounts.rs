@@ -8,12 +8,15 @@ use super::Scope;
 use crate::prelude::*;
 
 pub(super) fn validate(container: Container<'_>, scope: &Scope<'_>, e: &mut Errors) {
-    let (mounts, devices) = (container.volume_mounts(), container.volume_devices());
+    let mounts = container.volume_mounts();
+    let devices = container.volume_devices();
     let (device_names, device_paths): (BTreeSet<&str>, BTreeSet<&str>) =
         devices.iter().map(|device| (device.name().get(), device.device_path().get())).unzip();
-    let (mut mount_names, mut mount_paths) = (BTreeSet::new(), BTreeSet::new());
+    let mut mount_names = BTreeSet::new();
+    let mut mount_paths = BTreeSet::new();
     for mount in mounts {
-        let (name, path) = (mount.name(), mount.mount_path());
+        let name = mount.name();
+        let path = mount.mount_path();
         mount_names.insert(name.get());
         e.check(name).required();
         if !scope.volumes.contains_key(name.get()) {
@@ -26,9 +29,11 @@ pub(super) fn validate(container: Container<'_>, scope: &Scope<'_>, e: &mut Erro
             .that(!device_paths.contains(path.get()), "must not already exist as a path in volumeDevices");
         options(mount, container, e);
     }
-    let (mut names, mut paths) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut paths = BTreeSet::new();
     for device in devices {
-        let (name, path) = (device.name(), device.device_path());
+        let name = device.name();
+        let path = device.device_path();
         e.check(name).required();
         e.check(name).that(names.insert(name.get()), "must be unique");
         match scope.volumes.get(name.get()) {

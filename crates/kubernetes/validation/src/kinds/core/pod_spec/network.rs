@@ -48,7 +48,8 @@ pub(super) fn host_network(spec: PodSpec<'_>, e: &mut Errors) {
 
 pub(super) fn dns(spec: PodSpec<'_>, e: &mut Errors) {
     let config = spec.dns_config();
-    let (servers, searches) = (config.nameservers(), config.searches());
+    let servers = config.nameservers();
+    let searches = config.searches();
     if spec.dns_policy() == "None" && !config.is_set() {
         return e.required(config, "must provide `dnsConfig` when `dnsPolicy` is None");
     }

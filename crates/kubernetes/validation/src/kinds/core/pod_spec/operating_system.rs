@@ -72,7 +72,8 @@ fn windows(spec: PodSpec<'_>, e: &mut Errors) {
 pub(super) fn host_processes(scope: &Scope<'_>, e: &mut Errors) {
     let spec = scope.spec;
     let of_pod = spec.security_context().windows_options().host_process().opt();
-    let (mut any, mut all) = (false, true);
+    let mut any = false;
+    let mut all = true;
     for own in
         all_containers(spec).map(|container| container.security_context().windows_options().host_process())
     {

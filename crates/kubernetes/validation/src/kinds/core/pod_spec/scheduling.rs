@@ -40,7 +40,8 @@ fn weight(weight: Int<'_>, e: &mut Errors) {
 }
 
 fn term(term: PodAffinityTerm<'_>, e: &mut Errors) {
-    let (matched, mismatched) = (term.match_label_keys(), term.mismatch_label_keys());
+    let matched = term.match_label_keys();
+    let mismatched = term.mismatch_label_keys();
     e.label_selector(term.label_selector());
     e.label_selector(term.namespace_selector());
     for namespace in term.namespaces() {
@@ -92,7 +93,8 @@ pub(super) fn spread(spec: PodSpec<'_>, e: &mut Errors) {
             1;
     }
     for constraint in constraints {
-        let (key, action) = (constraint.topology_key(), constraint.when_unsatisfiable());
+        let key = constraint.topology_key();
+        let action = constraint.when_unsatisfiable();
         e.check(constraint.max_skew()).positive();
         e.check(key).required_because("can not be empty");
         e.check(action).one_of(&["DoNotSchedule", "ScheduleAnyway"]);

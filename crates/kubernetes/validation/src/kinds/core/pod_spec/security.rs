@@ -104,7 +104,8 @@ fn seccomp(profile: SeccompProfile<'_>, e: &mut Errors) {
 }
 
 fn app_armor(profile: AppArmorProfile<'_>, e: &mut Errors) {
-    let (kind, name) = (profile.r#type(), profile.localhost_profile());
+    let kind = profile.r#type();
+    let name = profile.localhost_profile();
     if !profile.is_set()
         || !e
             .check(kind)

@@ -137,7 +137,8 @@ fn hidden_variables(container: Container<'_>, w: &mut Warnings) {
     let mut names = BTreeSet::new();
     for variable in container.env().iter().filter(|variable| !names.insert(variable.name().get())) {
         // A value such as `$(PATH):/opt` builds on the earlier definition on purpose.
-        let (name, value) = (variable.name().get(), variable.value().get());
+        let name = variable.name().get();
+        let value = variable.value().get();
         let earlier = format!("$({name})");
         if value == earlier || !value.contains(&earlier) {
             w.at(
@@ -155,8 +156,10 @@ fn ports(spec: PodSpec<'_>, w: &mut Warnings) {
     let mut by_number: BTreeMap<(&str, i64), Vec<ContainerPort<'_>>> = BTreeMap::new();
     let mut by_name: BTreeMap<&str, ContainerPort<'_>> = BTreeMap::new();
     for port in all_containers(spec).flat_map(|container| container.ports()) {
-        let (name, number, protocol, ip) =
-            (port.name(), port.container_port().get(), port.protocol(), port.host_ip());
+        let name = port.name();
+        let number = port.container_port().get();
+        let protocol = port.protocol();
+        let ip = port.host_ip();
         if ip.is_set() && !port.host_port().is_set() {
             let shown =
                 format!("{{Name:{name} HostPort:0 ContainerPort:{number} Protocol:{protocol} HostIP:{ip}}}");

@@ -172,7 +172,8 @@ pub(super) fn validate(spec: ServiceSpec<'_>, e: &mut Errors) {
     if is_external_name(spec) {
         return;
     }
-    let (addresses, families) = (spec.cluster_ips(), spec.ip_families());
+    let addresses = spec.cluster_ips();
+    let families = spec.ip_families();
     match spec.cluster_ip().opt() {
         Some(first) => e
             .check(addresses)

@@ -37,7 +37,8 @@ pub(super) fn validate_together(spec: ServiceSpec<'_>, e: &mut Errors) {
     }
     seen.clear();
     for port in spec.ports() {
-        let (protocol, number) = (port.protocol().json(), port.port().get());
+        let protocol = port.protocol().json();
+        let number = port.port().get();
         if !seen.insert((port.protocol().get(), number)) {
             let key = format!(
                 r#"{{"Name":"","Protocol":{protocol},"AppProtocol":null,"Port":{number},"TargetPort":0,"NodePort":0}}"#

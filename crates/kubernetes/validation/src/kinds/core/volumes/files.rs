@@ -121,7 +121,9 @@ fn projection<'a>(source: VolumeProjection<'a>, volume: ProjectedVolumeSource<'a
 /// The file paths that must be unique across all sources, each with the value that an error shows. The path of a
 /// service account token is exempt.
 fn exclusive_paths<'a>(source: VolumeProjection<'a>) -> Vec<(Text<'a>, Text<'a>)> {
-    let (secret, map, certificate) = (source.secret(), source.config_map(), source.pod_certificate());
+    let secret = source.secret();
+    let map = source.config_map();
+    let certificate = source.pod_certificate();
     let of_secret = secret.items().iter().map(|item| (item.path(), secret.name()));
     let of_map = map.items().iter().map(|item| (item.path(), map.name()));
     let others = source.downward_api().items().iter().map(|file| file.path()).chain([
@@ -143,7 +145,8 @@ pub(crate) fn token_lifetime(seconds: Int<'_>, e: &mut Errors) {
 }
 
 fn trust_bundle(bundle: ClusterTrustBundleProjection<'_>, e: &mut Errors) {
-    let (name, signer) = (bundle.name(), bundle.signer_name());
+    let name = bundle.name();
+    let signer = bundle.signer_name();
     match (name.is_set(), signer.is_set()) {
         (true, true) => internal::invalid(e, bundle, "only one of name and signerName may be used"),
         (false, false) => e.required(bundle, "either name or signerName must be specified"),
@@ -192,8 +195,8 @@ fn pod_certificate(certificate: PodCertificateProjection<'_>, e: &mut Errors) {
     e.check(certificate.key_type()).one_of(&KEY_TYPES);
     let domain = certificate.signer_name().get().split('/').next().unwrap_or_default();
     let is_of_kubernetes = domain == "kubernetes.io" || domain.ends_with(".kubernetes.io");
-    let (lifetime, longest) =
-        (certificate.max_expiration_seconds(), if is_of_kubernetes { DAY_SECS } else { 91 * DAY_SECS });
+    let lifetime = certificate.max_expiration_seconds();
+    let longest = if is_of_kubernetes { DAY_SECS } else { 91 * DAY_SECS };
     e.check(lifetime)
         .that(
             lifetime.get() >= HOUR_SECS,

@@ -91,16 +91,18 @@ impl File {
 }
 
 fn projected_files(source: VolumeProjection<'_>) -> Vec<File> {
-    let (secret, map) = (source.secret(), source.config_map());
-    let (bundle, certificate) = (source.cluster_trust_bundle(), source.pod_certificate());
+    let secret = source.secret();
+    let map = source.config_map();
+    let bundle = source.cluster_trust_bundle();
+    let certificate = source.pod_certificate();
     let mut files = Vec::new();
     let mut add = |path: Text<'_>, source: &str| {
         if path.is_set() && files.len() < FILES_COMPARED_MAX {
             files.push(File::new(path, source));
         }
     };
-    let (of_secret, of_map) =
-        (format!("Secret {}", quote(secret.name().get())), format!("ConfigMap {}", quote(map.name().get())));
+    let of_secret = format!("Secret {}", quote(secret.name().get()));
+    let of_map = format!("ConfigMap {}", quote(map.name().get()));
     secret.items().iter().for_each(|item| add(item.path(), &of_secret));
     map.items().iter().for_each(|item| add(item.path(), &of_map));
     source.downward_api().items().iter().for_each(|file| add(file.path(), "DownwardAPI"));

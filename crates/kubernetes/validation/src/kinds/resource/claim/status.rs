@@ -56,7 +56,8 @@ impl Subresource for Status {
     }
 
     fn validate(claim: ResourceClaim<'_>, old: ResourceClaim<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (status, before) = (claim.status(), old.status());
+        let status = claim.status();
+        let before = old.status();
         consumers(status, e);
         let is_deleted = claim.metadata().deletion_timestamp().is_set();
         if is_deleted && status.reserved_for().is_set() {

@@ -23,7 +23,8 @@ pub(super) fn validate(device: Device<'_>, e: &mut Errors) {
 }
 
 fn request_policy(policy: CapacityRequestPolicy<'_>, capacity: Quantity<'_>, e: &mut Errors) {
-    let (values, range) = (policy.valid_values(), policy.valid_range());
+    let values = policy.valid_values();
+    let range = policy.valid_range();
     if values.is_set() && range.is_set() {
         let why = "exactly one policy can be specified, cannot specify \"validValues\" and \"validRange\" at the same time";
         return e.forbidden(policy, why);
@@ -63,7 +64,8 @@ fn valid_values<'a>(
     for (before, value) in list.iter().zip(list.iter().skip(1)) {
         e.check(value).that(before.get() <= value.get(), "values must be sorted in ascending order");
     }
-    let (mut seen, mut has_default) = (BTreeSet::new(), false);
+    let mut seen = BTreeSet::new();
+    let mut has_default = false;
     for value in bounded(list, VALUES_MAX, e) {
         within(value, "option", capacity, e);
         if !seen.insert(units(value)) {
@@ -82,7 +84,9 @@ fn valid_range(
     capacity: Quantity<'_>,
     e: &mut Errors,
 ) {
-    let (min, max, step) = (range.min(), range.max(), range.step());
+    let min = range.min();
+    let max = range.max();
+    let step = range.step();
     if !e.check(min).required_because("required when validRange is defined").ok() {
         return;
     }

@@ -72,7 +72,9 @@ pub(super) fn counters<'a>(set: Text<'a>, counters: Map<'a, Counter<'a>>, e: &mu
 /// A device names its nodes if and only if its slice uses per-device node selection.
 pub(super) fn nodes(device: Device<'_>, is_per_device: bool, e: &mut Errors) {
     const WHEN: &str = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec";
-    let (name, selector, all) = (device.node_name(), device.node_selector(), device.all_nodes());
+    let name = device.node_name();
+    let selector = device.node_selector();
+    let all = device.all_nodes();
     if !is_per_device {
         if name.is_set() || selector.is_set() || all.is_set() {
             e.invalid_value(

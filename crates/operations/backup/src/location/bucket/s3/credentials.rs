@@ -125,7 +125,8 @@ impl Role {
         network: &Network,
         access: Access,
     ) -> Result<Option<Role>, String> {
-        let (variables, builder) = (&profile.variables, AmazonS3Builder::new());
+        let variables = &profile.variables;
+        let builder = AmazonS3Builder::new();
         if let Some(file) = profile.setting(&["AWS_WEB_IDENTITY_TOKEN_FILE"], "web_identity_token_file")? {
             let role = profile.setting(&["AWS_ROLE_ARN"], "role_arn")?;
             let session = profile.setting(&["AWS_ROLE_SESSION_NAME"], "role_session_name")?;
@@ -275,7 +276,8 @@ mod tests {
         let config = "[default]\naws_session_token = other\n[profile sso]\nsso_session = s\n\
                       [profile  two]\naws_access_key_id=two\naws_secret_access_key=y\naws_session_token=z\n";
         let key = |name| in_files(&profile(credentials, config, &[("AWS_PROFILE", name)]).unwrap());
-        let (one, two) = (key("default").unwrap().unwrap(), key("two").unwrap().unwrap());
+        let one = key("default").unwrap().unwrap();
+        let two = key("two").unwrap().unwrap();
         assert_eq!((&*one.key_id, &*one.secret_key, one.token.as_deref()), ("one", "x=", None));
         assert_eq!((&*two.key_id, two.token.as_deref()), ("two", Some("z")));
         assert!(key("sso").unwrap_err().contains("sso_session, which is not supported"));
@@ -285,7 +287,8 @@ mod tests {
     #[test]
     fn the_instance_is_a_source_only_with_the_flag() {
         let source = |variables: &[(&str, &str)], instance_credentials| {
-            let (profile, access) = (profile("", "", variables).unwrap(), Access { instance_credentials });
+            let profile = profile("", "", variables).unwrap();
+            let access = Access { instance_credentials };
             Credentials::new(&profile, "r", &Network::local(), access)
                 .map(|found| found.role.map(|role| role.name))
         };

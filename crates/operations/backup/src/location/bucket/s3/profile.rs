@@ -83,7 +83,8 @@ impl Profile {
 
 /// The settings in the section `[name]`; `None` if there is no such section.
 fn section(text: &str, name: &str) -> Option<Section> {
-    let (mut found, mut inside) = (None, false);
+    let mut found = None;
+    let mut inside = false;
     // The last setting that is not nested, and its column.
     let mut outer: Option<(String, usize)> = None;
     for line in text.lines() {
@@ -98,7 +99,8 @@ fn section(text: &str, name: &str) -> Option<Section> {
         }
         let found = found.get_or_insert_with(Section::new);
         let Some((setting, value)) = trimmed.split_once('=') else { continue };
-        let (setting, at) = (setting.trim().to_ascii_lowercase(), line.len() - line.trim_start().len());
+        let setting = setting.trim().to_ascii_lowercase();
+        let at = line.len() - line.trim_start().len();
         let setting = match &outer {
             Some((parent, column)) if at > *column => format!("{parent}.{setting}"),
             _ => outer.insert((setting, at)).0.clone(),

@@ -112,7 +112,8 @@ fn redate(request: &mut HttpRequest, key: &AwsCredential, region: &str, now: Tim
         .fold(format!("AWS4{}", key.secret_key).into_bytes(), |key, part| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
         });
-    let (id, signature) = (&key.key_id, hexadecimal(&signature));
+    let id = &key.key_id;
+    let signature = hexadecimal(&signature);
     let authorization =
         format!("AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}");
     set_header(request, AUTHORIZATION, &authorization)

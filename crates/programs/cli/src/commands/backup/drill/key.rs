@@ -38,7 +38,8 @@ impl DrillKey {
         if context.flags.get(flag::KEY_FILE).is_empty() {
             return Ok(DrillKey::default());
         }
-        let (mut key, random) = (KeyBytes::default(), cipher::system_randomness());
+        let mut key = KeyBytes::default();
+        let random = cipher::system_randomness();
         random
             .fill(&mut key)
             .map_err(|error| Failed::new(format!("cannot generate a key for the member: {error}")))?;

@@ -40,9 +40,12 @@ use crate::{
 
 pub(super) async fn run(context: &Context, actions: &[Action]) -> Done {
     let flags = &context.flags;
-    let (layout, catalog) = (layout(context)?, Catalog::built_in());
+    let layout = layout(context)?;
+    let catalog = Catalog::built_in();
     let selection = Selection::parse(flags.get(flag::RESOURCE), &catalog)?;
-    let (mut source, mut until, mut actions) = (past::source(context)?, until(context)?, actions);
+    let mut source = past::source(context)?;
+    let mut until = until(context)?;
+    let mut actions = actions;
     let client = context.connect().await?;
     let now = Keys::Cluster(client.clone());
     let live = Reader { keys: &now, revision: 0, layout: &layout };

@@ -103,7 +103,9 @@ impl Reader<'_> {
 pub(super) async fn states(earlier: &Reader<'_>, live: &Reader<'_>, catalog: &Catalog) -> Done<States> {
     let mut states = States { earlier: earlier.namespace().await?, live: live.namespace().await? };
     let uids: BTreeSet<&str> = states.earlier.values().map(Object::uid).collect();
-    let (mut records, mut others, mut owners) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut records = BTreeSet::new();
+    let mut others = BTreeSet::new();
+    let mut owners = BTreeSet::new();
     let mut has_services = false;
     for object in states.earlier.values() {
         others.extend(object.definition());

@@ -34,7 +34,8 @@ pub(super) async fn before_deletion(
         }
         _ => (layout.namespace_id(), format!("the namespace {}", layout.namespace)),
     };
-    let (span, mut search) = (Span { key: layout.key(&id).to_vec(), end: Vec::new() }, Search::default());
+    let span = Span { key: layout.key(&id).to_vec(), end: Vec::new() };
+    let mut search = Search::default();
     history::read(context, source.as_deref(), &span, Since::Ever, &mut |event| {
         search.hear(event);
         Ok(())

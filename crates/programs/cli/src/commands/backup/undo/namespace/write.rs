@@ -109,7 +109,8 @@ impl Writer<'_> {
             .steps
             .iter()
             .filter(|step| step.outcome == Outcome::Pending && step.action == Action::BringBack);
-        let (mut ports, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        let mut ports = BTreeSet::new();
+        let mut addresses = BTreeSet::new();
         for step in returning {
             ports.extend(step.object.node_ports());
             addresses.extend(step.object.addresses());

@@ -54,7 +54,8 @@ pub(super) fn groups(steps: &[Step<'_>]) -> Vec<Vec<usize>> {
     let mut groups: Vec<Vec<usize>> = vec![pending.extract_if(.., is_first).collect()];
 
     let uids: BTreeSet<&str> = pending.iter().map(|index| steps[*index].object.uid()).collect();
-    let (mut dependents, mut missing_owners) = (BTreeMap::<&str, Vec<usize>>::new(), BTreeMap::new());
+    let mut dependents = BTreeMap::<&str, Vec<usize>>::new();
+    let mut missing_owners = BTreeMap::new();
     for &index in &pending {
         let owners = steps[index].object.owners().iter().map(|owner| text(owner, "uid"));
         for uid in owners.filter(|uid| uids.contains(uid)) {
@@ -64,7 +65,8 @@ pub(super) fn groups(steps: &[Step<'_>]) -> Vec<Vec<usize>> {
     }
     pending.retain(|index| !missing_owners.contains_key(index));
     for root in pending {
-        let (mut group, mut queue) = (Vec::new(), VecDeque::from([root]));
+        let mut group = Vec::new();
+        let mut queue = VecDeque::from([root]);
         while let Some(index) = queue.pop_front() {
             group.push(index);
             for dependent in dependents.remove(steps[index].object.uid()).unwrap_or_default() {

@@ -205,7 +205,8 @@ fn check_volume(claim: &Object, states: &States) -> Result<(), Obstacle> {
 
 /// Checks that the addresses and ports of a Service are free, and returns the writes that record the addresses.
 fn addresses(service: &Object, states: &States, now: Moment) -> Result<Vec<Put>, Obstacle> {
-    let (addresses, ports) = (service.addresses(), service.node_ports());
+    let addresses = service.addresses();
+    let ports = service.node_ports();
     for other in states.live.values().filter(|other| other.path() == SERVICES) {
         let holder = format!("the Service {}/{}", other.namespace(), other.name());
         if !other.is_readable() {
