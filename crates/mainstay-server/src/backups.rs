@@ -155,7 +155,7 @@ type Logged = Mutex<Option<(String, Instant)>>;
 /// ago. Without this limit, a full disk would be logged every second.
 fn is_news(logged: &Logged, error: &str) -> bool {
     let mut last = logged.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_known = last.as_ref().is_some_and(|(told, at)| told == error && at.elapsed() < AGAIN);
+    let is_known = last.as_ref().is_some_and(|(text, at)| text == error && at.elapsed() < AGAIN);
     if !is_known {
         *last = Some((error.to_owned(), Instant::now()));
     }

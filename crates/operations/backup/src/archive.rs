@@ -136,10 +136,10 @@ impl Archive {
     pub(crate) fn outside<'a>(&self, name: DeltaName, object: &'a [u8]) -> Result<Option<Packed<'a>>> {
         let Some(packed) = packed::open(object).map_err(self.damaged(name))? else { return Ok(None) };
         self.contents(name, &packed.records)?;
-        match packed.told.last() {
-            Some(told) if told.revision != name.last => Err(self.damaged(name)(format!(
+        match packed.sums.last() {
+            Some(last) if last.revision != name.last => Err(self.damaged(name)(format!(
                 "it ends with revision {}, which does not match its name",
-                told.revision
+                last.revision
             ))),
             _ => Ok(Some(packed)),
         }
@@ -197,20 +197,20 @@ impl Archive {
         let holds = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest);
         let Some(name) = holds else {
             let full = history.fulls.last().filter(|full| full.revision() == newest);
-            return Ok(full.map(|full| full.seal.told.clone()).unwrap_or_default());
+            return Ok(full.map(|full| full.seal.sums.clone()).unwrap_or_default());
         };
         let object = self.object(*name)?;
         if let Some(packed) = self.outside(*name, &object)?.filter(|packed| packed.form.age) {
-            return Ok(packed.told);
+            return Ok(packed.sums);
         }
         self.records(*name, object, |records| {
             let revisions = records.iter().rev().filter_map(|record| match record {
                 Record::Revision { revision, rows } => Some(RevisionSum::new(*revision, *rows)),
                 _ => None,
             });
-            let mut told: Vec<RevisionSum> = revisions.take(PROOF).collect();
-            told.reverse();
-            Ok(told)
+            let mut sums: Vec<RevisionSum> = revisions.take(PROOF).collect();
+            sums.reverse();
+            Ok(sums)
         })
     }
 

@@ -70,16 +70,16 @@ pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, max: usize) -
     let mut found = Vec::new();
     let mut rows = Vec::new();
     let mut at = None;
-    let told = |revision, rows: &mut Vec<(bool, Bytes)>| {
-        let told =
+    let sum_of = |revision, rows: &mut Vec<(bool, Bytes)>| {
+        let sum =
             RevisionSum::new(revision, rows.iter().rev().map(|(tombstone, row)| (*tombstone, &row[..])));
         rows.clear();
-        told
+        sum
     };
     while let Some((key, row)) = cursor.prev().map_err(damaged(path))? {
         let Some((revision, tombstone)) = Revision::decode(&key) else { break };
         if at != Some(revision.main) {
-            found.extend(at.map(|at| told(at, &mut rows)));
+            found.extend(at.map(|at| sum_of(at, &mut rows)));
             at = Some(revision.main).filter(|main| *main > compacted && found.len() < max);
             if at.is_none() {
                 break;
@@ -87,7 +87,7 @@ pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, max: usize) -
         }
         rows.push((tombstone, row));
     }
-    found.extend(at.map(|at| told(at, &mut rows)));
+    found.extend(at.map(|at| sum_of(at, &mut rows)));
     found.reverse();
     Ok(found)
 }

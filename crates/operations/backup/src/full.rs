@@ -110,7 +110,7 @@ fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
     }
     // The checksums of an encrypted full backup would let an attacker guess values, so they are removed or masked.
     let hash = seal.hash.map(|hash| HashRecord { hash: 0, ..hash });
-    Ok((draft, Seal { hash, told: target.mask(seal.told), ..seal }))
+    Ok((draft, Seal { hash, sums: target.mask(seal.sums), ..seal }))
 }
 
 /// Checks every page and row, and compares the keys with a hash from a member.
@@ -136,7 +136,7 @@ fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord
     }
     let UsersVersion { revision: auth_revision, is_enabled: auth_enabled } = users(&db, path)?;
     let bytes = snapshot.open().and_then(|opened| opened.size()).map_err(file(path))?;
-    let told = database::last_revisions(&db, path, compacted, PROOF)?;
+    let sums = database::last_revisions(&db, path, compacted, PROOF)?;
     let seal = Seal {
         format: FORMAT,
         bytes,
@@ -145,7 +145,7 @@ fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord
         auth_revision,
         auth_enabled,
         hash,
-        told,
+        sums,
         ..Seal::default()
     };
     Ok((revision, seal))

@@ -85,7 +85,7 @@ pub fn store_full(
         bytes: snapshot.len() as u64,
         sha256: hexadecimal(sha256.as_ref()),
         compacted,
-        told: database::last_revisions(db, Path::new("full"), compacted, PROOF)?,
+        sums: database::last_revisions(db, Path::new("full"), compacted, PROOF)?,
         follows,
         ..Seal::default()
     };

@@ -97,15 +97,15 @@ impl Keeper {
         let archive = Archive::read(target)?.without_noted_damage();
         let last = archive.catalogue.lineages.last();
         let number = last.map_or(0, |last| last.lineage.number);
-        let told = match last {
+        let sums = match last {
             Some(history) if !ended => match simulated::last_sums(&archive, history) {
                 Err(backup::Error::Object { .. }) => Vec::new(),
-                told => told?,
+                sums => sums?,
             },
             _ => Vec::new(),
         };
         let goes_on = last.and_then(|history| Some((history, history.newest()?)));
-        let goes_on = goes_on.filter(|(_, newest)| !told.is_empty() && *newest <= revision);
+        let goes_on = goes_on.filter(|(_, newest)| !sums.is_empty() && *newest <= revision);
         let schedule = Schedule::Every(FULL_EVERY);
         let begin = match goes_on {
             Some((history, newest)) => Begin {
@@ -129,7 +129,7 @@ impl Keeper {
                 time,
             },
         };
-        let told = if goes_on.is_some() { told } else { Vec::new() };
+        let sums = if goes_on.is_some() { sums } else { Vec::new() };
         Ok(Keeper {
             target: target.clone(),
             lineage: begin.lineage,
@@ -140,7 +140,7 @@ impl Keeper {
             follows: None,
             heard: revision,
             reached: revision,
-            feed: Feed::new(begin.next, told),
+            feed: Feed::new(begin.next, sums),
             begin: Some(begin),
             writer: None,
             stream: None,

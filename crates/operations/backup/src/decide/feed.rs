@@ -47,8 +47,8 @@ impl std::fmt::Display for Broken {
 #[derive(Debug)]
 pub struct Feed {
     /// Checksums of the last revisions.
-    told: VecDeque<RevisionSum>,
-    /// The mask that may have been applied to the initial checksums in `told`.
+    sums: VecDeque<RevisionSum>,
+    /// The mask that may have been applied to the initial checksums in `sums`.
     mask: Option<Mask>,
     /// Whether the last stored revision was compared with the cluster.
     is_proved: bool,
@@ -63,12 +63,12 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Begins with revision `next`. `told` has checksums of the revisions before it, which are compared with the cluster.
+    /// Begins with revision `next`. `sums` has checksums of the revisions before it, which are compared with the cluster.
     #[must_use]
-    pub fn new(next: i64, told: Vec<RevisionSum>) -> Feed {
+    pub fn new(next: i64, sums: Vec<RevisionSum>) -> Feed {
         Feed {
-            is_proved: told.is_empty(),
-            told: told.into(),
+            is_proved: sums.is_empty(),
+            sums: sums.into(),
             mask: None,
             next,
             follow: Follow::new(next),
@@ -92,8 +92,8 @@ impl Feed {
 
     /// Starts a new stream, and returns the request for it.
     pub fn open(&mut self) -> WatchCreateRequest {
-        let first = if self.is_short { self.told.back() } else { self.told.front() };
-        let start_revision = first.map_or(self.next, |told| told.revision);
+        let first = if self.is_short { self.sums.back() } else { self.sums.front() };
+        let start_revision = first.map_or(self.next, |sum| sum.revision);
         self.follow = Follow::new(start_revision);
         let all = bytes::Bytes::from_static(b"\0");
         WatchCreateRequest {
@@ -117,7 +117,7 @@ impl Feed {
     /// # Errors
     /// `Compacted`.
     pub fn compacted(&mut self) -> Result<(), Broken> {
-        if self.is_short || self.told.len() < 2 {
+        if self.is_short || self.sums.len() < 2 {
             return Err(Broken::Compacted(self.next));
         }
         self.is_short = true;
@@ -149,21 +149,21 @@ impl Feed {
     /// Processes a complete revision: compares it if it is already stored, else queues it.
     fn add(&mut self, whole: Option<Whole>) -> Result<(), Broken> {
         let Some(whole) = whole else { return Ok(()) };
-        let told = RevisionSum::from(&whole);
-        if told.revision < self.next {
-            self.is_proved |= self.told.back().is_some_and(|last| last.revision == told.revision);
-            let known = self.told.iter().find(|known| known.revision == told.revision);
-            let masked = self.mask.as_ref().map(|mask| mask.apply(told));
-            return match known.is_none_or(|known| *known == told || masked == Some(*known)) {
+        let sum = RevisionSum::from(&whole);
+        if sum.revision < self.next {
+            self.is_proved |= self.sums.back().is_some_and(|last| last.revision == sum.revision);
+            let known = self.sums.iter().find(|known| known.revision == sum.revision);
+            let masked = self.mask.as_ref().map(|mask| mask.apply(sum));
+            return match known.is_none_or(|known| *known == sum || masked == Some(*known)) {
                 true => Ok(()),
                 false => Err(Broken::OtherHistory(self.next)),
             };
         }
-        self.next = told.revision + 1;
+        self.next = sum.revision + 1;
         self.is_short = false;
-        self.told.push_back(told);
-        if self.told.len() > PROOF {
-            self.told.pop_front();
+        self.sums.push_back(sum);
+        if self.sums.len() > PROOF {
+            self.sums.pop_front();
         }
         self.ready.push_back(whole);
         Ok(())
@@ -207,7 +207,7 @@ mod tests {
     }
 
     /// Checksums of revisions 3 to 5.
-    fn told() -> Vec<RevisionSum> {
+    fn sums() -> Vec<RevisionSum> {
         let mut feed = Feed::new(3, Vec::new());
         assert!(feed.is_proved());
         assert_eq!(feed.open().start_revision, 3);
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn the_history_before_is_compared() {
-        let mut feed = Feed::new(6, told());
+        let mut feed = Feed::new(6, sums());
         assert_eq!(feed.open().start_revision, 3);
         feed.hear(reply(&[3, 4], b"x")).unwrap();
         assert!(!feed.is_proved());
@@ -228,14 +228,14 @@ mod tests {
         assert!(feed.is_proved());
         assert_eq!(feed.take().map(|((revision, _), _)| revision), Some(6));
 
-        let mut other = Feed::new(6, told());
+        let mut other = Feed::new(6, sums());
         other.open();
         assert_eq!(other.hear(reply(&[3], b"y")), Err(Broken::OtherHistory(6)));
     }
 
     #[test]
     fn the_last_revision_is_enough_for_the_comparison() {
-        let mut feed = Feed::new(6, told());
+        let mut feed = Feed::new(6, sums());
         feed.open();
         assert_eq!(feed.compacted(), Ok(()));
         assert_eq!(feed.open().start_revision, 5);

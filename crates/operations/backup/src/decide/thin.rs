@@ -39,7 +39,7 @@ pub(crate) struct State {
 #[derive(Clone, Copy, Debug)]
 struct Users {
     /// The last revision before this record.
-    told: i64,
+    recorded_after: i64,
     since: i64,
     auth_revision: u64,
 }
@@ -119,7 +119,7 @@ impl Thinner {
                 self.new_leases.insert(id, ttl);
             }
             Record::Users { since, auth_revision } => {
-                self.users.push(Users { told: self.next - 1, since, auth_revision });
+                self.users.push(Users { recorded_after: self.next - 1, since, auth_revision });
             }
             _ => {}
         }
@@ -186,7 +186,7 @@ impl Thinner {
         leases.into_iter().for_each(|(id, ttl)| delta.lease(id, ttl));
         self.users.iter().for_each(|users| delta.users(users.since, users.auth_revision));
         // A change of users may have come after this state, so the next states need the record, too.
-        self.users.retain(|users| users.told > last.revision);
+        self.users.retain(|users| users.recorded_after > last.revision);
         self.before.into_iter().chain([last]).for_each(|moments| delta.moments(moments));
         let first = std::mem::replace(&mut self.first, last.revision + 1);
         (self.before, self.last, self.bytes) = (Some(last), None, 0);

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn names_tell_servers_apart() {
+    fn names_distinguish_servers() {
         let other = ("AWS_ENDPOINT_URL", "http://Store.example:9000/s3/");
         let account = [("AZURE_STORAGE_ACCOUNT", "me"), ("AZURE_STORAGE_KEY", "a2V5")];
         for (target, variables, name) in [

@@ -216,9 +216,9 @@ impl Target {
         !form.age || !self.packing.identities.is_empty()
     }
 
-    pub(crate) fn mask(&self, told: Vec<RevisionSum>) -> Vec<RevisionSum> {
+    pub(crate) fn mask(&self, sums: Vec<RevisionSum>) -> Vec<RevisionSum> {
         let mask = self.packing.mask.as_ref();
-        mask.map(|mask| told.into_iter().map(|told| mask.apply(told)).collect()).unwrap_or_default()
+        mask.map(|mask| sums.into_iter().map(|sum| mask.apply(sum)).collect()).unwrap_or_default()
     }
 
     /// Lets a feed compare checksums that were masked by [`Target::mask`].

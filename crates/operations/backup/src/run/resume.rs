@@ -135,14 +135,14 @@ async fn go_on(
             at.revision
         )));
     }
-    let told = match last_sums(archive, &history, newest, READ_PAUSE).await? {
-        Ok(told) => told,
+    let sums = match last_sums(archive, &history, newest, READ_PAUSE).await? {
+        Ok(sums) => sums,
         Err(reason) => return Ok(Err(reason)),
     };
-    if told.is_empty() {
+    if sums.is_empty() {
         return Ok(Err(format!("it is unknown whether the cluster still has revision {newest}")));
     }
-    let feed = archive.target.unmask(Feed::new(newest + 1, told));
+    let feed = archive.target.unmask(Feed::new(newest + 1, sums));
     let mut watched = Watched::new(source.clone(), feed);
     let proved = tokio::time::timeout(TIMEOUT, watched.prove()).await;
     Ok(match proved {
@@ -171,12 +171,12 @@ async fn last_sums(
 ) -> Result<std::result::Result<Vec<RevisionSum>, String>> {
     let mut reads = 0;
     loop {
-        let told = {
+        let sums = {
             let (archive, history) = (archive.clone(), history.clone());
             blocking(move || archive.last_sums(&history, newest)).await
         };
         reads += 1;
-        match told {
+        match sums {
             // A damaged file stays damaged.
             Err(error @ Error::Object { .. }) => return Ok(Err(error.to_string())),
             Err(Error::Target { .. }) if reads < READS => tokio::time::sleep(pause).await,
@@ -186,7 +186,7 @@ async fn last_sums(
                 blocking(move || Archive::read(&target)).await?;
                 return Ok(Err(error.to_string()));
             }
-            told => return told.map(Ok),
+            sums => return sums.map(Ok),
         }
     }
 }
@@ -216,8 +216,8 @@ mod tests {
         fs::remove_file(dir.path().join(&name)).unwrap();
         fs::create_dir(dir.path().join(&name)).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let told = last_sums(&archive, &archive.catalogue.lineages[0], 9, Duration::ZERO);
-        let reason = runtime.block_on(told).unwrap().unwrap_err();
+        let sums = last_sums(&archive, &archive.catalogue.lineages[0], 9, Duration::ZERO);
+        let reason = runtime.block_on(sums).unwrap().unwrap_err();
         assert!(reason.contains(&name), "{reason}");
     }
 }

@@ -98,17 +98,17 @@ pub(crate) async fn run(context: Context) -> Done {
     let settings = settings(&context)?;
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
-    let told = Arc::new(ProgressPrinter::new());
-    let hears = Arc::clone(&told);
+    let printer = Arc::new(ProgressPrinter::new());
+    let hears = Arc::clone(&printer);
     backup::run(settings, Arc::new(move |event| hears.hear(&event)), async { interrupt.wait().await })
         .await?;
-    told.line("stopped");
+    printer.line("stopped");
     Ok(())
 }
 
 pub(crate) async fn now(context: Context) -> Done {
-    let told = Arc::new(ProgressPrinter::new());
-    let hears = Arc::clone(&told);
+    let printer = Arc::new(ProgressPrinter::new());
+    let hears = Arc::clone(&printer);
     let report = Arc::new(move |event: Event| {
         // The completed backup is printed below.
         if !matches!(event, Event::Full { .. }) {
@@ -116,7 +116,7 @@ pub(crate) async fn now(context: Context) -> Done {
         }
     });
     let full = backup::now(settings(&context)?, report).await?;
-    told.wipe();
+    printer.wipe();
     let row = Row::new(
         [
             ("revision", json!(full.revision())),

@@ -39,7 +39,8 @@ pub struct Seal {
     /// record is 0.
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
-    pub told: Vec<RevisionSum>,
+    #[serde(rename = "told")]
+    pub sums: Vec<RevisionSum>,
     /// The range of earlier revisions that were stored without a gap when this backup began. With it, the loss of those
     /// revisions can be detected even if all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -23,7 +23,7 @@ pub(crate) struct Packed<'a> {
     /// Moments and notes.
     pub(crate) records: Vec<Record<'a>>,
     /// Masked checksums of the last revisions.
-    pub(crate) told: Vec<RevisionSum>,
+    pub(crate) sums: Vec<RevisionSum>,
 }
 
 /// Builds the file for a delta. `body` is its compressed or encrypted form.
@@ -31,7 +31,8 @@ pub(crate) struct Packed<'a> {
 /// # Errors
 /// Describes the damage of the delta.
 pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) -> Result<Vec<u8>, String> {
-    let (mut file, mut last) = (Builder::default(), VecDeque::new());
+    let mut file = Builder::default();
+    let mut last = VecDeque::new();
     for record in read(delta)? {
         match record {
             Record::Moments(moments) => file.moments(moments),
@@ -48,8 +49,8 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     }
     if let Some(mask) = mask {
         for (revision, rows) in last {
-            let told = mask.apply(RevisionSum::new(revision, rows));
-            file.numbers(&[revision.cast_unsigned(), told.sum.into()], SUMS);
+            let masked = mask.apply(RevisionSum::new(revision, rows));
+            file.numbers(&[revision.cast_unsigned(), masked.sum.into()], SUMS);
         }
     }
     let at = file.begin();
@@ -67,12 +68,14 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
     if file.get(..8).is_none_or(|head| head[..7] != super::HEAD[..7] || head[7] != VERSION) {
         return Ok(None);
     }
-    let (mut outside, mut told, mut packed) = (Vec::new(), Vec::new(), None);
+    let mut outside = Vec::new();
+    let mut sums = Vec::new();
+    let mut packed = None;
     for (kind, payload) in records(file, VERSION)? {
         let is_known = match kind {
             MOMENTS => parse_moments(payload).map(|found| outside.push(found)),
             SUMS => numbers(payload).and_then(|[revision, sum]| {
-                told.push(RevisionSum { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
+                sums.push(RevisionSum { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
                 Some(())
             }),
             PACKED => payload.split_first().filter(|(flags, _)| **flags < 4 && packed.is_none()).map(
@@ -85,7 +88,7 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
         is_known.ok_or_else(|| format!("a record of kind {kind} cannot be read"))?;
     }
     let (form, body) = packed.ok_or("it has no contents")?;
-    Ok(Some(Packed { form, body, records: outside, told }))
+    Ok(Some(Packed { form, body, records: outside, sums }))
 }
 
 #[cfg(test)]
@@ -103,7 +106,8 @@ mod tests {
         delta.moments(moments);
         let delta = delta.finish();
         assert_eq!(open(&delta), Ok(None));
-        let (form, mask) = (Form { gzip: false, age: true }, Mask::new(b"of the cluster"));
+        let form = Form { gzip: false, age: true };
+        let mask = Mask::new(b"of the cluster");
         let file = write(&delta, form, b"body", Some(&mask)).unwrap();
         let packed = open(&file).unwrap().unwrap();
         assert_eq!(
@@ -111,9 +115,9 @@ mod tests {
             (form, &b"body"[..], &[Record::Moments(moments)][..])
         );
         let last = RevisionSum::new(20, [(false, &b"secret"[..])].into_iter());
-        assert_eq!((packed.told.len(), packed.told.last()), (PROOF, Some(&mask.apply(last))));
-        assert_ne!(packed.told.last(), Some(&last));
-        assert!(open(&write(&delta, form, b"body", None).unwrap()).unwrap().unwrap().told.is_empty());
+        assert_eq!((packed.sums.len(), packed.sums.last()), (PROOF, Some(&mask.apply(last))));
+        assert_ne!(packed.sums.last(), Some(&last));
+        assert!(open(&write(&delta, form, b"body", None).unwrap()).unwrap().unwrap().sums.is_empty());
         for at in 8..file.len() {
             assert!(open(&file[..at]).is_err(), "cut at {at}");
             let mut changed = file.clone();

@@ -43,7 +43,8 @@ pub(in crate::commands) fn document(summary: &Summary) -> Value {
 pub(super) fn full_document(coverage: &Coverage) -> Value {
     let time = |time: Option<Time>| time.map(|time| time.to_string());
     let range = |range: &backup::Range| {
-        let (from, until) = (time(range.from.map(Time::rounded_up)), time(range.until));
+        let from = time(range.from.map(Time::rounded_up));
+        let until = time(range.until);
         json!({ "first": range.first, "last": range.last, "from": from, "until": until, "lineage": range.lineage.to_string() })
     };
     let gap = |gap: &Gap| {
@@ -80,8 +81,8 @@ pub(crate) async fn show(context: Context) -> Done {
     let coverage =
         Inspector::new(&target).look(Depth::Newest, None, backup::clock(), &|_, _, _| {})?.coverage;
     let rows = coverage.ranges.iter().map(|range| {
-        let (name, until) =
-            (range.lineage.to_string(), range.until.map(|time| time.to_string()).unwrap_or_default());
+        let name = range.lineage.to_string();
+        let until = range.until.map(|time| time.to_string()).unwrap_or_default();
         Row::new(
             [
                 ("first", json!(range.first)),
@@ -116,10 +117,11 @@ fn print_damage(coverage: &Coverage) {
 /// Reads the whole backup. Any damage is recorded in the target, so that the writer and commands that read only a part
 /// of the backup know about it.
 pub(super) fn read_all(target: &Target) -> Done<Inspection> {
-    let (mut inspector, told) = (Inspector::new(target), ProgressPrinter::new());
-    let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));
+    let mut inspector = Inspector::new(target);
+    let printer = ProgressPrinter::new();
+    let progress = |name: &str, at: usize, all: usize| printer.draw(&format!("{} of {all}: {name}", at + 1));
     let found = inspector.look(Depth::All, None, backup::clock(), &progress);
-    told.wipe();
+    printer.wipe();
     let found = found?;
     print_damage(&found.coverage);
     // A read-only backup can be verified too.

@@ -78,15 +78,15 @@ mod tests {
 
     #[test]
     fn stopped_backups_of_the_first_release_are_reported() {
-        let told = |writes, safe, failures| {
+        let verdict_of = |writes, safe, failures| {
             verdict(&format!(
                 "mainstay_backup_writes {writes}\nmainstay_backup_safe_timestamp_seconds {safe}\nmainstay_backup_failures_total {failures}\n"
             ))
         };
-        assert_eq!(told(1, 990, 5), Some(Verdict::Current));
-        assert_eq!(told(0, 0, 5), None);
-        assert_eq!(told(1, 0, 0), None);
-        assert_eq!(told(1, 0, 1), Some(Verdict::Empty));
-        assert_eq!(told(1, 700, 0), Some(Verdict::Late));
+        assert_eq!(verdict_of(1, 990, 5), Some(Verdict::Current));
+        assert_eq!(verdict_of(0, 0, 5), None);
+        assert_eq!(verdict_of(1, 0, 0), None);
+        assert_eq!(verdict_of(1, 0, 1), Some(Verdict::Empty));
+        assert_eq!(verdict_of(1, 700, 0), Some(Verdict::Late));
     }
 }

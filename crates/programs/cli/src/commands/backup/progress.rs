@@ -104,7 +104,8 @@ impl ProgressPrinter {
     fn trouble(&self, what: &str) {
         let is_new = {
             let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-            let is_new = last.trouble.as_ref().is_none_or(|(told, at)| told != what || at.elapsed() >= AGAIN);
+            let is_new =
+                last.trouble.as_ref().is_none_or(|(printed, at)| printed != what || at.elapsed() >= AGAIN);
             if is_new {
                 last.trouble = Some((what.to_owned(), Instant::now()));
             }
