@@ -38,7 +38,7 @@ const domain = "store.localhost"
 // variables are environment variables of the commands.
 type variables map[string]string
 
-func (v variables) set(t *testing.T) {
+func (v variables) set(t testing.TB) {
 	for name, value := range v {
 		t.Setenv(name, value)
 	}
@@ -47,7 +47,7 @@ func (v variables) set(t *testing.T) {
 // isolate removes this machine's settings for object stores and proxies. Until the test sets up a mock, every
 // provider's metadata address points to a trap server, which fails the test on any request. The trap server
 // is also the proxy, so that no request can leave the machine.
-func isolate(t *testing.T) {
+func isolate(t testing.TB) {
 	t.Helper()
 	theirs := regexp.MustCompile(`(?i)^(AWS_|AZURE_|GOOGLE_|GCE_|IDENTITY_|STORAGE_EMULATOR_|SSL_CERT_|\w+_PROXY$)`)
 	for _, variable := range os.Environ() {
@@ -65,13 +65,13 @@ func isolate(t *testing.T) {
 	t.Setenv("ALL_PROXY", trap)
 }
 
-func metadataAt(t *testing.T, url string) {
+func metadataAt(t testing.TB, url string) {
 	host := strings.TrimPrefix(url, "http://")
 	variables{"AWS_EC2_METADATA_SERVICE_ENDPOINT": url, "IDENTITY_ENDPOINT": url + "/token", "GCE_METADATA_HOST": host, "GCE_METADATA_IP": host}.set(t)
 }
 
 // serve starts a mock and returns its URL.
-func serve(t *testing.T, handler http.HandlerFunc) string {
+func serve(t testing.TB, handler http.HandlerFunc) string {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	return server.URL
@@ -85,7 +85,7 @@ func saved(t *testing.T, text string) string {
 	return path
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

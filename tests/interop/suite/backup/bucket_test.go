@@ -53,7 +53,7 @@ type answer struct {
 
 // startBucket starts a bucket and sets the environment variables through which the commands find
 // it.
-func startBucket(t *testing.T, faulty bool) *bucket {
+func startBucket(t testing.TB, faulty bool) *bucket {
 	t.Helper()
 	path := harness.MustTool(t, "s3")
 	dir := t.TempDir()

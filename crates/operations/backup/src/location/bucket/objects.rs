@@ -94,7 +94,9 @@ impl Objects {
 
     /// Names and sizes of all objects that belong to backups. There may be millions of others in the same bucket.
     pub(super) async fn list(&self) -> io::Result<Vec<Listed>> {
-        let (mut found, mut tokens, mut page_token) = (BTreeMap::new(), BTreeSet::new(), None);
+        let mut found = BTreeMap::new();
+        let mut tokens = BTreeSet::new();
+        let mut page_token = None;
         loop {
             let options = PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
             let page = self.service.client.list_paginated(Some(&self.prefix), options).await;
@@ -135,12 +137,33 @@ impl Objects {
         Err(failure)
     }
 
+    /// Whether a read was denied only because the object does not exist. Ceph does that if the permission to list is
+    /// limited to a prefix.
+    async fn is_hidden_absence(&self, path: &Path, failure: &Failure) -> bool {
+        if self.provider != Provider::S3
+            || failure.refusal().is_none_or(|refusal| refusal.code != "AccessDenied")
+        {
+            return false;
+        }
+        let page =
+            self.service.client.list_paginated(Some(path.as_ref()), PaginatedListOptions::default()).await;
+        page.is_ok_and(|page| page.result.objects.iter().all(|object| object.location != *path))
+    }
+
     /// Writes an object to `out`, piece by piece.
     pub(super) async fn get(&self, name: &str, out: &mut (dyn Write + Send)) -> io::Result<()> {
-        let (path, mut at, mut first) = (self.path(name)?, 0, None);
+        let path = self.path(name)?;
+        let mut at = 0;
+        let mut first = None;
         loop {
-            let piece = self.piece(&path, at).await.map_err(self.failed(Action::Read))?;
-            let (size, end) = (piece.meta.size, piece.range.end);
+            let piece = match self.piece(&path, at).await {
+                Err(failure) if self.is_hidden_absence(&path, &failure).await => {
+                    return Err(io::Error::new(io::ErrorKind::NotFound, "it does not exist"));
+                }
+                piece => piece.map_err(self.failed(Action::Read))?,
+            };
+            let size = piece.meta.size;
+            let end = piece.range.end;
             let version = (size, piece.meta.e_tag.clone());
             if *first.get_or_insert_with(|| version.clone()) != version {
                 return Err(io::Error::other("it was replaced while it was read"));
@@ -181,8 +204,8 @@ impl Objects {
             Some(
                 (StatusCode::PRECONDITION_FAILED | StatusCode::NOT_MODIFIED, _) | (_, "BlobAlreadyExists"),
             ) => self.compare(name, &body).await,
-            // Old servers do not support conditional requests.
-            Some((StatusCode::NOT_IMPLEMENTED, _)) => self.put(name, body).await,
+            // Old servers do not support conditional requests. Alibaba's OSS says so with the status 400.
+            Some((StatusCode::NOT_IMPLEMENTED, _) | (_, "NotImplemented")) => self.put(name, body).await,
             _ => Err(failure.explain(self.provider, Action::Write)),
         }
     }
@@ -201,7 +224,8 @@ impl Objects {
         if length <= piece {
             return self.put(name, read_piece(&mut file, piece)?).await;
         }
-        let (client, path) = (&self.service.client, self.path(name)?);
+        let client = &self.service.client;
+        let path = self.path(name)?;
         let id = client.create_multipart(&path).await.map_err(self.failed(Action::Write))?;
         let sent = self.send_parts(&path, &id, file, piece).await;
         if sent.is_err() {
@@ -219,7 +243,9 @@ impl Objects {
         mut file: Stream,
         piece: u64,
     ) -> io::Result<()> {
-        let (client, mut parts, mut length) = (&self.service.client, Vec::new(), 0);
+        let client = &self.service.client;
+        let mut parts = Vec::new();
+        let mut length = 0;
         loop {
             let body = read_piece(&mut file, piece)?;
             if body.is_empty() {

@@ -166,7 +166,8 @@ fn right(provider: Provider, action: Action) -> &'static str {
         (Provider::Gcs, Action::List) => "storage.objects.list",
         (Provider::Gcs, Action::Read) => "storage.objects.get",
         (Provider::Gcs, Action::Write) => {
-            "storage.objects.create, and storage.objects.delete to replace an object"
+            "storage.objects.create, storage.objects.delete to replace an object, and for more than 8 MiB \
+             storage.multipartUploads.create, storage.multipartUploads.abort and storage.multipartUploads.list"
         }
         (Provider::Gcs, Action::Delete) => "storage.objects.delete",
     }
