@@ -52,6 +52,7 @@ mod founding;
 mod housekeeping;
 mod join;
 mod life;
+mod listed;
 mod lookout;
 mod maintenance;
 mod member;
