@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow};
 use backup::{Access, Coverage, Event, Inspection, Packing, Retention, Schedule, Target};
-use config::Settings;
+use config::{ClusterState, Settings};
 use telemetry::{
     log, metrics,
     scope::{self, Scope},
@@ -48,6 +48,8 @@ pub(crate) struct Backup {
 pub(crate) struct Plan {
     settings: backup::Settings,
     known: Arc<Known>,
+    /// Whether commands cannot fetch the answer from the client URLs, which serve only gRPC.
+    publishes: bool,
 }
 
 impl Plan {
@@ -73,16 +75,30 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     let packing = Packing::new(wanted.compress, &wanted.encrypt_to)
         .map_err(|error| anyhow!("--backup-encrypt-to: {error}"))?;
     let access = Access { instance_credentials: wanted.instance_credentials };
+    let target = Target::open_with(&wanted.to, access).context("--backup-to")?;
+    let target = target.outside_of(&settings.member.data_dir).packed(packing);
+    check_meant(settings, &target)?;
     let planned = backup::Settings {
         client,
-        target: Target::open_with(&wanted.to, access).context("--backup-to")?.packed(packing),
+        target,
         schedule: Schedule::parse(&wanted.schedule).map_err(|error| anyhow!("--backup-schedule: {error}"))?,
         retention: Retention::parse(&wanted.keep).map_err(|error| anyhow!("--backup-keep: {error}"))?,
         check_every: CHECK_EVERY,
     };
     planned.check()?;
-    let known = Known::new(planned.target.url(), wanted);
-    Ok(Some(Plan { settings: planned, known }))
+    let known = Known::new(&settings.member.name, planned.target.url(), wanted);
+    Ok(Some(Plan { settings: planned, known, publishes: !settings.listeners.client_http.is_empty() }))
+}
+
+/// Refuses a doubtful location for a new cluster. An existing cluster may rely on it, and gets a finding instead.
+fn check_meant(settings: &Settings, target: &Target) -> Result<()> {
+    let Some(doubt) = target.doubt() else { return Ok(()) };
+    let is_new = settings.cluster.state == ClusterState::New
+        && !settings.member.data_dir.join("member").exists()
+        && !target.directory().is_some_and(Path::exists);
+    anyhow::ensure!(!is_new, "--backup-to is not a safe location: {doubt}");
+    log!(Warn, "--backup-to is not a safe location", "target" => target.url(), "reason" => doubt);
+    Ok(())
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {
@@ -104,13 +120,14 @@ impl Backup {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub(crate) fn start(Plan { settings, known }: Plan) -> Result<Backup> {
+    pub(crate) fn start(Plan { settings, known, publishes }: Plan) -> Result<Backup> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         let (ends, ended) = channel::<()>();
         let body = move || {
             let _ends = ends;
             let url = settings.target.url().to_owned();
+            known.restart();
             log!(Info, "keeping backups", "target" => url);
             let stopped = async {
                 // An error means that the sender was dropped, which also requests a stop.
@@ -121,11 +138,18 @@ impl Backup {
             let scope = Scope::current();
             let logged = Logged::default();
             let report = move |event| scope::within(scope.clone(), || hear(&hears, &logged, event));
-            let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));
+            let client = settings.client.clone();
+            let ended = runtime.block_on(async {
+                tokio::select! {
+                    ended = backup::run(settings, Arc::new(report), stopped) => ended,
+                    never = backup::publish(&client, || known.answer()), if publishes => match never {},
+                }
+            });
             let error = ended.err().map(|error| error.to_string());
             if let Some(error) = &error {
                 log!(Error, "this member is not taking backups", "error" => error.as_str());
             }
+            known.set_stopping(error.is_none());
             // The target is no longer inspected, so the last result must not be kept.
             let coverage = Coverage::unknown(
                 error.unwrap_or_else(|| "the member is stopping".to_owned()),

@@ -70,8 +70,13 @@ pub(crate) fn start(
 
 /// Whether the backup of the cluster can be restored, according to its members.
 fn backup_answer(seen: &[Seen]) -> Option<backup::Summary> {
-    let answers = seen.iter().filter_map(|one| one.facts.as_ref()?.backup.clone());
-    backup::MemberAnswer::of_cluster(answers.filter_map(|answer| serde_json::from_value(answer).ok()))
+    let mut summary = backup::MemberAnswer::of_cluster(seen.iter().filter_map(|one| {
+        let answer: backup::MemberAnswer =
+            serde_json::from_value(one.facts.as_ref()?.backup.clone()?).ok()?;
+        Some(answer.or_named(&one.id))
+    }))?;
+    summary.details.extend(summary.witnesses());
+    Some(summary)
 }
 
 /// The call counts and durations of all methods.

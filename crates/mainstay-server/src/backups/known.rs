@@ -33,12 +33,15 @@ struct State {
     /// The time up to which this member has backed up every write. Only set while it is the writer.
     stored: Option<Time>,
     writes: bool,
+    /// A member that stops has no answer, so that it does not contradict the others.
+    is_stopping: bool,
     troubles: VecDeque<Trouble>,
 }
 
 /// The state of the backup: the last inspection of the target, and recent errors.
 #[derive(Debug)]
 pub(crate) struct Known {
+    member: String,
     target: String,
     schedule: String,
     keep: String,
@@ -60,10 +63,16 @@ impl State {
 }
 
 impl Known {
-    pub(crate) fn new(target: &str, wanted: &config::Backup) -> Arc<Known> {
+    pub(crate) fn new(member: &str, target: &str, wanted: &config::Backup) -> Arc<Known> {
         let schedule = wanted.schedule.clone();
         let keep = wanted.keep.clone();
-        Arc::new(Known { target: target.to_owned(), schedule, keep, state: Mutex::default() })
+        Arc::new(Known {
+            member: member.to_owned(),
+            target: target.to_owned(),
+            schedule,
+            keep,
+            state: Mutex::default(),
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -79,6 +88,15 @@ impl Known {
 
     pub(super) fn set_writes(&self, writes: bool) {
         self.change(|state| (state.writes, state.stored) = (writes, None));
+    }
+
+    pub(super) fn set_stopping(&self, is_stopping: bool) {
+        self.state().is_stopping = is_stopping;
+    }
+
+    /// Forgets the last inspection of an earlier run in this process.
+    pub(super) fn restart(&self) {
+        self.change(|state| (state.is_stopping, state.inspection) = (false, None));
     }
 
     pub(super) fn set_stored(&self, time: Time) {
@@ -98,10 +116,10 @@ impl Known {
     /// Whether the backup can be restored; `None` until the first inspection has finished.
     pub(crate) fn answer(&self) -> Option<MemberAnswer> {
         let state = self.state();
-        let mut summary = state.inspection.as_ref()?.coverage.summary();
+        let mut summary = state.inspection.as_ref().filter(|_| !state.is_stopping)?.coverage.summary();
         summary.until = state.safe();
         summary.details.push(format!("the location was last checked at {}", summary.checked));
-        Some(MemberAnswer { writes: state.writes, summary })
+        Some(MemberAnswer { writes: state.writes, member: self.member.clone(), is_witness: true, summary })
     }
 
     /// The data of the page, as JSON. Times are in milliseconds since 1970.
@@ -181,7 +199,7 @@ fn stock(Inspection { coverage, archive }: &Inspection) -> Value {
         "count": catalogue.fulls().count(),
         "bytes": catalogue.fulls().map(|full| full.seal.bytes).sum::<u64>(),
         "broken": catalogue.broken,
-        "damaged": coverage.damaged.iter().rev().take(SPANS_MAX).map(damaged).collect::<Value>(),
+        "damaged": coverage.damaged.iter().chain(&coverage.unreadable).rev().take(SPANS_MAX).map(damaged).collect::<Value>(),
         "drill": drill,
         "safe": coverage.until(),
         "spans": coverage.ranges.iter().rev().take(SPANS_MAX).map(span).collect::<Value>(),

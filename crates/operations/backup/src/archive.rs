@@ -1,5 +1,6 @@
 //! Reads the contents of a target.
 
+mod forks;
 mod listing;
 mod moments;
 mod origin;
@@ -8,12 +9,16 @@ mod thin;
 
 use std::{path::Path, sync::Arc};
 
-pub(crate) use self::listing::{Listing, document};
 pub use self::moments::Found;
+pub(crate) use self::{
+    forks::Comparisons,
+    listing::{Listing, document},
+};
 use crate::{
     Full,
     decide::{
         catalogue::{Catalogue, Choice, Drill, History},
+        chain::Link,
         delta::{
             self, Moments, Record,
             check::{self, Contents},
@@ -72,6 +77,29 @@ impl Archive {
             Arc::make_mut(&mut self.listing).unread = Some(reason.clone());
         }
         self
+    }
+
+    /// Whether a document could not be read.
+    pub(crate) fn is_unreadable(&self, name: &Name) -> bool {
+        self.listing.documents.unreadable.contains(name)
+    }
+
+    /// The losses that are recorded in the target.
+    pub(crate) fn noted_loss(&self) -> &crate::decide::memory::Lost {
+        &self.listing.documents.lost
+    }
+
+    /// The stored size of the deltas after the newest full backup of a lineage.
+    pub(crate) fn bytes_since_full(&self, history: &History) -> u64 {
+        let revision = history.fulls.last().map_or(i64::MAX, Full::revision);
+        let is_later = |name: &Name| matches!(name, Name::Delta(delta) if delta.lineage == history.lineage && delta.first > revision);
+        self.listing.objects.iter().filter(|(name, _)| is_later(name)).map(|(_, object)| object.bytes).sum()
+    }
+
+    /// The link at the end of a lineage, if its last delta has one and can be read.
+    pub(crate) fn last_link(&self, history: &History, newest: i64) -> Option<Link> {
+        let name = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest)?;
+        self.check_delta(*name, false).ok()?.links.last().copied()
     }
 
     /// The objects that are recorded as damaged in the target.
@@ -323,7 +351,8 @@ mod tests {
         };
         target.write(&Name::Full(full, Form::default()).to_string(), b"123").unwrap();
         write_document(target, &Name::Seal(full), &seal).unwrap();
-        let state = State { format: FORMAT, time: Time(4_600_000), revision: 7, since: None };
+        let state =
+            State { format: FORMAT, time: Time(4_600_000), revision: 7, since: None, ..State::default() };
         write_document(target, &Name::State(lineage), &state).unwrap();
         lineage
     }

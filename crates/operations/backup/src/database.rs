@@ -2,6 +2,7 @@
 
 pub(crate) mod compact;
 pub(crate) mod compare;
+pub(crate) mod shrink;
 
 use std::{path::Path, sync::Arc};
 

@@ -3,14 +3,19 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub(crate) mod catalogue;
+pub(crate) mod chain;
 pub(crate) mod coverage;
 pub(crate) mod delta;
 pub(crate) mod feed;
 pub(crate) mod follow;
+pub(crate) mod fork;
 pub(crate) mod fulls;
 pub(crate) mod jobs;
+pub(crate) mod leases;
+pub(crate) mod memory;
 pub(crate) mod names;
 pub(crate) mod retention;
+pub(crate) mod rival;
 pub(crate) mod schedule;
 pub(crate) mod stamp;
 pub(crate) mod thin;

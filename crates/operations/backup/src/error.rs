@@ -47,6 +47,9 @@ pub enum Error {
         /// How it differs.
         reason: String,
     },
+    /// The objects that a restore needs belong to different histories.
+    #[error("{}", .0.text())]
+    Forked(Box<crate::Fork>),
     /// Data is damaged.
     #[error("{0}")]
     Damaged(String),

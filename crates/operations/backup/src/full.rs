@@ -9,7 +9,7 @@ use snapshots::LocalFile;
 use types::{bucket, bucket::auth};
 
 use crate::{
-    Event, HashRecord, Report,
+    Event, HashRecord, Link, Report,
     database::{self, compare::Extent},
     decide::{
         catalogue::{FORMAT, Full, Seal},
@@ -36,6 +36,8 @@ pub(crate) struct Order {
     pub(crate) follows: Option<(i64, i64)>,
     /// See [`Seal::without_quorum`].
     pub(crate) without_quorum: bool,
+    /// See [`Seal::link`].
+    pub(crate) link: Option<Link>,
 }
 
 /// Takes a full backup. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
@@ -45,7 +47,7 @@ pub(crate) struct Order {
 pub(crate) fn take(
     settings: &client::Settings,
     target: &Target,
-    Order { lineage, follows, without_quorum }: Order,
+    Order { lineage, follows, without_quorum, link }: Order,
     report: &Report,
 ) -> Result<Full> {
     let begun = std::time::Instant::now();
@@ -63,6 +65,7 @@ pub(crate) fn take(
         let what = format!("cluster {:x} has replaced {:x}", now.cluster.0, lineage.cluster.0);
         return Err(Error::Missing(what));
     }
+    let quota = runtime.block_on(source.quota());
     let draft = target.plain_draft(target.form())?;
     let time = runtime
         .block_on(source.snapshot(&draft.0, |bytes, left| report(Event::FullGrows { bytes, left })))?;
@@ -76,7 +79,7 @@ pub(crate) fn take(
     if !without_quorum {
         check_current(revision, now.revision)?;
     }
-    let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, ..seal })?;
+    let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, link, quota, ..seal })?;
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     target.take(&full.object().to_string(), &draft.0)?;
     write_document(target, &Name::Seal(full.name), &full.seal)?;

@@ -11,11 +11,13 @@ use std::{
 
 use self::read::{Finding, Reading};
 use crate::{
-    Archive, Coverage, Expected, Time, Verdict,
-    archive::Listing,
+    Archive, Coverage, Expected, Fork, Retention, Time, Verdict,
+    archive::{Comparisons, Listing},
     decide::{
         catalogue::{Damage, DamagedObject, FORMAT},
         coverage::CoverageInputs,
+        fork::Links,
+        memory::{KnownFull, Lost},
         names::Name,
     },
     error::{Error, Result},
@@ -84,6 +86,10 @@ pub struct Inspector {
     findings: BTreeMap<Name, (Listed, Finding)>,
     /// The damage that was noted in the target at the last inspection.
     noted: Damage,
+    comparisons: Comparisons,
+    /// See [`Inspector::remember`].
+    remembered: Vec<KnownFull>,
+    retention: Option<Retention>,
     /// Reads objects that are too large for one inspection.
     background: Option<JoinHandle<Vec<(Name, Listed, Finding)>>>,
 }
@@ -99,6 +105,9 @@ impl Inspector {
             documents: BTreeMap::new(),
             findings: BTreeMap::new(),
             noted: Damage::default(),
+            comparisons: Comparisons::default(),
+            remembered: Vec::new(),
+            retention: None,
             background: None,
         }
     }
@@ -107,6 +116,12 @@ impl Inspector {
     #[must_use]
     pub fn allowing(self, full_age_max: Option<u64>) -> Inspector {
         Inspector { full_age_max, ..self }
+    }
+
+    /// Expects these full backups in the target, until `retention` would have removed them. They must have been read
+    /// from the cluster before the next inspection begins.
+    pub(crate) fn remember(&mut self, fulls: Vec<KnownFull>, retention: Retention) {
+        (self.remembered, self.retention) = (fulls, Some(retention));
     }
 
     pub(crate) fn without_limits(self) -> Inspector {
@@ -138,7 +153,8 @@ impl Inspector {
             let archive = self.list(listings > 0)?;
             listings += 1;
             let is_settled = self.read(&archive, depth, &mut reads, progress)?;
-            let found = self.judge(&archive, depth, expected, now);
+            let mut found = self.judge(&archive, depth, expected, now);
+            self.find_forks(&mut found, expected, &mut reads);
             let coverage = &found.coverage;
             let is_confirmed = |before: Coverage| {
                 let lost = |one: &Coverage| {
@@ -175,7 +191,7 @@ impl Inspector {
     /// Lists the target, and drops the cached results for objects that were removed or changed.
     fn list(&mut self, is_repeated: bool) -> Result<Archive> {
         let mut known = std::mem::take(&mut self.documents);
-        let listing = Listing::new(self.target.list()?, &mut |object| {
+        let mut listing = Listing::new(self.target.list()?, &mut |object| {
             // A state document that is read after the listing can refer to revisions that the listing lacks. A repeated
             // listing therefore reuses the copy that was read before.
             let is_kept = is_repeated && matches!(Name::parse(&object.name), Some(Name::State(_)));
@@ -186,6 +202,8 @@ impl Inspector {
             self.documents.insert(object.name.clone(), (listed, bytes.clone()));
             Ok(bytes)
         });
+        listing.documents.remembered.clone_from(&self.remembered);
+        listing.documents.retention = self.retention;
         // An object that this process found damaged may since have been found intact by another process.
         let is_revised = std::mem::replace(&mut self.noted, listing.documents.damage.clone()) != self.noted;
         let mut findings = std::mem::take(&mut self.findings);
@@ -200,6 +218,8 @@ impl Inspector {
             };
             self.findings.insert(name.clone(), (object.clone(), finding));
         }
+        self.comparisons
+            .retain(|name| self.findings.get(name).is_some_and(|(_, finding)| *finding != Finding::Changed));
         Ok(Archive::new(&self.target, listing))
     }
 
@@ -268,7 +288,7 @@ impl Inspector {
                     damaged.push((name.clone(), reason.clone()));
                 }
                 (Finding::Intact(found), Name::Delta(delta)) => match archive.check_origin(*delta, found) {
-                    Ok(()) => drop(contents.insert(*delta, *found)),
+                    Ok(()) => drop(contents.insert(*delta, found.clone())),
                     Err(reason) => damaged.push((name.clone(), reason)),
                 },
                 _ => {}
@@ -290,7 +310,33 @@ impl Inspector {
             lag_max,
             full_age_max: self.full_age_max.unwrap_or(lag_max),
         };
-        Inspection { coverage: Coverage::of(&archive.catalogue, &given), archive: Some(archive) }
+        let mut coverage = Coverage::of(&archive.catalogue, &given);
+        let is_unreadable = |name: &&Name| {
+            archive.is_unreadable(name) || matches!(self.findings.get(name), Some((_, Finding::Failed(_))))
+        };
+        let unreadable = archive.catalogue.damaged.keys().filter(is_unreadable);
+        coverage.set_unreadable(&Vec::from_iter(unreadable.map(ToString::to_string)));
+        if let Some(reason) = self.target.doubt() {
+            coverage.set_misplaced(reason);
+        }
+        Inspection { coverage, archive: Some(archive) }
+    }
+
+    /// Compares the objects that were read with each other.
+    fn find_forks(&mut self, found: &mut Inspection, expected: Option<Expected>, reads: &mut usize) {
+        let Some(archive) = &found.archive else { return };
+        let links = self.findings.iter().filter_map(|entry| match entry {
+            (Name::Delta(delta), (_, Finding::Intact(contents))) => Some((*delta, contents.links.clone())),
+            _ => None,
+        });
+        let links: Links = links.collect();
+        for history in archive.catalogue.lineages.iter().rev() {
+            let compared = archive.compare(history, &links, &mut self.comparisons, reads);
+            found.coverage.uncompared += compared.encrypted;
+            if let Some(fork) = Fork::of(&compared.conflicts) {
+                found.coverage.add_fork(fork, expected);
+            }
+        }
     }
 
     /// Starts reading the most important objects that exceeded the limits of the inspection.
@@ -359,6 +405,19 @@ impl Inspector {
         }
         Ok(())
     }
+
+    /// Records in the target what the cluster remembers and the target lacks, for commands that do not ask the cluster.
+    pub(crate) fn note_loss(&self, inspection: &Inspection) -> Result<()> {
+        let Some(archive) = &inspection.archive else { return Ok(()) };
+        if archive.catalogue.owed == archive.noted_loss().fulls {
+            return Ok(());
+        }
+        write_document(
+            &self.target,
+            &Name::Lost,
+            &Lost { format: FORMAT, fulls: archive.catalogue.owed.clone() },
+        )
+    }
 }
 
 impl Inspection {
@@ -368,8 +427,10 @@ impl Inspection {
     pub fn problem(&self) -> Option<String> {
         let coverage = &self.coverage;
         let gap = coverage.gaps.iter().rev().find(|gap| gap.is_lost).map(crate::Gap::text);
-        let object = coverage.damaged.last().map(|(name, reason)| format!("{name}: {reason}"));
-        let parts: Vec<String> = [coverage.error.clone(), gap, object].into_iter().flatten().collect();
+        let object = coverage.damaged.last().or(coverage.unreadable.last());
+        let object = object.map(|(name, reason)| format!("{name}: {reason}"));
+        let fork = coverage.forks.first().map(Fork::text);
+        let parts: Vec<String> = [coverage.error.clone(), gap, object, fork].into_iter().flatten().collect();
         (!parts.is_empty() || coverage.verdict == Verdict::Empty && coverage.repair.is_some())
             .then(|| [coverage.summary().headline].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
     }

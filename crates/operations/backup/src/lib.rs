@@ -22,7 +22,11 @@
 //! - **"can I restore?"**: `backup::Inspector` lists and reads a backup target → `decide::coverage` computes the
 //!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
-//!   which `status`, `doctor` and `fleet` read.
+//!   which `status`, `doctor` and `fleet` read. `MemberAnswer::of_cluster` lets the other members confirm the
+//!   writer's answer.
+//! - **one history**: `decide::chain` links each object to the revisions before it, and `decide::fork` finds objects
+//!   that disagree. `run::rival` refuses a second live writer. `decide::memory` compares the location with what the
+//!   cluster remembers of it.
 
 mod age;
 mod archive;
@@ -37,6 +41,7 @@ mod inspect;
 mod location;
 pub mod past;
 mod private;
+mod published;
 mod restore;
 mod run;
 pub mod simulated;
@@ -47,8 +52,10 @@ pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
 pub use decide::{
     catalogue::{Catalogue, Drill, FORMAT, Full, History, Plan, Pruning, Seal, State},
+    chain::Link,
     coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
     delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},
+    fork::Fork,
     names::Lineage,
     retention::Retention,
     schedule::Schedule,
@@ -57,6 +64,7 @@ pub use decide::{
 pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Packing, Target};
+pub use published::{publish, published};
 pub use restore::{Restore, Restored, Until, restore};
 pub use run::{Event, Report, Settings, now, run};
 pub use source::now as clock;

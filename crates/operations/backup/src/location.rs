@@ -4,6 +4,7 @@ mod bucket;
 mod directory;
 pub(crate) mod packing;
 mod scratch;
+mod spelling;
 
 use std::{
     fmt, fs, io,
@@ -114,6 +115,10 @@ pub struct Target {
     pub(crate) claim: Arc<OnceLock<String>>,
     /// The origin with which new objects are stamped.
     pub(crate) origin: Option<Origin>,
+    /// See [`Target::on_side`].
+    pub(crate) side: Option<usize>,
+    /// See [`Target::doubt`].
+    doubt: Option<String>,
 }
 
 impl fmt::Debug for Target {
@@ -184,10 +189,14 @@ impl Target {
                 };
             }
         };
+        let doubt = spelling::slip(path);
         let path = std::path::absolute(path).map_err(crate::error::file(Path::new(path)))?;
         // Removes a trailing slash: the name of the writers' lock depends on the path.
         let path: PathBuf = path.components().collect();
-        Ok(Target::new(format!("file://{}", path.display()), Arc::new(Directory::new(path))))
+        Ok(Target {
+            doubt,
+            ..Target::new(format!("file://{}", path.display()), Arc::new(Directory::new(path)))
+        })
     }
 
     /// A target with a custom store.
@@ -201,7 +210,39 @@ impl Target {
             scratch: Scratch::new().into(),
             claim: Arc::default(),
             origin: None,
+            side: None,
+            doubt: None,
         }
+    }
+
+    /// Restores one history of a lineage that holds several. They are counted from 1.
+    #[must_use]
+    pub fn on_side(self, side: Option<usize>) -> Target {
+        Target { side, ..self }
+    }
+
+    /// The same target, with a [doubt](Target::doubt) if it is lost together with a member's data directory.
+    #[must_use]
+    pub fn outside_of(mut self, data_dir: &Path) -> Target {
+        if self.directory().is_some_and(|directory| spelling::is_inside(directory, data_dir)) {
+            self.doubt.get_or_insert_with(|| {
+                "it is inside the data directory, and would be lost with it; use a directory on another disk or machine"
+                    .to_owned()
+            });
+        }
+        self
+    }
+
+    /// Why this directory is probably not the location that was meant, with the likely spelling. Such a target works,
+    /// because earlier releases accepted it, but its verdict is `misplaced`. Callers refuse it if it is new.
+    #[must_use]
+    pub fn doubt(&self) -> Option<&str> {
+        self.doubt.as_deref()
+    }
+
+    /// Stands for the target in the names of etcd keys. It must be the same in all releases.
+    pub(crate) fn id(&self) -> String {
+        format!("{:08x}", crc32c::crc32c(self.url.as_bytes()))
     }
 
     /// The name for messages.

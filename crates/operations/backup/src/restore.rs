@@ -1,6 +1,7 @@
 //! Creates a data directory from a backup.
 
 mod build;
+pub(crate) mod fit;
 mod plan;
 pub(crate) mod rows;
 mod users;
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use snapshots::{LocalFile, NewMember};
 
-use self::{build::Built, plan::Chosen};
+use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
     Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
@@ -69,6 +70,12 @@ pub struct Restored {
     pub until: Option<Time>,
     /// A hash of the old cluster that the restored keys match, if there was one to compare with.
     pub compared: Option<HashRecord>,
+    /// Whether all revisions before the restored one were removed.
+    pub is_compacted: bool,
+    /// The size of the database.
+    pub bytes: u64,
+    /// The quota of the old cluster; see [`Seal::quota`](crate::Seal::quota).
+    pub quota: Option<i64>,
 }
 
 /// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
@@ -88,20 +95,22 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
     let (mut chosen, built) = gather(restore, &database, report)?;
+    let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
+    let fitted = fit::fit(built.file, chosen.choice.revision, old, built.quota, report)?;
     let plan_id = chosen.finish(restore, built.users_time);
     let raised_by = match chosen.plan.raised_to {
         None => 0,
         Some(to) => {
-            to.checked_sub(built.last_row).and_then(|by| u64::try_from(by).ok()).ok_or_else(|| {
+            to.checked_sub(fitted.last_row).and_then(|by| u64::try_from(by).ok()).ok_or_else(|| {
                 Error::Damaged(format!(
                     "the plan raises revisions to {to}, but they are already at {}",
-                    built.last_row
+                    fitted.last_row
                 ))
             })?
         }
     };
     let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
-    member.start_from(&built.file, raised_by).map_err(misused)?;
+    member.start_from(&fitted.file, raised_by).map_err(misused)?;
     Ok(Restored {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
         plan: chosen.plan,
@@ -110,6 +119,9 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         time: chosen.time,
         until: chosen.time.or(built.time),
         compared: built.compared,
+        is_compacted: fitted.is_compacted,
+        bytes: fitted.bytes,
+        quota: built.quota,
     })
 }
 
@@ -148,7 +160,7 @@ fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Res
     let mut last_damage = None::<String>;
     loop {
         let attempt = Archive::read(&restore.target).and_then(|archive| {
-            let archive = archive.without(damaged.clone());
+            let archive = archive.without(damaged.clone()).on_chosen_side()?;
             let chosen = plan::choose(restore, &archive);
             let state =
                 chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));
@@ -159,7 +171,10 @@ fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Res
                 Some(_) => {}
                 None => wanted = state,
             }
-            build(restore, &archive, chosen?, database, report)
+            build(restore, &archive, chosen?, database, report).map_err(|error| match error {
+                Error::Forked(fork) => archive.ask_for_side(*fork),
+                error => error,
+            })
         });
         match attempt {
             Err(Error::Target { .. } | Error::Gone { .. }) if tries < TRIES => tries += 1,
@@ -201,6 +216,12 @@ fn build(
     report: &dyn Fn(&str),
 ) -> Result<(Chosen, Built)> {
     let Choice { full, revision, .. } = &chosen.choice;
+    // The chosen objects may all be of one history, but not of the one that the operator wants.
+    let history = archive.catalogue.history(full.name.lineage);
+    let fork = history.and_then(|history| archive.overlapping_fork(history));
+    if let Some(fork) = fork.filter(|fork| fork.revision <= *revision) {
+        return Err(Error::Forked(fork.into()));
+    }
     report(&format!(
         "restoring revision {revision}, from the full backup at {} and the changes after it",
         full.time()
@@ -223,7 +244,7 @@ fn build(
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
     let mut built = build::build(archive, &chosen.choice, chosen.users, database, report)?;
-    let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
+    let state = history.and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
     built.time = built.time.max(recorded).max(taken);

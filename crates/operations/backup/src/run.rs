@@ -1,10 +1,13 @@
 //! Runs a continuous backup. A lock in etcd ensures that each cluster has only one writer per target.
 
+mod elections;
 mod feed;
 mod holder;
+mod memory;
 mod monitor;
 mod owner;
 mod resume;
+mod rival;
 mod store;
 mod unlocked;
 mod writer;
@@ -14,7 +17,7 @@ use std::{path::Path, pin::Pin, sync::Arc, time::Duration};
 use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
 
-use self::monitor::Monitor;
+use self::{monitor::Monitor, rival::Role};
 use crate::{
     Inspection, Time,
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
@@ -129,7 +132,7 @@ pub async fn run(settings: Settings, report: Report, stop: impl Future<Output = 
     let monitor = Monitor::default();
     tokio::select! {
         ended = keep(&settings, &monitor, &report, stop) => ended,
-        never = monitor.run(&settings.target, &report) => match never {},
+        never = monitor.run(&settings, &report) => match never {},
     }
 }
 
@@ -181,7 +184,7 @@ async fn keep(
 
 /// The name of the lock for writers of a target.
 fn lock_name(target: &Target) -> String {
-    format!("mainstay/backup/{:08x}", crc32c::crc32c(target.url().as_bytes()))
+    format!("mainstay/backup/{}", target.id())
 }
 
 /// Writes the backup with or without the lock, depending on the state of the cluster.
@@ -193,7 +196,7 @@ async fn attempt(
 ) -> Result<Held> {
     let connect = async {
         let source = Source::new(Client::open(&settings.client).await?);
-        monitor.set_cluster(source.without_quorum().ask().await?.cluster);
+        monitor.set_cluster(&source, source.without_quorum().ask().await?.cluster);
         Ok::<_, Error>(source)
     };
     let source = tokio::select! {
@@ -240,10 +243,11 @@ async fn hold(
         () = session.expired() => Ok(Held::CutOff),
         () = waits => Ok(Held::CutOff),
         () = holder::look_after(&source.client, &settings.target, &name, session.lease(), report) => Ok(Held::CutOff),
+        never = elections::outlast(&source.client, &settings.target, &name, session.lease(), report) => match never {},
         lock = Mutex::lock(&session, &name) => match lock {
             Ok(lock) => tokio::select! {
                 () = lock.lost() => Ok(Held::CutOff),
-                ended = writer::write(settings, source, monitor, report, stop.as_mut()) => ended.map(|()| Held::Stopped),
+                ended = writer::write(settings, source, Some(session.lease()), monitor, report, stop.as_mut()) => ended.map(|()| Held::Stopped),
             },
             Err(error) => Err(error.into()),
         },
@@ -268,8 +272,10 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
         }
         asked => drop(asked?),
     }
-    let start = resume::start(&source, &settings.target).await?;
-    let (lineage, target, without_quorum) = (start.lineage, start.target, source.is_without_quorum);
+    let start = resume::start(&source, &settings.target, Role::Guest, None).await?;
+    let lineage = start.lineage;
+    let target = start.target;
+    let without_quorum = source.is_without_quorum;
     // A new lineage would hide the last one: restores use the newest.
     if let Some(reason) = start.anew.filter(|_| lineage.number > 1) {
         if without_quorum {
@@ -285,7 +291,7 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
         }
     }
     let follows = start.full.map(|full| (full.revision(), start.next - 1));
-    let order = full::Order { lineage, follows, without_quorum };
+    let order = full::Order { lineage, follows, without_quorum, link: start.chain.map(|chain| chain.link()) };
     in_background("full-backup", move || full::take(&settings.client, &target, order, &report)).await
 }
 

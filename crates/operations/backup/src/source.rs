@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use client::{Client, Reason, Replies};
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, mvccpb};
 use ring::digest;
 use snapshots::LocalFile;
 use types::ClusterId;
@@ -20,6 +20,9 @@ use crate::{
 
 /// Timeout for requests that make a member read all its keys.
 const HASH_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Maximum number of small calls that run at the same time.
+const CALLS_MAX: usize = 32;
 
 /// A client for the cluster.
 #[derive(Clone, Debug)]
@@ -86,15 +89,18 @@ impl Source {
 
     /// The value of a key; `None` if it does not exist.
     pub(crate) async fn value(&self, key: &str) -> Result<Option<Bytes>> {
-        let request = pb::RangeRequest { key: key.to_owned().into_bytes().into(), ..Default::default() };
-        Ok(self.range(request).await?.kvs.pop().map(|kv| kv.value))
+        Ok(self.pair(key.as_bytes()).await?.map(|kv| kv.value))
+    }
+
+    /// A key with its value and its revisions; `None` if it does not exist.
+    pub(crate) async fn pair(&self, key: &[u8]) -> Result<Option<mvccpb::KeyValue>> {
+        let request = pb::RangeRequest { key: key.to_vec().into(), ..Default::default() };
+        Ok(self.range(request).await?.kvs.pop())
     }
 
     /// The revision that last changed a key, and the row that it wrote; `None` if the key does not exist.
     pub(crate) async fn row(&self, key: &[u8]) -> Result<Option<(i64, Vec<u8>)>> {
-        let request = pb::RangeRequest { key: key.to_vec().into(), ..Default::default() };
-        let found = self.range(request).await?.kvs.pop();
-        Ok(found.map(|kv| (kv.mod_revision, feed::row(&kv, false).row)))
+        Ok(self.pair(key).await?.map(|kv| (kv.mod_revision, feed::row(&kv, false).row)))
     }
 
     /// Writes a key. Returns `false` if an alarm or a lost quorum blocks writes: such a cluster must still be backed up.
@@ -102,7 +108,8 @@ impl Source {
         if self.is_without_quorum {
             return Ok(false);
         }
-        let (key, value) = (key.to_owned().into_bytes().into(), value.to_owned().into_bytes().into());
+        let key = key.to_owned().into_bytes().into();
+        let value = value.to_owned().into_bytes().into();
         match self.client.put(pb::PutRequest { key, value, ..Default::default() }).await {
             Ok(_) => Ok(true),
             Err(error) if matches!(error.reason(), Some(Reason::NoSpace | Reason::Corrupt)) => Ok(false),
@@ -131,6 +138,34 @@ impl Source {
         Ok(reply.granted_ttl)
     }
 
+    /// The granted TTLs of leases, in any order.
+    pub(crate) async fn all_granted(&self, ids: &[i64]) -> Result<Vec<(i64, i64)>> {
+        let mut granted = Vec::new();
+        for ids in ids.chunks(CALLS_MAX) {
+            let ask = |id: &i64| {
+                let source = self.clone();
+                let id = *id;
+                async move { source.granted(id).await.map(|ttl| (id, ttl)) }
+            };
+            for answer in ids.iter().map(ask).collect::<tokio::task::JoinSet<_>>().join_all().await {
+                granted.push(answer?);
+            }
+        }
+        Ok(granted)
+    }
+
+    /// The ids of all leases.
+    pub(crate) async fn leases(&self) -> Result<Vec<i64>> {
+        let reply = self.client.lease_leases(pb::LeaseLeasesRequest {}).await?;
+        Ok(reply.leases.iter().map(|lease| lease.id).collect())
+    }
+
+    /// See [`Seal::quota`](crate::Seal::quota). etcd 3.5 does not report it.
+    pub(crate) async fn quota(&self) -> Option<i64> {
+        let status = self.client.status(pb::StatusRequest {}).await.ok()?;
+        Some(status.db_size_quota).filter(|quota| *quota != 0)
+    }
+
     /// Reads the `UsersVersion`, which adds an entry to the cluster's log. If the cluster seems idle, pass the previous
     /// result as `last`. That result is reused if the log has gained no entry since, apart from the entry that its own
     /// read added.
@@ -155,8 +190,10 @@ impl Source {
     ) -> Result<Time> {
         let mut pieces: Replies<pb::SnapshotResponse> = self.client.snapshot().await?;
         let mut out = to.create().map_err(file(&to.path))?;
-        let (mut begun, mut bytes) = (None, 0);
-        let (mut hash, mut last) = (digest::Context::new(&digest::SHA256), Bytes::new());
+        let mut begun = None;
+        let mut bytes = 0;
+        let mut hash = digest::Context::new(&digest::SHA256);
+        let mut last = Bytes::new();
         while let Some(piece) = pieces.next().await? {
             begun.get_or_insert_with(now);
             out.write_all(&piece.blob).map_err(file(&to.path))?;

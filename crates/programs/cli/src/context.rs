@@ -138,6 +138,11 @@ impl Context {
         self.flags.changed(flag) && !from_variable(flag) && from_variable(than)
     }
 
+    /// Whether a flag is on the command line, and not only in the environment.
+    pub(crate) fn is_typed(&self, flag: typed::Text) -> bool {
+        self.flags.changed(flag) && !self.from_variables.contains(&flag.0)
+    }
+
     /// The valid endpoints. Invalid endpoints cause only a warning, as long as at least one is valid.
     fn endpoints(&self) -> Done<Vec<String>> {
         let listed = endpoint_entries(self.flags.get(flag::ENDPOINTS));

@@ -97,6 +97,7 @@ pub(crate) const ROLE: List = List("role");
 pub(crate) const SCHEDULE: Text = Text("schedule");
 pub(crate) const SCRATCH_DIR: Text = Text("scratch-dir");
 pub(crate) const SHOW_SECRETS: Bool = Bool("show-secrets");
+pub(crate) const SIDE: Int = Int("side");
 pub(crate) const SINCE: Text = Text("since");
 pub(crate) const STALE: Bool = Bool("stale");
 pub(crate) const STATE: Text = Text("state");

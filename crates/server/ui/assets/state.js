@@ -34,8 +34,12 @@ export const LOST = {
 const VERDICTS = {
   current: ['good', 'Backup is current'],
   'drill-failed': ['warn', 'Drill failed'],
+  unreadable: ['warn', 'Backup unreadable'],
   damaged: ['warn', 'Backup damaged'],
   late: ['bad', 'Backup late'],
+  misplaced: ['bad', 'Backup misplaced'],
+  unconfirmed: ['bad', 'Backup unconfirmed'],
+  forked: ['bad', 'Backup forked'],
   incomplete: ['bad', 'Backup incomplete'],
   empty: ['bad', 'No backup'],
   foreign: ['bad', 'No backup'],

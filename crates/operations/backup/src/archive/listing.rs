@@ -31,11 +31,18 @@ impl Listing {
                 let problem = match read(&object) {
                     Ok(bytes) => found.add(&name, &bytes).err(),
                     Err(Error::Gone { .. }) => continue,
-                    Err(error) => Some(found.unread.insert(error.reason()).clone()),
+                    Err(error) => {
+                        found.documents.unreadable.insert(name.clone());
+                        // These do not decide what can be restored or removed.
+                        if !matches!(name, Name::Drill(_) | Name::Damage | Name::Lost) {
+                            found.unread = Some(error.reason());
+                        }
+                        Some(error.reason())
+                    }
                 };
-                // Damage to plans, the damage list and the pruning record is ignored: no restore needs them, and they
+                // Damage to plans and to the documents below `checks` is ignored: no restore needs them, and they
                 // will be rewritten.
-                let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned);
+                let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned | Name::Lost);
                 found
                     .documents
                     .damaged
@@ -54,7 +61,12 @@ impl Listing {
             Name::State(lineage) => drop(documents.states.insert(*lineage, typed(value)?)),
             Name::Drill(lineage) => drop(documents.drills.insert(*lineage, typed(value)?)),
             Name::Plan(id) => drop(documents.plans.insert(id.clone(), typed(value)?)),
-            Name::Owner => documents.owner = Some(Origin::of_owner(&typed::<Owner>(value)?.key)),
+            Name::Owner => {
+                let Owner { key, .. } = typed(value)?;
+                documents.owner = Some(Origin::of_owner(&key));
+                documents.owner_key = Some(key);
+            }
+            Name::Lost => documents.lost = typed(value)?,
             Name::Damage => documents.damage = typed(value)?,
             Name::Pruned => documents.pruned = typed(value)?,
             Name::Full(..) | Name::Delta(_) => {}

@@ -11,6 +11,9 @@ use crate::{
     full::write_document,
 };
 
+/// Maximum number of removed full backups that are recorded. The cluster forgets them within a minute.
+const RELEASED_MAX: usize = 1024;
+
 impl Archive {
     /// The objects that the retention policy does not keep. Objects that are known to be damaged do not count as kept.
     ///
@@ -44,7 +47,11 @@ impl Archive {
     pub fn prune(&self, pruning: &Pruning) -> Result<usize> {
         let kept_from =
             pruning.kept_from.iter().map(|(lineage, from)| (lineage.to_string(), *from)).collect();
-        let pruned = Pruned { format: FORMAT, kept_from };
+        let mut released = self.listing.documents.pruned.released.clone();
+        released.retain(|time| !pruning.released.contains(time));
+        released.extend(&pruning.released);
+        released.drain(..released.len().saturating_sub(RELEASED_MAX));
+        let pruned = Pruned { format: FORMAT, kept_from, released };
         if !pruned.kept_from.is_empty() && pruned != self.listing.documents.pruned {
             write_document(&self.target, &Name::Pruned, &pruned)?;
         }

@@ -36,6 +36,10 @@ impl Archive {
             else {
                 continue;
             };
+            // A state must not mix two histories.
+            if self.overlapping_fork(history).is_some() {
+                continue;
+            }
             // States that replace encrypted changes are always encrypted, even if this process is not configured to
             // encrypt.
             let is_encrypted = history.fulls.iter().any(|full| full.form.age);

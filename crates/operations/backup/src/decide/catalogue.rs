@@ -13,6 +13,7 @@ pub use self::documents::{Drill, FORMAT, Plan, Seal, State};
 pub use self::prune::Pruning;
 use self::thin::CoveredRanges;
 use super::{
+    memory::KnownFull,
     names::{DeltaName, Form, FullName, Lineage, Name},
     stamp::Origin,
     time::Time,
@@ -90,6 +91,12 @@ pub struct Catalogue {
     pub(crate) damaged: BTreeMap<Name, String>,
     /// Lineages of other clusters that are not older than the owner's last lineage. They are not in `lineages`.
     pub(crate) foreign: Vec<Lineage>,
+    /// The identity of the location: the name of its owner's key.
+    pub(crate) owner_key: Option<String>,
+    /// Full backups that are remembered, and that are not there with all their changes.
+    pub(crate) owed: Vec<KnownFull>,
+    /// Those of them that have left no trace.
+    pub(crate) vanished: Vec<KnownFull>,
     /// Snapshots without a seal.
     stray: Vec<(Name, Time)>,
     /// Seals without a snapshot.

@@ -2,6 +2,7 @@
 //! make the verdict worse.
 
 mod ranges;
+mod readers;
 mod text;
 
 use std::collections::BTreeMap;
@@ -11,11 +12,13 @@ use types::ClusterId;
 
 pub use self::{
     ranges::{Gap, Range},
-    text::{MemberAnswer, Summary},
+    readers::MemberAnswer,
+    text::Summary,
 };
 use super::{
     catalogue::{Catalogue, Drill, History},
     delta::check::Contents,
+    fork::Fork,
     names::{DeltaName, Lineage},
     time::Time,
 };
@@ -28,10 +31,18 @@ pub enum Verdict {
     Current,
     /// The backup seems current, but the last drill failed.
     DrillFailed,
+    /// The newest state can be restored, but this process cannot read some objects, which may be intact.
+    Unreadable,
     /// The newest state can be restored, but objects are damaged, or older states are lost.
     Damaged,
     /// Recent writes are missing from the backup.
     Late,
+    /// The location is probably not the one that was meant, and is lost with the member.
+    Misplaced,
+    /// Another member does not find what the writer has stored. Only clusters get this verdict, not single members.
+    Unconfirmed,
+    /// The newest lineage holds two histories, and a restore must be told which one to use.
+    Forked,
     /// The newest changes that were stored cannot be restored.
     Incomplete,
     /// Nothing can be restored.
@@ -66,6 +77,12 @@ pub struct Coverage {
     pub gaps: Vec<Gap>,
     /// Objects and lineages that cannot be used, each with the reason.
     pub damaged: Vec<(String, String)>,
+    /// Objects that could not be read, each with the reason.
+    pub unreadable: Vec<(String, String)>,
+    /// The lineages that hold two histories.
+    pub forks: Vec<Fork>,
+    /// Number of overlapping pairs of deltas that could not be compared without the private key.
+    pub uncompared: usize,
     /// The last time at which users were known to match a full backup; `None` if they have not changed since the newest
     /// full backup.
     pub users_until: Option<Time>,
@@ -75,7 +92,7 @@ pub struct Coverage {
     pub unread: usize,
     /// Whether changes are stored between full backups.
     pub is_continuous: bool,
-    /// Why the target could not be read, or belongs to another cluster.
+    /// Why the target could not be read, belongs to another cluster, or is misplaced.
     pub error: Option<String>,
     /// Why the writer must take a new full backup; `None` if the target holds everything that the writer expects.
     pub repair: Option<String>,
@@ -120,6 +137,31 @@ impl Coverage {
         found
     }
 
+    /// Stops calling these objects damaged. The gaps that they leave may be no loss either.
+    pub(crate) fn set_unreadable(&mut self, names: &[String]) {
+        (self.unreadable, self.damaged) =
+            std::mem::take(&mut self.damaged).into_iter().partition(|(name, _)| names.contains(name));
+        if self.verdict == Verdict::Damaged && self.damaged.is_empty() && !self.unreadable.is_empty() {
+            self.verdict = Verdict::Unreadable;
+        }
+    }
+
+    /// Adds a fork. A writer whose own lineage has one must begin a new lineage.
+    pub(crate) fn add_fork(&mut self, fork: Fork, expected: Option<Expected>) {
+        let is_newest = self.ranges.last().is_some_and(|range| range.lineage == fork.lineage);
+        self.verdict = self.verdict.max(if is_newest { Verdict::Forked } else { Verdict::Damaged });
+        if expected.is_some_and(|expected| expected.lineage == fork.lineage) {
+            self.repair = Some(fork.text());
+        }
+        self.forks.push(fork);
+    }
+
+    /// Records why the location is probably not the one that was meant.
+    pub(crate) fn set_misplaced(&mut self, reason: &str) {
+        self.verdict = self.verdict.max(Verdict::Misplaced);
+        self.error = Some(reason.to_owned());
+    }
+
     /// The gaps that the listing alone shows.
     pub(crate) fn gaps_of(catalogue: &Catalogue) -> Vec<Gap> {
         let contents = &BTreeMap::new();
@@ -147,6 +189,9 @@ impl Coverage {
             ranges: Vec::new(),
             gaps: Vec::new(),
             damaged: Vec::new(),
+            unreadable: Vec::new(),
+            forks: Vec::new(),
+            uncompared: 0,
             users_until: None,
             drill: None,
             unread: 0,
@@ -179,7 +224,8 @@ impl Coverage {
     /// regardless of how old the backup is.
     #[must_use]
     pub fn is_intact(&self) -> bool {
-        !self.ranges.is_empty() && self.damaged.is_empty() && self.gaps.iter().all(|gap| !gap.is_lost)
+        let is_sound = self.damaged.is_empty() && self.unreadable.is_empty() && self.forks.is_empty();
+        is_sound && !self.ranges.is_empty() && self.gaps.iter().all(|gap| !gap.is_lost)
     }
 
     /// The time until which every write can be restored.

@@ -6,6 +6,7 @@ pub(crate) mod packed;
 use types::Revision;
 
 use super::{
+    chain::Link,
     stamp::{Origin, Stamp},
     time::Time,
     users::UsersVersion,
@@ -37,6 +38,7 @@ const END: u8 = 255;
 const NOTES: u64 = 1 << 63;
 const NOTE_STAMP: u64 = u64::MAX;
 const NOTE_USERS: u64 = u64::MAX - 1;
+const NOTE_LINK: u64 = u64::MAX - 2;
 
 /// One change of a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +119,8 @@ pub enum Record<'a> {
     },
     /// The name and the backup for which the delta was written.
     Stamp(Stamp),
+    /// The hash of the history up to a revision.
+    Link(Link),
     /// A note that a later release wrote and this one does not understand.
     Unknown,
 }
@@ -142,6 +146,7 @@ impl<'a> Iterator for Rows<'a> {
 pub(crate) struct Builder {
     records: Vec<u8>,
     count: u32,
+    last_checksum: u32,
     /// First and last revision.
     pub(crate) span: Option<(i64, i64)>,
     /// The earliest moment in it.
@@ -161,6 +166,11 @@ impl Builder {
         records.clear();
         records.shrink_to(kept);
         Builder { records, ..Builder::default() }
+    }
+
+    /// The checksum of the record that was added last.
+    pub(crate) fn last_checksum(&self) -> u32 {
+        self.last_checksum
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -213,6 +223,10 @@ impl Builder {
     /// Must follow [`Builder::users`].
     pub(crate) fn users_change(&mut self, unchanged: Time, version: UsersVersion) {
         self.note(NOTE_USERS, unchanged.0, version.revision << 1 | u64::from(version.is_enabled));
+    }
+
+    pub(crate) fn link(&mut self, Link { revision, chain, hash }: Link) {
+        self.note(NOTE_LINK, revision.cast_unsigned(), u64::from(chain) << 32 | u64::from(hash));
     }
 
     fn stamp(&mut self, Stamp { origin, name }: Stamp) {
@@ -271,6 +285,7 @@ impl Builder {
         self.records[at..at + 4].copy_from_slice(&length.to_le_bytes());
         self.records[at + 4..at + 8].copy_from_slice(&sum.to_le_bytes());
         self.count += 1;
+        self.last_checksum = sum;
     }
 }
 
@@ -342,6 +357,11 @@ fn parse_moments(payload: &[u8]) -> Option<Record<'static>> {
             let version = UsersVersion { revision: second >> 1, is_enabled: second & 1 == 1 };
             Record::UsersChange { unchanged: Time(first), version }
         }
+        NOTE_LINK => Record::Link(Link {
+            revision: first.cast_signed(),
+            chain: (second >> 32) as u32,
+            hash: second as u32,
+        }),
         NOTES.. => Record::Unknown,
         from => {
             Record::Moments(Moments { from: Time(from), until: Time(first), revision: last.cast_signed() })

@@ -54,6 +54,13 @@ impl Mask {
         Mask(hmac::Key::new(hmac::HMAC_SHA256, secret))
     }
 
+    /// The bits that hide the hash of a chain at a revision.
+    pub(crate) fn pad(&self, chain: u32, revision: i64) -> u32 {
+        // Longer than the text of a checksum, so the two never share a tag.
+        let text = [&b"link"[..], &chain.to_le_bytes(), &revision.to_le_bytes()].concat();
+        hmac::sign(&self.0, &text).as_ref().iter().take(4).fold(0, |pad, byte| (pad << 8) | u32::from(*byte))
+    }
+
     pub(crate) fn apply(&self, RevisionSum { revision, sum }: RevisionSum) -> RevisionSum {
         let text = [&revision.to_le_bytes()[..], &sum.to_le_bytes()].concat();
         let tag = hmac::sign(&self.0, &text);

@@ -3,12 +3,14 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use types::ClusterId;
 
 use super::time::Time;
 
 /// A continuous history of one cluster. After a restore, a new lineage begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct Lineage {
     /// Lineages of a target are numbered in the order in which they began.
     pub number: u32,
@@ -37,6 +39,8 @@ pub(crate) enum Name {
     Damage,
     /// The revisions up to which changes were pruned deliberately.
     Pruned,
+    /// What the cluster remembers, and the target no longer holds.
+    Lost,
 }
 
 /// Whether an object is compressed, and whether it is encrypted. Compression is applied first.
@@ -77,10 +81,25 @@ const STATE: &str = "thin-";
 const OWNER: &str = "owner/cluster.json";
 const DAMAGE: &str = "checks/damaged.json";
 const PRUNED: &str = "checks/pruned.json";
+const LOST: &str = "checks/lost.json";
 
 impl fmt::Display for Lineage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:06}-{:016x}", self.number, self.cluster.0)
+    }
+}
+
+impl From<Lineage> for String {
+    fn from(lineage: Lineage) -> String {
+        lineage.to_string()
+    }
+}
+
+impl TryFrom<String> for Lineage {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Lineage, String> {
+        Lineage::parse(&text).ok_or_else(|| format!("{text:?} is not the name of a lineage"))
     }
 }
 
@@ -109,6 +128,7 @@ impl fmt::Display for Name {
             Name::Owner => f.write_str(OWNER),
             Name::Damage => f.write_str(DAMAGE),
             Name::Pruned => f.write_str(PRUNED),
+            Name::Lost => f.write_str(LOST),
         }
     }
 }
@@ -130,7 +150,7 @@ impl Name {
             Name::Full(full, _) | Name::Seal(full) => Some(full.lineage),
             Name::Delta(delta) => Some(delta.lineage),
             Name::State(lineage) | Name::Drill(lineage) => Some(*lineage),
-            Name::Plan(_) | Name::Owner | Name::Damage | Name::Pruned => None,
+            Name::Plan(_) | Name::Owner | Name::Damage | Name::Pruned | Name::Lost => None,
         }
     }
 
@@ -144,6 +164,7 @@ impl Name {
             OWNER => return Some(Name::Owner),
             DAMAGE => return Some(Name::Damage),
             PRUNED => return Some(Name::Pruned),
+            LOST => return Some(Name::Lost),
             _ => {}
         }
         let (lineage, file) = text.split_once('/')?;

@@ -7,6 +7,7 @@ use mvcc::KeyValue;
 use types::Revision;
 
 use super::{
+    chain::Link,
     delta::{Builder, Moments, Record},
     time::Time,
 };
@@ -77,6 +78,8 @@ pub(crate) struct Thinner {
     /// Leases since the previous state. All are stored with the next state, because later changes may refer to them.
     new_leases: BTreeMap<i64, i64>,
     users: Vec<Users>,
+    /// Links at which a state may begin or end.
+    links: Vec<Link>,
     /// Whether no further changes can be reduced.
     pub(crate) is_over: bool,
 }
@@ -96,6 +99,7 @@ impl Thinner {
             leases: BTreeMap::new(),
             new_leases: BTreeMap::new(),
             users: Vec::new(),
+            links: Vec::new(),
             is_over: false,
         }
     }
@@ -117,6 +121,12 @@ impl Thinner {
             Record::Lease { id, ttl } if self.leases.len() < LEASES_MAX => {
                 self.leases.insert(id, ttl);
                 self.new_leases.insert(id, ttl);
+            }
+            Record::Link(link) if !self.links.contains(&link) => {
+                let first = self.first;
+                let last = self.last.map_or(i64::MIN, |last| last.revision);
+                self.links.retain(|link| link.revision == first - 1 || link.revision >= last);
+                self.links.push(link);
             }
             Record::Users { since, auth_revision } => {
                 self.users.push(Users { recorded_after: self.next - 1, since, auth_revision });
@@ -188,6 +198,8 @@ impl Thinner {
         // A change of users may have come after this state, so the next states need the record, too.
         self.users.retain(|users| users.recorded_after > last.revision);
         self.before.into_iter().chain([last]).for_each(|moments| delta.moments(moments));
+        let ends = [self.first - 1, last.revision];
+        self.links.iter().filter(|link| ends.contains(&link.revision)).for_each(|link| delta.link(*link));
         let first = std::mem::replace(&mut self.first, last.revision + 1);
         (self.before, self.last, self.bytes) = (Some(last), None, 0);
         State { first, last: last.revision, delta }
@@ -269,14 +281,16 @@ mod tests {
         let mut delta = Builder::default();
         for (hour, revision) in (0..).zip(5..=8) {
             // Each revision is written at half past the hour, and stays the newest for an hour.
-            let (from, until) = (Time(hour * HOUR + HOUR / 2), Time((hour + 1) * HOUR + HOUR / 2 - 1));
+            let from = Time(hour * HOUR + HOUR / 2);
+            let until = Time((hour + 1) * HOUR + HOUR / 2 - 1);
             delta.revision(revision, &[row(b"a", revision, false)]);
             delta.moments(Moments { from, until: from, revision });
             delta.moments(Moments { from: until, until, revision });
         }
         delta.revision(9, &[row(b"a", 9, false)]);
         delta.moments(Moments { from: Time(5 * HOUR), until: Time(5 * HOUR), revision: 9 });
-        let (file, mut thinner) = (delta.finish(), Thinner::new(5, LIMITS));
+        let file = delta.finish();
+        let mut thinner = Thinner::new(5, LIMITS);
         let records = read_delta(&file).unwrap();
         let states = records.iter().filter_map(|record| thinner.hear(record));
         let spans: Vec<_> = states.map(|state| (state.first, state.last)).collect();
@@ -289,7 +303,8 @@ mod tests {
         delta.revision(5, &[row(b"a", 5, false)]);
         delta.revision(7, &[row(b"a", 7, false)]);
         delta.moments(Moments { from: Time(0), until: Time(0), revision: 7 });
-        let (file, mut thinner) = (delta.finish(), Thinner::new(5, LIMITS));
+        let file = delta.finish();
+        let mut thinner = Thinner::new(5, LIMITS);
         assert!(read_delta(&file).unwrap().iter().all(|record| thinner.hear(record).is_none()));
         assert!(thinner.is_over);
     }

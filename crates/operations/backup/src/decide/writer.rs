@@ -1,20 +1,19 @@
 //! The writer of a backup, as a state machine: the caller carries out the work that the writer asks for, and reports
 //! the results.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use types::ClusterId;
 
 use super::{
     catalogue::{FORMAT, Full, State},
+    chain::{Chain, Link},
     coverage::Expected,
     delta::{Builder, HashRecord, Moments},
     follow::Whole,
     fulls::Fulls,
     jobs::{Content, Job, Queue},
+    leases::Leases,
     names::{DeltaName, Lineage},
     schedule::Schedule,
     time::Time,
@@ -27,18 +26,12 @@ pub type Millis = u64;
 /// Maximum size of the changes that wait in memory for a slow target. When it is reached, the watch pauses.
 const WAITING_BYTES_MAX: usize = 32 << 20;
 /// Interval at which the progress of the backup is recorded while nothing changes.
-const STATE_EVERY: Millis = 10_000;
+pub(crate) const STATE_EVERY: Millis = 10_000;
 /// Interval at which the version of users is read even if the cluster seems idle. Each read adds an entry to the
 /// cluster's raft log.
 const USERS_EVERY: Millis = 10_000;
 /// A watch that has been behind for this long is reopened at another member.
 const STALLED: Millis = 10_000;
-/// Maximum number of leases whose TTL is read each time the cluster is queried. Any further leases get the default TTL
-/// in a restore.
-const LEASES_MAX: usize = 200;
-/// Maximum number of leases whose TTL is remembered as known. At this limit the set is cleared, and the TTLs are read
-/// again.
-const LEASES_KNOWN_MAX: usize = 100_000;
 /// The pause after a hash is at least this many times as long as the hash took, so that hashing does not slow members
 /// down.
 const HASH_SHARE: Millis = 20;
@@ -140,9 +133,13 @@ pub struct Writer {
     fulls: Fulls,
     is_hashing: bool,
     hash_due: Millis,
-    leases: BTreeSet<i64>,
-    /// Leases in rows that were received since the last question.
-    new_leases: Vec<i64>,
+    leases: Leases,
+    /// `None` if the backup is encrypted, and the cluster has no secret to mask hashes with.
+    chain: Option<Chain>,
+    /// See [`State::writer`].
+    lease: Option<i64>,
+    /// The state that was recorded last.
+    noted: Option<State>,
     /// The last known version of users, and a revision and a time at which that version was still current.
     users: Option<(UsersVersion, i64, Time)>,
     users_due: Millis,
@@ -183,13 +180,32 @@ impl Writer {
             fulls: Fulls::new(full, repairs, now),
             is_hashing: false,
             hash_due: now + check_every,
-            leases: BTreeSet::new(),
-            new_leases: Vec::new(),
+            leases: Leases::default(),
+            chain: Some(Chain::new(next, None, None)),
+            lease: None,
+            noted: state,
             users_due: now,
             state_due: now,
             moved: now,
             work: VecDeque::new(),
         }
+    }
+
+    /// Continues what earlier writers have stored: their chain, and `grown` bytes of changes since the last full backup.
+    /// `lease` is that of the writer's lock.
+    pub(crate) fn resuming(mut self, chain: Option<Chain>, grown: u64, lease: Option<i64>) -> Writer {
+        self.fulls.grow(usize::try_from(grown).unwrap_or(usize::MAX));
+        Writer { chain, lease, ..self }
+    }
+
+    /// Asks for the TTL of leases that earlier writers may not have recorded.
+    pub(crate) fn add_leases(&mut self, ids: Vec<i64>) {
+        self.leases.add(ids);
+    }
+
+    /// See [`Seal::link`](crate::Seal::link).
+    pub(crate) fn link(&self) -> Option<Link> {
+        self.chain.as_ref().map(Chain::link)
     }
 
     /// The next piece of work, if there is one.
@@ -213,9 +229,12 @@ impl Writer {
 
     /// Adds a revision, and the leases in its rows.
     pub fn revision(&mut self, (revision, rows): &Whole, leases: Vec<i64>, now: Millis) {
-        self.open.revision(*revision, rows);
+        match &mut self.chain {
+            Some(chain) => chain.add(&mut self.open, *revision, rows),
+            None => self.open.revision(*revision, rows),
+        }
         self.next = revision + 1;
-        self.new_leases.extend(leases);
+        self.leases.add(leases);
         self.moved = now;
         // When its buffer is full, the writer receives no more changes until it has stored the open delta.
         let has_room = self.has_room();
@@ -240,12 +259,7 @@ impl Writer {
 
     fn ask(&mut self, now: Millis) {
         self.is_asking = true;
-        if self.leases.len() > LEASES_KNOWN_MAX {
-            self.leases.clear();
-        }
-        let mut leases = std::mem::take(&mut self.new_leases);
-        leases.retain(|id| self.leases.insert(*id));
-        leases.truncate(LEASES_MAX);
+        let leases = self.leases.ask();
         let with_users = now >= self.users_due;
         if with_users {
             self.users_due = now + USERS_EVERY;
@@ -284,6 +298,7 @@ impl Writer {
             self.work.push_back(Work::Reopen);
             self.moved = now;
         }
+        self.leases.answered();
         leases.into_iter().filter(|(_, ttl)| *ttl > 0).for_each(|(id, ttl)| self.open.lease(id, ttl));
         if let Some(users) = users {
             self.hear_users(users, revision, time);
@@ -380,6 +395,9 @@ impl Writer {
             self.open.moments(moments);
             safe = Some((moments.until, moments.revision));
         }
+        if let Some(chain) = &mut self.chain {
+            chain.close(&mut self.open);
+        }
         let delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
         let (first, last) = delta.span.unwrap_or((come + 1, come));
         let time = delta.time.unwrap_or(self.heard);
@@ -390,7 +408,19 @@ impl Writer {
 
     fn note_state(&mut self, at: Moments, now: Millis) {
         self.state_due = now + STATE_EVERY;
-        let state = State { format: FORMAT, time: at.until, revision: at.revision, since: self.since };
+        let state = State {
+            format: FORMAT,
+            time: at.until,
+            revision: at.revision,
+            since: self.since,
+            writer: self.lease,
+            ended: false,
+        };
+        self.push_state(state);
+    }
+
+    fn push_state(&mut self, state: State) {
+        self.noted = Some(state);
         self.queue.push(Content::State { lineage: self.lineage, state });
     }
 
@@ -418,6 +448,11 @@ impl Writer {
             self.close(now);
             last.into_iter().for_each(|last| self.note_state(last, now));
             self.moments.clear();
+        }
+        // Spares the next writer the wait for silence.
+        let is_last = |state: &State| self.queue.is_empty() && !state.ended && state.writer == self.lease;
+        if let Some(state) = self.noted.filter(is_last) {
+            self.push_state(State { ended: true, ..state });
         }
         self.store();
         self.is_storing

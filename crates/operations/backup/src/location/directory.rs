@@ -4,11 +4,12 @@ use std::{
     fs::{self, File},
     hash::{BuildHasher, RandomState},
     io::{self, BufReader, Write},
-    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
 
+use rustix::fs::{Mode, OFlags};
 use snapshots::LocalFile;
 
 use super::{COPY_BYTES, Draft, Listed, Store, is_left};
@@ -38,9 +39,36 @@ impl Directory {
     fn prepare(&self, bytes: &[u8]) -> io::Result<Draft> {
         let draft = Draft(self.draft()?);
         let mut file = make_file(&draft.0.path)?;
+        self.hand_over(&file);
         file.write_all(bytes)?;
         file.sync_all()?;
         Ok(draft)
+    }
+
+    /// If root has made a file or a directory, gives it to the user who writes this backup, who could not read it
+    /// otherwise. The location itself may be root's and writable for a group, so the owner's document counts first.
+    fn hand_over(&self, made: &File) {
+        if !made.metadata().is_ok_and(|about| about.uid() == 0 && (about.is_dir() || about.nlink() == 1)) {
+            return;
+        }
+        let candidates = [self.path.join("owner"), self.path.clone()];
+        if let Some(owner) =
+            candidates.iter().filter_map(|path| path.metadata().ok()).find(|about| about.uid() != 0)
+        {
+            // Some network mounts refuse this. The file is then reported as unreadable, which is better than no backup.
+            let _ = fchown(made, Some(owner.uid()), Some(owner.gid()));
+        }
+    }
+
+    /// Creates a directory and its parents. Only the owner can read them, because backups contain all secrets of a
+    /// cluster.
+    fn make_folder(&self, folder: &Path) -> io::Result<()> {
+        if folder.is_dir() {
+            return Ok(());
+        }
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        self.hand_over(&open_no_link(folder)?);
+        Ok(())
     }
 
     /// Moves a complete, synced file to its final name.
@@ -48,7 +76,7 @@ impl Directory {
         let path = self.path.join(name);
         let folder = path.parent().unwrap_or(&self.path);
         if !folder.exists() {
-            make_folder(folder)?;
+            self.make_folder(folder)?;
             sync(&self.path)?;
         }
         fs::rename(file, &path)?;
@@ -56,9 +84,9 @@ impl Directory {
     }
 }
 
-/// Creates a directory and its parents. Only the owner can read them, because backups contain all secrets of a cluster.
-fn make_folder(folder: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+/// Opens a file or a directory, but no symbolic link: the location's user must not direct root to other files.
+fn open_no_link(path: &Path) -> io::Result<File> {
+    Ok(rustix::fs::open(path, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 
 /// Creates a file that only its owner can read.
@@ -136,7 +164,7 @@ impl Store for Directory {
         // do not support links, so we fall back to a rename.
         let draft = self.prepare(bytes)?;
         if let Some(folder) = path.parent() {
-            make_folder(folder)?;
+            self.make_folder(folder)?;
         }
         match fs::hard_link(&draft.0.path, &path) {
             Ok(()) => sync(path.parent().unwrap_or(&self.path)),
@@ -149,7 +177,9 @@ impl Store for Directory {
     }
 
     fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
-        File::open(&file.path)?.sync_all()?;
+        let opened = open_no_link(&file.path)?;
+        self.hand_over(&opened);
+        opened.sync_all()?;
         self.place(name, &file.path)
     }
 
@@ -166,7 +196,7 @@ impl Store for Directory {
 
     fn draft(&self) -> io::Result<LocalFile> {
         let folder = self.path.join(STAGING_DIR);
-        make_folder(&folder)?;
+        self.make_folder(&folder)?;
         let number = self.written.fetch_add(1, Ordering::Relaxed);
         Ok(LocalFile::clear(folder.join(format!("{:016x}-{number}", self.writer))))
     }
@@ -239,6 +269,24 @@ mod tests {
         File::options().write(true).open(&old).unwrap().set_modified(long_ago).unwrap();
         store.tidy().unwrap();
         assert!(!old.exists() && new.exists());
+    }
+
+    #[test]
+    fn what_root_writes_belongs_to_the_user_of_the_location() {
+        let dir = tempfile::tempdir().unwrap();
+        // Only root can give files away. For other users, this checks that they keep theirs.
+        let _ = std::os::unix::fs::chown(dir.path(), Some(4711), Some(4712));
+        let store = Directory::new(dir.path().to_owned());
+        store.write("x/drill", b"1").unwrap();
+        store.create("owner/document", b"1").unwrap();
+        let draft = store.draft().unwrap();
+        fs::write(&draft.path, b"1").unwrap();
+        store.take("y/full", &draft).unwrap();
+        let owner =
+            |path: &str| dir.path().join(path).metadata().map(|about| (about.uid(), about.gid())).unwrap();
+        for path in [STAGING_DIR, "x", "x/drill", "owner", "owner/document", "y", "y/full"] {
+            assert_eq!(owner(path), owner("."), "{path}");
+        }
     }
 
     #[test]

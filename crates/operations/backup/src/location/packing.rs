@@ -13,6 +13,7 @@ use super::{COPY_BYTES, Target};
 use crate::{
     age::{self, Identity, Recipient},
     decide::{
+        chain::{Chain, Link},
         delta::{Builder, packed},
         feed::Feed,
         follow::{Mask, RevisionSum},
@@ -219,6 +220,12 @@ impl Target {
     pub(crate) fn mask(&self, sums: Vec<RevisionSum>) -> Vec<RevisionSum> {
         let mask = self.packing.mask.as_ref();
         mask.map(|mask| sums.into_iter().map(|sum| mask.apply(sum)).collect()).unwrap_or_default()
+    }
+
+    /// The chain for deltas from revision `next` on; `None` if its hashes would have to be masked, and cannot be.
+    pub(crate) fn chain(&self, next: i64, last: Option<Link>) -> Option<Chain> {
+        let mask = if self.form().age { Some(self.packing.mask.clone()?) } else { None };
+        Some(Chain::new(next, last, mask))
     }
 
     /// Lets a feed compare checksums that were masked by [`Target::mask`].

@@ -13,7 +13,7 @@ use types::{LeaseId, Revision, Write, bucket, bucket::meta};
 
 use super::{rows, users};
 use crate::{
-    HashRecord, Time,
+    HashRecord, Record, Time,
     archive::Archive,
     database::{self, Keys, compare::Extent},
     decide::catalogue::Choice,
@@ -23,19 +23,21 @@ use crate::{
 
 /// TTL in seconds for leases whose original TTL is not in the backup.
 const LEASE_SECS: i64 = 3600;
+/// Maximum number of deltas after the restored revision that are searched for TTLs.
+const AHEAD_MAX: usize = 128;
 
 /// A database that a new member can start from.
 pub(super) struct Built {
     pub(super) file: LocalFile,
     pub(super) keys: u64,
-    /// The last revision that has a row.
-    pub(super) last_row: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
     /// The time of the full backup from which the users were restored.
     pub(super) users_time: Time,
     /// The last known time at which the restored revision was the newest.
     pub(super) time: Option<Time>,
+    /// The newest quota that the lineage records.
+    pub(super) quota: Option<i64>,
 }
 
 /// Builds the database in a file.
@@ -58,7 +60,8 @@ pub(super) fn build(
     let keys = Keys::read(&db)?;
     let extent = Extent::of(&db)?;
     let hash = metadata.hash.filter(|hash| hash.compacted >= extent.compacted);
-    let mut writes = leases(&db, &keys, &metadata.granted, path)?;
+    let missing = missing_leases(&db, &keys, path)?;
+    let mut writes = leases(archive, choice, &missing, std::mem::take(&mut metadata.granted), report);
     // The cluster may have been compacted after the full backup, but before the hash was taken. The restored member
     // needs the same compacted revision to return the same hash.
     if let Some(hash) = hash.or(choice.full.seal.hash).filter(|hash| hash.compacted > extent.compacted) {
@@ -78,10 +81,11 @@ pub(super) fn build(
         db.apply(write).map_err(&broken)?;
     }
     db.commit().map_err(&broken)?;
+    let fulls = archive.catalogue.history(choice.full.name.lineage).map_or(&[][..], |history| &history.fulls);
     Ok(Built {
+        quota: fulls.iter().rev().find_map(|full| full.seal.quota),
         file: to.clone(),
         keys: keys.count(),
-        last_row: extent.last_row,
         compared,
         users_time: users.time(),
         time: metadata.time,
@@ -123,18 +127,51 @@ fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
     opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
 }
 
-/// The writes that create missing leases: those that keys refer to, but that the full backup lacks.
-fn leases(db: &Db, keys: &Keys, granted: &BTreeMap<i64, i64>, path: &Path) -> Result<Vec<Write>> {
-    let broken = damaged(path);
+/// The leases that keys refer to, but that the full backup lacks.
+fn missing_leases(db: &Db, keys: &Keys, path: &Path) -> Result<Vec<i64>> {
     let named: BTreeSet<LeaseId> = keys.leases.iter().map(|(lease, _)| *lease).collect();
-    let mut writes = Vec::new();
+    let mut missing = Vec::new();
     for LeaseId(id) in named {
-        let key = id.to_be_bytes().to_vec();
-        if db.snapshot().get(bucket::LEASE, &key).map_err(&broken)?.is_none() {
-            let ttl = granted.get(&id).copied().unwrap_or(LEASE_SECS);
-            let lease = leasepb::Lease { id, ttl, remaining_ttl: 0 };
-            writes.push(Write::put(bucket::LEASE, key, lease.encode_to_vec()));
+        if db.snapshot().get(bucket::LEASE, &id.to_be_bytes()).map_err(damaged(path))?.is_none() {
+            missing.push(id);
         }
     }
-    Ok(writes)
+    Ok(missing)
+}
+
+/// The writes that create the missing leases. `granted` has the TTLs in the restored deltas.
+fn leases(
+    archive: &Archive,
+    choice: &Choice,
+    missing: &[i64],
+    mut granted: BTreeMap<i64, i64>,
+    report: &dyn Fn(&str),
+) -> Vec<Write> {
+    // The writer asks for a TTL after it has seen the key, so the answer is in a later delta.
+    let deltas =
+        archive.catalogue.history(choice.full.name.lineage).map_or(&[][..], |history| &history.deltas);
+    for name in deltas.iter().filter(|delta| delta.first > choice.revision.saturating_add(1)).take(AHEAD_MAX)
+    {
+        if missing.iter().all(|id| granted.contains_key(id)) {
+            break;
+        }
+        // The restore does not depend on these deltas.
+        let _ = archive.read_records(*name, |records| {
+            for record in records {
+                if let Record::Lease { id, ttl } = *record {
+                    granted.entry(id).or_insert(ttl);
+                }
+            }
+            Ok(())
+        });
+    }
+    if let unknown @ 1.. = missing.iter().filter(|id| !granted.contains_key(id)).count() {
+        report(&format!("leases that get a TTL of one hour, because the backup lacks theirs: {unknown}"));
+    }
+    let write = |id: &i64| {
+        let lease =
+            leasepb::Lease { id: *id, ttl: granted.get(id).copied().unwrap_or(LEASE_SECS), remaining_ttl: 0 };
+        Write::put(bucket::LEASE, id.to_be_bytes().to_vec(), lease.encode_to_vec())
+    };
+    missing.iter().map(write).collect()
 }

@@ -6,10 +6,14 @@ use bolt::Db;
 use types::{Revision, Write, bucket};
 
 use crate::{
-    HashRecord, Record, Time,
+    Fork, HashRecord, Record, Time,
     archive::Archive,
     database::compact::{broken, compact},
-    decide::{catalogue::Choice, users::Changes},
+    decide::{
+        catalogue::Choice,
+        names::{DeltaName, Name},
+        users::Changes,
+    },
     error::{Error, Result},
 };
 
@@ -33,9 +37,12 @@ pub(crate) struct DeltaMetadata {
 
 /// Adds all revisions after the full backup to its database.
 pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<DeltaMetadata> {
-    let (mut metadata, mut waiting) = (DeltaMetadata::default(), 0);
+    let mut metadata = DeltaMetadata::default();
+    let mut waiting = 0;
+    let mut history = OneHistory::new(choice);
     for name in &choice.deltas {
         archive.read_records(*name, |records| {
+            history.check(*name, records, db)?;
             metadata.hear_users(records);
             for record in records {
                 waiting += metadata.hear(record, choice, db)?;
@@ -54,6 +61,62 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Del
     Ok(metadata)
 }
 
+/// Checks that each delta continues the full backup and the deltas before it.
+struct OneHistory<'a> {
+    choice: &'a Choice,
+    /// For each revision and chain, the hash and the object that has recorded it.
+    hashes: BTreeMap<(i64, u32), (u32, Name)>,
+}
+
+impl OneHistory<'_> {
+    fn new(choice: &Choice) -> OneHistory<'_> {
+        let hashes = choice
+            .full
+            .seal
+            .link
+            .map(|link| ((link.revision, link.chain), (link.hash, choice.full.object())));
+        OneHistory { choice, hashes: hashes.into_iter().collect() }
+    }
+
+    fn check(&mut self, name: DeltaName, records: &[Record<'_>], db: &Db) -> Result<()> {
+        let forked = |revision, other: &Name| {
+            let objects = [other.to_string(), Name::Delta(name).to_string()];
+            Err(Error::Forked(Fork { lineage: name.lineage, revision, objects }.into()))
+        };
+        let full = &self.choice.full;
+        let snapshot = db.snapshot();
+        // Deltas come in the order of their first revisions.
+        self.hashes = self.hashes.split_off(&(name.first.saturating_sub(1), 0));
+        for record in records {
+            match *record {
+                Record::Link(link) if link.revision <= self.choice.revision => {
+                    let known = self.hashes.entry((link.revision, link.chain));
+                    let (hash, other) = known.or_insert((link.hash, Name::Delta(name)));
+                    if *hash != link.hash {
+                        return forked(link.revision, other);
+                    }
+                }
+                Record::Revision { revision, rows }
+                    if full.seal.compacted < revision && revision <= full.revision() =>
+                {
+                    for (sub, (tombstone, row)) in (0..).zip(rows) {
+                        let key = row_key(Revision::new(revision, sub), tombstone);
+                        if snapshot.get(bucket::KEY, &key).map_err(broken)?.as_deref() != Some(row) {
+                            return forked(revision, &full.object());
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn row_key(at: Revision, tombstone: bool) -> Vec<u8> {
+    if tombstone { at.encode_tombstone().to_vec() } else { at.encode().to_vec() }
+}
+
 impl DeltaMetadata {
     /// Collects the information about users from the records of a delta.
     pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
@@ -70,11 +133,11 @@ impl DeltaMetadata {
 
     /// Processes a record. Returns the number of bytes that it added to the database.
     fn hear(&mut self, record: &Record<'_>, choice: &Choice, db: &mut Db) -> Result<usize> {
-        let (first, last) = (choice.full.revision() + 1, choice.revision);
+        let first = choice.full.revision() + 1;
+        let last = choice.revision;
         // Returns the size of the row.
         let mut put = |at: Revision, tombstone: bool, row: &[u8]| {
-            let key = if tombstone { at.encode_tombstone().to_vec() } else { at.encode().to_vec() };
-            db.apply(&Write::put(bucket::KEY, key, row.to_vec())).map_err(broken)?;
+            db.apply(&Write::put(bucket::KEY, row_key(at, tombstone), row.to_vec())).map_err(broken)?;
             Ok::<_, Error>(row.len())
         };
         let mut added = 0;

@@ -10,10 +10,14 @@ use std::{
 use tokio::{sync::Notify, time::timeout};
 use types::ClusterId;
 
-use super::in_background;
+use super::{
+    Settings, in_background,
+    memory::{Recalled, Recorder, try_recall},
+};
 use crate::{
-    Coverage, Depth, Event, Expected, Inspection, Inspector, Report, Target,
+    Coverage, Depth, Event, Expected, Fork, Inspection, Inspector, Report, Target,
     error::{Error, Result},
+    source::Source,
 };
 
 /// An inspection that exceeds both this time and the inspection interval counts as failed until it finishes.
@@ -21,6 +25,17 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum time that the first inspection waits for the cluster.
 const FIRST_ANSWER: Duration = Duration::from_secs(5);
+
+/// While the backup is not current, the cluster's memory is read at this interval, to learn of a new full backup.
+const MEMORY_EVERY: Duration = Duration::from_secs(1);
+
+/// Why the writer must repair the backup.
+#[derive(Clone, Debug)]
+pub(super) struct Loss {
+    pub(super) reason: String,
+    /// If set, the lineage cannot be continued.
+    pub(super) fork: Option<Fork>,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -36,12 +51,12 @@ struct Shared {
     writer: u64,
     is_writing: bool,
     expected: Option<Expected>,
-    /// Why the writer must repair the backup.
-    loss: Option<String>,
+    loss: Option<Loss>,
     /// Why this cluster may not write to the target.
     refusal: Option<String>,
     /// The cluster that is backed up, once it has answered.
     cluster: Option<ClusterId>,
+    source: Option<Source>,
 }
 
 impl Monitor {
@@ -60,6 +75,7 @@ impl Monitor {
             loss: None,
             refusal,
             cluster: shared.cluster,
+            source: shared.source.take(),
         };
     }
 
@@ -77,7 +93,8 @@ impl Monitor {
     }
 
     /// Sets the cluster that is backed up.
-    pub(super) fn set_cluster(&self, cluster: ClusterId) {
+    pub(super) fn set_cluster(&self, source: &Source, cluster: ClusterId) {
+        self.shared().source = Some(source.clone());
         if self.shared().cluster.replace(cluster) != Some(cluster) {
             self.look_now();
         }
@@ -93,7 +110,7 @@ impl Monitor {
     }
 
     /// Waits until the target lacks something that the writer has stored. Cancel-safe.
-    pub(super) async fn loss(&self) -> String {
+    pub(super) async fn loss(&self) -> Loss {
         loop {
             if let Some(loss) = self.shared().loss.take() {
                 return loss;
@@ -103,7 +120,9 @@ impl Monitor {
     }
 
     /// Inspects the target forever.
-    pub(super) async fn run(&self, target: &Target, report: &Report) -> Infallible {
+    pub(super) async fn run(&self, settings: &Settings, report: &Report) -> Infallible {
+        let target = &settings.target;
+        let mut recorder = Recorder::default();
         let mut inspector = Inspector::new(target);
         let every = Duration::from_millis(inspector.every());
         // Wait for the cluster's id, because without it another cluster's backup could pass the inspection. The wait
@@ -129,12 +148,20 @@ impl Monitor {
                 let shared = self.shared();
                 (shared.writer, shared.is_writing, shared.expected)
             };
+            let recalled = self.recall(target, is_writing).await;
+            if let Some((_, _, recalled)) = &recalled {
+                inspector.remember(recalled.memory.fulls.clone(), settings.retention);
+            }
+            let knows_memory = recalled.is_some();
             let look = in_background("backup-look", move || {
                 let depth = if is_writing { Depth::Needed } else { Depth::Newest };
                 let found = inspector.answer(depth, expected, crate::clock());
                 if is_writing {
                     // If this write fails, the writer's own writes fail too, and report the error.
                     let _ = inspector.note_damage(&found);
+                }
+                if is_writing && knows_memory {
+                    let _ = inspector.note_loss(&found);
                 }
                 Ok((inspector, found))
             });
@@ -148,16 +175,50 @@ impl Monitor {
             let found;
             (inspector, found) =
                 looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string())));
-            on_report(self.pass_on(writer, found));
-            let _ = tokio::time::timeout_at(begun + every, self.is_due.notified()).await;
+            let found = self.pass_on(writer, found);
+            let is_settled = is_writing || found.coverage.verdict == crate::Verdict::Current;
+            on_report(found.clone());
+            let is_same_writer = self.shared().writer == writer;
+            if let Some((source, cluster, recalled)) =
+                recalled.as_ref().filter(|_| is_writing && is_same_writer)
+            {
+                recorder.record(source, *cluster, recalled, &found).await;
+            }
+            let written = recalled.map_or(0, |(_, _, recalled)| recalled.written);
+            tokio::select! {
+                () = tokio::time::sleep_until(begun + every) => {}
+                () = self.is_due.notified() => {}
+                () = self.memory_changes(target, written), if !is_settled => {}
+            }
+        }
+    }
+
+    /// Reads what the cluster remembers. The writer needs the newest value, because it replaces it.
+    async fn recall(&self, target: &Target, is_writing: bool) -> Option<(Source, ClusterId, Recalled)> {
+        let (source, cluster) = {
+            let shared = self.shared();
+            shared.source.clone().zip(shared.cluster)?
+        };
+        let source = if is_writing { source } else { source.without_quorum() };
+        let recalled = try_recall(&source, cluster, target).await?;
+        Some((source, cluster, recalled))
+    }
+
+    /// Waits until the memory is newer than revision `written`.
+    async fn memory_changes(&self, target: &Target, written: i64) {
+        loop {
+            tokio::time::sleep(MEMORY_EVERY).await;
+            if self.recall(target, false).await.is_some_and(|(_, _, recalled)| recalled.written > written) {
+                return;
+            }
         }
     }
 
     /// Notifies the writer of a loss. Returns the findings from this cluster's point of view.
     fn pass_on(&self, writer: u64, found: Inspection) -> Inspection {
         let mut shared = self.shared();
-        if shared.writer == writer && found.coverage.repair.is_some() {
-            shared.loss.clone_from(&found.coverage.repair);
+        if let Some(reason) = found.coverage.repair.clone().filter(|_| shared.writer == writer) {
+            shared.loss = Some(Loss { reason, fork: found.coverage.forks.first().cloned() });
             self.has_found_loss.notify_one();
         }
         let other =

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use super::blocking;
+use super::{blocking, rival};
 use crate::{
     Full, age,
     archive::{Archive, document},
@@ -42,11 +42,17 @@ fn key(owner: &Owner) -> String {
 }
 
 impl Claim {
-    /// Reads the owner of a target. If there is none, this cluster becomes the owner.
+    /// Reads the owner of a target. If there is none, this cluster becomes the owner. `remembered` is the name
+    /// of the key that the cluster has seen there. It is used again, so that vanished objects fit in when they return.
     ///
     /// # Errors
     /// If the target or the cluster does not answer, or the newest backups in the target belong to another cluster.
-    pub(super) async fn new(source: &Source, archive: &Archive, at: &Now) -> Result<Claim> {
+    pub(super) async fn new(
+        source: &Source,
+        archive: &Archive,
+        at: &Now,
+        remembered: Option<String>,
+    ) -> Result<Claim> {
         let target = &archive.target;
         let known = {
             let target = target.clone();
@@ -60,10 +66,17 @@ impl Claim {
                 let key_name = random()?;
                 // All attempts use the same name. Otherwise every attempt would leave a new key behind while the target
                 // is not writable.
-                let key_name = target.claim.get_or_init(|| key_name).clone();
+                let mut key_name =
+                    remembered.unwrap_or_else(|| target.claim.get_or_init(|| key_name).clone());
+                if rival::is_barred(source, &key_name).await? {
+                    // An operator has taken the location from the other cluster, which has the old key too.
+                    key_name = random()?;
+                }
                 let owner = Owner { format: FORMAT, time: at.time, cluster, key: key_name };
                 // The key is written first: an owner document without the key would lock this cluster out.
-                if !source.put(&key(&owner), &random()?).await? {
+                if source.value(&key(&owner)).await?.is_none()
+                    && !source.put(&key(&owner), &random()?).await?
+                {
                     return Ok(Claim { owner: None, secret: None });
                 }
                 let target = target.clone();

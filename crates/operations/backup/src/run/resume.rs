@@ -3,22 +3,27 @@
 use std::time::Duration;
 
 use crate::{
-    State, Target,
+    FORMAT, Fork, State, Target,
     archive::Archive,
     decide::{
         catalogue::{Full, History},
+        chain::Chain,
         feed::Feed,
         follow::RevisionSum,
-        names::Lineage,
+        names::{Lineage, Name},
+        rival::{remaining_silence, silence_max},
     },
     error::{Error, Result},
+    full::create_document,
     source::{Now, Source},
 };
 
 use super::{
     blocking,
     feed::{Ended, Watched},
+    memory,
     owner::Claim,
+    rival::{self, Role},
 };
 
 /// A cluster that has written to a target within this many milliseconds is considered to be still using it.
@@ -44,40 +49,102 @@ pub(crate) struct Start {
     pub(crate) full: Option<Full>,
     /// The last state that the previous writer recorded.
     pub(crate) state: Option<State>,
+    /// Links the next delta to the stored ones.
+    pub(crate) chain: Option<Chain>,
+    /// The size of the changes since the newest full backup.
+    pub(crate) grown: u64,
 }
 
-/// Decides whether the last lineage continues, or a new one begins.
+/// Decides whether the last lineage continues, or a new one begins. `fork` is one that an inspection has found.
 ///
 /// # Errors
 /// If the target or the cluster cannot be read, or the target belongs to another cluster.
-pub(crate) async fn start(source: &Source, target: &Target) -> Result<Start> {
-    let target = target.clone();
-    let mut archive = blocking(move || Ok(Archive::read(&target)?.without_noted_damage())).await?;
-    let at = source.ask().await?;
+pub(crate) async fn start(
+    source: &Source,
+    target: &Target,
+    role: Role,
+    fork: Option<&Fork>,
+) -> Result<Start> {
+    let mut archive = read(target).await?;
+    let listed = tokio::time::Instant::now();
+    let mut at = source.ask().await?;
     check_unused(&archive, &at)?;
+    rival::check_not_barred(source, &archive).await?;
+    let mut has_waited = false;
+    for history in archive.catalogue.lineages.iter().filter(|history| history.lineage.cluster == at.cluster) {
+        let silence =
+            history.state.map_or(0, |state| remaining_silence(&state, crate::clock(), target.pace()));
+        has_waited |=
+            rival::await_silence(source, &archive, history, role, Duration::from_millis(silence)).await?;
+    }
+    if has_waited {
+        archive = read(target).await?;
+        at = source.ask().await?;
+    }
     check_form(&archive)?;
-    let claim = Claim::new(source, &archive, &at).await?;
+    let memory = memory::recall(source, at.cluster, target).await?.memory;
+    let claim = Claim::new(source, &archive, &at, memory.owner).await?;
     archive.target = claim.mask(archive.target);
     let last = archive.catalogue.lineages.last().cloned();
-    let numbers =
-        last.iter().map(|last| &last.lineage).chain(&archive.catalogue.foreign).map(|lineage| lineage.number);
+    // The names of vanished lineages are not used again: their objects may return.
+    let known = memory.fulls.iter().map(|full| &full.lineage).chain(&archive.catalogue.foreign);
+    let numbers = last.iter().map(|last| &last.lineage).chain(known).map(|lineage| lineage.number);
     let number = numbers.max().unwrap_or(0).saturating_add(1);
-    let anew = match last {
-        None => "there is no backup yet".to_owned(),
-        Some(history) => match go_on(source, &archive, history, &at).await? {
+    let fork = fork.filter(|fork| last.as_ref().is_some_and(|last| last.lineage == fork.lineage));
+    let anew = match (&last, fork) {
+        (None, _) if memory.fulls.is_empty() => "there is no backup yet".to_owned(),
+        (None, _) => "the location is empty, but the cluster has had a backup there".to_owned(),
+        (_, Some(fork)) => fork.text(),
+        (Some(history), None) => match go_on(source, &archive, history.clone(), &at).await? {
             Ok(start) => return Ok(Start { target: claim.renew(source, archive.target).await?, ..start }),
             Err(reason) => reason,
         },
     };
+    let target = claim.begin(source, archive.clone(), &at).await?;
+    // A new lineage hides the last one, so no clock is trusted to show that its writer is gone.
+    if let Some(history) = last.filter(|last| last.lineage.cluster == at.cluster) {
+        let silence = Duration::from_millis(silence_max(target.pace())).saturating_sub(listed.elapsed());
+        if rival::await_silence(source, &archive, &history, role, silence).await? {
+            at = source.ask().await?;
+        }
+    }
+    let lineage = Lineage { number, cluster: at.cluster };
+    let state = match role {
+        Role::Writer { lease } => Some(claim_lineage(&target, lineage, &at, lease).await?),
+        Role::Guest => None,
+    };
     Ok(Start {
-        target: claim.begin(source, archive, &at).await?,
-        lineage: Lineage { number, cluster: at.cluster },
+        chain: target.chain(at.revision + 1, None),
+        target,
+        lineage,
         next: at.revision + 1,
         watched: Watched::new(source.clone(), Feed::new(at.revision + 1, Vec::new())),
         anew: Some(anew),
         full: None,
-        state: None,
+        state,
+        grown: 0,
     })
+}
+
+async fn read(target: &Target) -> Result<Archive> {
+    let target = target.clone();
+    blocking(move || Ok(Archive::read(&target)?.without_noted_damage())).await
+}
+
+/// Creates the first state of a lineage. If two clones begin it at the same time, only one succeeds.
+async fn claim_lineage(target: &Target, lineage: Lineage, at: &Now, lease: Option<i64>) -> Result<State> {
+    let state =
+        State { format: FORMAT, time: at.time, revision: at.revision, writer: lease, ..State::default() };
+    let target = target.clone();
+    blocking(move || match create_document(&target, &Name::State(lineage), &state)? {
+        true => Ok(state),
+        false => Err(Error::Target {
+            url: target.url().to_owned(),
+            action: format!("{lineage} cannot be begun"),
+            reason: "another process has just begun it".to_owned(),
+        }),
+    })
+    .await
 }
 
 /// Fails if another cluster still uses the target, such as the cluster that this one was restored from. The two
@@ -142,6 +209,11 @@ async fn go_on(
     if sums.is_empty() {
         return Ok(Err(format!("it is unknown whether the cluster still has revision {newest}")));
     }
+    let link = {
+        let archive = archive.clone();
+        let history = history.clone();
+        blocking(move || Ok(archive.last_link(&history, newest))).await?
+    };
     let feed = archive.target.unmask(Feed::new(newest + 1, sums));
     let mut watched = Watched::new(source.clone(), feed);
     let proved = tokio::time::timeout(TIMEOUT, watched.prove()).await;
@@ -154,6 +226,8 @@ async fn go_on(
             anew: None,
             full: history.fulls.last().cloned(),
             state: history.state,
+            chain: archive.target.chain(newest + 1, link),
+            grown: archive.bytes_since_full(&history),
         }),
         Ok(Err(Ended::Refused(error))) => return Err(error),
         Ok(Err(Ended::Broken(broken))) => Err(broken.to_string()),
@@ -172,7 +246,8 @@ async fn last_sums(
     let mut reads = 0;
     loop {
         let sums = {
-            let (archive, history) = (archive.clone(), history.clone());
+            let archive = archive.clone();
+            let history = history.clone();
             blocking(move || archive.last_sums(&history, newest)).await
         };
         reads += 1;

@@ -10,7 +10,7 @@ use std::{
 use client::Session;
 use tokio::time::{sleep, timeout};
 
-use super::{Held, LOCK_SECS, Settings, blocking, lock_name, monitor::Monitor, resume, writer};
+use super::{Held, LOCK_SECS, Settings, blocking, lock_name, monitor::Monitor, resume, rival::Role, writer};
 use crate::{
     Event, Report, Target,
     decide::{delta::Builder, names::DeltaName},
@@ -52,7 +52,7 @@ pub(super) async fn write(
             }
         };
         tokio::pin!(end);
-        writer::write(settings, source, monitor, report, end).await
+        writer::write(settings, source, None, monitor, report, end).await
     };
     // If this fails, the next writer waits for three missed heartbeats.
     let _ = timeout(beat.every, beat.release()).await;
@@ -153,7 +153,7 @@ impl Heartbeat {
 /// members may have newer revisions.
 pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Report) -> Result<()> {
     let source = source.without_quorum();
-    let mut start = resume::start(&source, &settings.target).await?;
+    let mut start = resume::start(&source, &settings.target, Role::Guest, None).await?;
     let known = start.state.map(|state| state.time).max(start.full.as_ref().map(crate::Full::time));
     // If the lineage cannot be resumed, this member may just be behind, so we do not begin a new lineage.
     let Some(time) = known.filter(|_| start.anew.is_none()) else { return Ok(()) };
@@ -162,8 +162,14 @@ pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Repo
     for _ in start.next..=newest {
         let silent = |_| Error::Missing(format!("no member has sent the revisions up to {newest}"));
         let ((revision, rows), _) = timeout(TIMEOUT, start.watched.next()).await.map_err(silent)??;
-        delta.revision(revision, &rows);
+        match &mut start.chain {
+            Some(chain) => chain.add(&mut delta, revision, &rows),
+            None => delta.revision(revision, &rows),
+        }
         if let Some((first, last)) = delta.span.filter(|_| revision == newest || delta.len() >= DELTA_BYTES) {
+            if let Some(chain) = &mut start.chain {
+                chain.close(&mut delta);
+            }
             let name = DeltaName { lineage: start.lineage, first, last, time, is_thinned: false };
             let target = start.target.clone();
             let delta = std::mem::take(&mut delta);

@@ -19,7 +19,13 @@ use crate::{
     },
     error::{Error, Result},
     full,
-    run::{Settings, feed::Watched, monitor::Monitor, resume},
+    run::{
+        Settings,
+        feed::Watched,
+        monitor::{Loss, Monitor},
+        resume,
+        rival::Role,
+    },
     source::{Now, Source, UsersSeen},
 };
 
@@ -33,6 +39,7 @@ enum Done {
     Full(Result<Full>),
     Hashed(Result<Option<HashRecord>>, Duration),
     Pruned(Result<usize>),
+    Leases(Result<Vec<i64>>),
 }
 
 struct Shell<'a> {
@@ -56,7 +63,7 @@ struct Shell<'a> {
 /// Why a writer has stopped by itself.
 enum Ended {
     /// Data that the writer had stored is missing from the target.
-    Loss(String),
+    Loss(Loss),
     Failed(Error),
 }
 
@@ -67,25 +74,29 @@ impl<E: Into<Error>> From<E> for Ended {
 }
 
 /// Writes the backup until `stop` completes. After data loss in the target, the writer restarts from the remaining
-/// data: it stores the lost changes again if the cluster still has them, and takes a full backup.
+/// data: it stores the lost changes again if the cluster still has them, and takes a full backup. `lease` is that of the
+/// writer's lock, if it has one.
 ///
 /// # Errors
 /// If a new writer must start, because further changes do not continue this lineage.
 pub(super) async fn write(
     settings: &Settings,
     source: &Source,
+    lease: Option<i64>,
     monitor: &Monitor,
     report: &Report,
     mut stop: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<()> {
-    let mut repairs = false;
+    let mut last_loss: Option<Loss> = None;
     loop {
+        let fork = last_loss.as_ref().and_then(|loss| loss.fork.as_ref());
         let start = tokio::select! {
             () = stop.as_mut() => return Ok(()),
-            start = resume::start(source, &settings.target) => start,
+            start = resume::start(source, &settings.target, Role::Writer { lease }, fork) => start,
         };
         monitor.hear(&start);
-        let mut shell = Shell::new(settings, source.clone(), monitor, report, start?, repairs);
+        let mut shell =
+            Shell::new(settings, source.clone(), monitor, report, start?, last_loss.is_some(), lease);
         let ended = tokio::select! {
             () = stop.as_mut() => Ok(()),
             ended = shell.run() => ended,
@@ -103,8 +114,11 @@ pub(super) async fn write(
             Err(Ended::Failed(error)) => return Err(error),
             Err(Ended::Loss(loss)) => {
                 let url = settings.target.url();
-                report(Event::Trouble(format!("the backup at {url}: {loss}; a new full backup repairs it")));
-                repairs = true;
+                let reason = &loss.reason;
+                report(Event::Trouble(format!(
+                    "the backup at {url}: {reason}; a new full backup repairs it"
+                )));
+                last_loss = Some(loss);
             }
         }
     }
@@ -125,8 +139,9 @@ impl Shell<'_> {
         report: &'a Report,
         start: resume::Start,
         repairs: bool,
+        lease: Option<i64>,
     ) -> Shell<'a> {
-        let resume::Start { target, lineage, next, watched, anew, full, state } = start;
+        let resume::Start { target, lineage, next, watched, anew, full, state, chain, grown } = start;
         monitor.set_writing(true);
         report(Event::Begins { lineage, revision: next - 1, anew });
         let known = state.map_or_else(crate::clock, |state| state.time);
@@ -147,7 +162,7 @@ impl Shell<'_> {
             report,
             lineage,
             watched,
-            writer: Writer::new(begin, 0),
+            writer: Writer::new(begin, 0).resuming(chain, grown, lease),
             tasks: JoinSet::new(),
             begun: Instant::now(),
             known,
@@ -161,6 +176,11 @@ impl Shell<'_> {
     }
 
     async fn run(&mut self) -> std::result::Result<(), Ended> {
+        if self.writer.expected().is_some() {
+            // The previous writer may have stopped between a key and the TTL of its lease.
+            let source = self.source.clone();
+            self.tasks.spawn(async move { Done::Leases(source.leases().await) });
+        }
         let mut ticks = interval(Duration::from_millis(self.settings.target.pace()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -216,6 +236,10 @@ impl Shell<'_> {
                 let hash = self.good(hash).flatten();
                 self.writer.hashed(hash, millis(took), now);
             }
+            Done::Leases(leases) => {
+                let leases = self.good(leases).unwrap_or_default();
+                self.writer.add_leases(leases);
+            }
             Done::Pruned(pruned) => {
                 if let Some(number @ 1..) = self.good(pruned) {
                     (self.report)(Event::Pruned(number));
@@ -227,10 +251,12 @@ impl Shell<'_> {
     }
 
     fn begin(&mut self, work: Work) {
-        let (settings, lineage) = (self.settings.clone(), self.lineage);
+        let settings = self.settings.clone();
+        let lineage = self.lineage;
         match work {
             Work::Ask(question) => {
-                let (source, seen) = (self.source.clone(), self.seen);
+                let source = self.source.clone();
+                let seen = self.seen;
                 self.tasks.spawn(async move { Done::Asked(ask(&source, question, seen).await) });
             }
             Work::Store(job) => {
@@ -238,8 +264,9 @@ impl Shell<'_> {
             }
             Work::Full(follows) => {
                 let report = self.report.clone();
+                let link = self.writer.link();
                 let take = move || {
-                    let order = full::Order { lineage, follows, without_quorum: false };
+                    let order = full::Order { lineage, follows, without_quorum: false, link };
                     let full = full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {
                         // Leftover files of killed processes may occupy the space that the full backup needs. Errors
@@ -262,7 +289,7 @@ impl Shell<'_> {
             }
             Work::Prune => {
                 let now = judged_at(crate::clock(), Some(self.known), self.now());
-                self.tasks.spawn_blocking(move || Done::Pruned(prune(&settings, now)));
+                self.tasks.spawn_blocking(move || Done::Pruned(prune(&settings, lineage, now)));
             }
             Work::Reopen => self.watched.reopen(),
             Work::Safe(time, revision) => {
@@ -316,20 +343,22 @@ async fn ask(
     question: Question,
     seen: Option<(i64, UsersSeen)>,
 ) -> Result<(Answer, UsersSeen)> {
-    let mut leases = Vec::new();
-    for id in question.leases {
-        leases.push((id, source.granted(id).await?));
-    }
+    let leases = source.all_granted(&question.leases).await?;
     let Now { time, revision, cluster } = source.ask().await?;
     let is_idle = seen.is_some_and(|(before, _)| before == revision);
     let users = source.users(is_idle, seen.map(|(_, users)| users).filter(|_| !question.with_users)).await?;
     Ok((Answer { time, revision, cluster, next: question.next, leases, users: Some(users.0) }, users))
 }
 
-/// Removes the objects that the retention policy no longer keeps.
-fn prune(settings: &Settings, now: Time) -> Result<usize> {
+/// Removes the objects that the retention policy no longer keeps. `lineage` is the writer's own.
+fn prune(settings: &Settings, lineage: Lineage, now: Time) -> Result<usize> {
     let read = || Archive::read(&settings.target);
-    let mut removed = sweep(&read()?, settings.retention, now)?;
+    let archive = read()?;
+    // Another writer has begun. The location may be its own.
+    if archive.catalogue.lineages.last().is_some_and(|newest| newest.lineage > lineage) {
+        return Ok(0);
+    }
+    let mut removed = sweep(&archive, settings.retention, now)?;
     if settings.retention.points.is_some()
         && read()?.without_noted_damage().thin(settings.retention, now)? > 0
     {

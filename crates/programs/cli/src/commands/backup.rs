@@ -1,6 +1,7 @@
 //! `backup` and `restore`, for any cluster with etcd's API.
 
 pub(super) mod answer;
+mod certified;
 mod drill;
 mod get;
 mod key;
@@ -69,7 +70,24 @@ fn target(context: &Context) -> Done<Target> {
         .map_err(|error| Failed::misused(format!("--encrypt-to: {error}")))?
         .with_key_file(given(flag::KEY_FILE))
         .map_err(|error| Failed::misused(format!("--key-file: {error}")))?;
-    Ok(Target::open_with(location(context)?, access(context))?.packed(packing))
+    let target = Target::open_with(location(context)?, access(context))?;
+    if let Some(doubt) = target.doubt() {
+        // An earlier release may have made a backup there.
+        if !target.directory().is_some_and(std::path::Path::exists) {
+            return Err(Failed::misused(format!("the backup location is not valid: {doubt}")));
+        }
+        output::eprint_text(&format!("Warning: the backup location is a local directory, but {doubt}\n"));
+    }
+    Ok(target.packed(packing))
+}
+
+/// The history that `--side` chooses.
+fn side(context: &Context) -> Done<Option<usize>> {
+    if !context.flags.changed(flag::SIDE) {
+        return Ok(None);
+    }
+    let side = usize::try_from(context.flags.get(flag::SIDE)).ok().filter(|side| *side > 0);
+    side.map(Some).ok_or_else(|| Failed::misused("--side must be more than 0"))
 }
 
 fn access(context: &Context) -> Access {
@@ -172,9 +190,11 @@ pub(crate) async fn list(context: Context) -> Done {
 pub(crate) async fn prune(context: Context) -> Done {
     let target = target(&context)?;
     let retention = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
-    let (archive, pruning, plan) = match context.flags.get(flag::ACCEPT_LOSS) {
-        true => accepting_loss(&target)?,
-        false => by_retention(&target, retention)?,
+    let (archive, pruning, plan) = match (context.flags.get(flag::ACCEPT_LOSS), side(&context)?) {
+        (true, Some(side)) => keeping_side(&target, side)?,
+        (true, None) => accepting_loss(&target)?,
+        (false, Some(_)) => return Err(Failed::misused("--side removes a history, and needs --accept-loss")),
+        (false, None) => by_retention(&target, retention)?,
     };
     if let Some(plan) = plan {
         output::confirm(context.flags.get(flag::YES), &plan)?;
@@ -198,9 +218,20 @@ fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning
     Ok((archive, pruning, Some(plan).filter(|_| !names.is_empty())))
 }
 
+/// Like `by_retention`, for the other histories of forked lineages.
+fn keeping_side(target: &Target, side: usize) -> Done<(Archive, Pruning, Option<String>)> {
+    let archive = Archive::read(target)?;
+    let pruning = archive.keeping_side(side)?;
+    let objects = output::count(pruning.names().len() as i64, "object");
+    Ok((archive, pruning, Some(format!("this keeps side {side}, and removes {objects} of other histories"))))
+}
+
 /// Like `by_retention`, for damaged or lost objects.
 fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
     let Inspection { coverage, archive } = answer::read_all(target)?;
+    if let Some((archive, fork)) = archive.as_ref().zip(coverage.forks.first()) {
+        return Err(archive.ask_for_side(fork.clone()).into());
+    }
     let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));
     let archive = archive.ok_or_else(|| {
         Failed::new(format!("cannot accept the loss while {}", coverage.summary().headline))
@@ -223,7 +254,8 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
 }
 
 fn until(context: &Context) -> Done<Until> {
-    let (at, revision) = (context.flags.get(flag::AT), context.flags.get(flag::REVISION));
+    let at = context.flags.get(flag::AT);
+    let revision = context.flags.get(flag::REVISION);
     match (at, revision) {
         ("", 0) if !context.flags.changed(flag::REVISION) => Ok(Until::Newest),
         ("", 1..) => Ok(Until::Revision(revision)),
@@ -245,7 +277,8 @@ fn peer_urls(cluster: &str, name: &str) -> String {
 fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &str) -> String {
     let key = if key_file.is_empty() { String::new() } else { format!(" --key-file {}", quoted(key_file)) };
     let instance = if access.instance_credentials { " --instance-credentials" } else { "" };
-    let (from, cluster) = (quoted(from), quoted(cluster));
+    let from = quoted(from);
+    let cluster = quoted(cluster);
     format!(
         "mainstay restore --from {from}{instance}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY"
     )
@@ -253,10 +286,11 @@ fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &
 
 pub(crate) async fn restore(context: Context) -> Done {
     let text = |name: typed::Text| context.flags.get(name).to_owned();
-    let (name, cluster, given) =
-        (text(flag::NAME), text(flag::INITIAL_CLUSTER), text(flag::INITIAL_ADVERTISE_PEER_URLS));
+    let certified::Membership { name, cluster, flags: certs_flag } = certified::membership(&context)?;
+    let given = text(flag::INITIAL_ADVERTISE_PEER_URLS);
+    let side = side(&context)?;
     let restore = Restore {
-        target: target(&context)?,
+        target: target(&context)?.on_side(side),
         until: until(&context)?,
         lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
         keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
@@ -295,7 +329,7 @@ pub(crate) async fn restore(context: Context) -> Done {
         plain.push_str(&format!("it has every write until {until}\n"));
     }
     plain.push_str(&format!(
-        "start it:  mainstay server --name {} --data-dir {}{} ...\n",
+        "start it:  mainstay server --name {} --data-dir {}{certs_flag}{} ...\n",
         quoted(&name),
         quoted(&restore.member.data_dir),
         encryption::key_flags(&context)
@@ -305,7 +339,11 @@ pub(crate) async fn restore(context: Context) -> Done {
         plain.push_str(
             "restore the other members with exactly this --plan: without it they form separate clusters\n",
         );
-        plain.push_str(&format!("the others: {command}{}\n", encryption::key_flags(&context)));
+        let side = side.map(|side| format!(" --side {side}")).unwrap_or_default();
+        plain.push_str(&format!(
+            "the others: {command}{side}{certs_flag}{}\n",
+            encryption::key_flags(&context)
+        ));
     }
     output::one(context.format, row, plain)
 }

@@ -55,8 +55,9 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     certificates::look(context, &seen, &mut found).await?;
     let pages = pages(context, &seen).await?;
     let backup = keepers::ask(&context.settings()?, &seen).await.or_else(|| {
-        let pages = pages.iter().filter_map(|(_, page)| page.as_ref().ok());
-        MemberAnswer::of_cluster(pages.filter_map(|page| keepers::from_metrics(page, backup::clock())))
+        MemberAnswer::of_cluster(pages.iter().filter_map(|(address, page)| {
+            Some(keepers::from_metrics(page.as_ref().ok()?, backup::clock())?.or_named(address))
+        }))
     });
     found.extend(backup.as_ref().and_then(doctor::of_backup));
     for (address, page) in pages {

@@ -152,6 +152,8 @@ static PRUNE: Command<Run> = Command {
         KEY_FILE,
         ENCRYPT_TO,
         flag::ACCEPT_LOSS.help("remove damaged objects instead, and stop reporting lost changes"),
+        flag::SIDE
+            .help("with --accept-loss: keep this one of two histories in a lineage, and remove the other"),
         YES,
     ],
     positional: Positional::Never,
@@ -163,7 +165,8 @@ pub(super) static RESTORE: Command<Run> = Command {
     name: "restore",
     short: "Make a data directory from a backup: the newest state, or an earlier one",
     long: "Make the data directory of a new cluster from a backup: the newest state, or the state at a time or a revision. Run it \
-           once for each member; the first run prints the command for the others.",
+           once for each member; the first run prints the command for the others. With --certs-dir, the member gets the \
+           name and the https:// peer URL that a server with that directory has.",
     example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
     group: BACKUPS,
     flags: &[
@@ -174,6 +177,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         flag::AT.help("the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
         flag::REVISION.help("the state at a revision"),
         flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
+        flag::SIDE.help("which history to restore, if a lineage holds two; without it, the error lists them"),
         flag::KEEP_REVISIONS.help("continue at the restored revision; watchers and caches then do not notice the restore"),
         flag::PLAN.help("the plan that the first member's restore printed, to restore the same state; \"new\" starts a separate cluster"),
         flag::NAME.help("name of the member").default("default"),

@@ -14,6 +14,7 @@ impl Catalogue {
         let mut found = Catalogue {
             plans: documents.plans.clone(),
             damaged: documents.damaged.clone(),
+            owner_key: documents.owner_key.clone(),
             ..Catalogue::default()
         };
         let mut by_lineage: BTreeMap<Lineage, Vec<&(Name, u64)>> = BTreeMap::new();
@@ -42,6 +43,7 @@ impl Catalogue {
             let reason = "it names a cluster that did not write the newest lineage";
             found.damaged.insert(Name::Owner, reason.to_owned());
         }
+        found.recall(documents);
         found
     }
 

@@ -1,13 +1,16 @@
 //! The small documents of a target, in JSON (docs/format/backup.md).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::decide::{
+    chain::Link,
     delta::HashRecord,
     follow::RevisionSum,
+    memory::{KnownFull, Lost},
     names::{FullName, Lineage, Name},
+    retention::Retention,
     stamp::{Origin, Stamp},
     time::Time,
 };
@@ -48,10 +51,16 @@ pub struct Seal {
     /// Whether the member had no quorum. If so, other members may have had newer revisions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_quorum: bool,
+    /// The end of the changes that were stored when this backup began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Link>,
+    /// The member's quota in bytes, negative if it has none; `None` if it is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<i64>,
 }
 
 /// The progress of a backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Version of this document.
     pub format: u32,
@@ -62,6 +71,12 @@ pub struct State {
     /// Every change from this revision on was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<i64>,
+    /// The lease of the writer's lock. It only lives in the writer's own cluster, not in a clone of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<i64>,
+    /// Whether the writer has stopped after this state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ended: bool,
 }
 
 /// The result of the last restore drill.
@@ -147,6 +162,9 @@ pub(crate) struct Pruned {
     pub(crate) format: u32,
     /// Lineages, each with the revision before which gaps do not count as data loss.
     pub(crate) kept_from: BTreeMap<String, i64>,
+    /// The times of the last full backups that were removed deliberately, or whose loss was accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) released: Vec<Time>,
 }
 
 /// The small documents of a target, by their names.
@@ -159,6 +177,14 @@ pub(crate) struct Documents {
     pub(crate) stamps: BTreeMap<Name, Stamp>,
     /// The origin that the owner stamps on the objects it writes.
     pub(crate) owner: Option<Origin>,
+    /// See [`Owner::key`].
+    pub(crate) owner_key: Option<String>,
+    pub(crate) lost: Lost,
+    /// What the cluster remembers, and its retention policy. Only known to processes that back it up.
+    pub(crate) remembered: Vec<KnownFull>,
+    pub(crate) retention: Option<Retention>,
+    /// The documents in `damaged` that could not be read, and may be intact.
+    pub(crate) unreadable: BTreeSet<Name>,
     pub(crate) damage: Damage,
     pub(crate) pruned: Pruned,
     /// Objects and documents that cannot be used, with the reasons.

@@ -21,6 +21,8 @@ pub struct Pruning {
     /// For each lineage, the first revision whose changes are kept. This must be stored before any object is removed:
     /// otherwise the gaps count as data loss.
     pub(crate) kept_from: BTreeMap<Lineage, i64>,
+    /// The times of the full backups that the cluster must no longer expect. Stored like `kept_from`.
+    pub(crate) released: Vec<Time>,
 }
 
 impl Pruning {
@@ -50,15 +52,22 @@ impl Catalogue {
         let mut names = Vec::new();
         // For each lineage, the first revision whose changes are kept.
         let mut followed: BTreeMap<Lineage, i64> = BTreeMap::new();
+        let mut released = Vec::new();
+        // The lineages with a full backup that is kept, and for each the newest that is kept with its changes.
         let mut alive = BTreeSet::new();
+        let mut bases = BTreeMap::<Lineage, &Full>::new();
         for (at, full) in fulls.iter().enumerate() {
             let planned = is_planned(full);
             if planned || at >= first_recent {
                 followed.entry(full.name.lineage).or_insert(full.revision());
             }
-            if planned || kept.contains(&at) {
+            let is_recent = planned || at >= first_recent;
+            let is_needed = is_recent && self.is_base(full, bases.get(&full.name.lineage).copied());
+            if planned || is_needed || kept.contains(&at) {
                 alive.insert(full.name.lineage);
+                bases.extend(is_recent.then_some((full.name.lineage, *full)));
             } else {
+                released.push(full.time());
                 // The seal is removed first: if the removal is interrupted, a snapshot without a seal does not count as
                 // a full backup.
                 names.extend([Name::Seal(full.name), full.object()]);
@@ -72,7 +81,8 @@ impl Catalogue {
         let mut kept_from = BTreeMap::new();
         let exact_since = retention.points.map(|points| self.exact_since(points, now));
         for history in &self.lineages {
-            let (from, is_alive) = (followed.get(&history.lineage), alive.contains(&history.lineage));
+            let from = followed.get(&history.lineage);
+            let is_alive = alive.contains(&history.lineage);
             names.extend(self.unused(history, from.copied(), is_alive));
             let from = from.copied().or_else(|| self.is_over(history).then(|| history.end()));
             kept_from.insert(history.lineage, from.unwrap_or(0).max(history.kept_from));
@@ -84,7 +94,31 @@ impl Catalogue {
         }
         let old = |(_, time): &&(Name, Time)| now.since(*time) > UNSEALED_STAYS;
         names.extend(self.stray.iter().filter(old).map(|(name, _)| name.clone()));
-        Pruning { names, kept_from }
+        Pruning { names, kept_from, released }
+    }
+
+    /// Whether changes follow a full backup that `earlier`, the previous one that is kept, does not lead to. This is
+    /// so at the beginning of a lineage, and after a gap.
+    fn is_base(&self, full: &Full, earlier: Option<&Full>) -> bool {
+        self.history(full.name.lineage).is_some_and(|history| {
+            let spans = history.spans();
+            let has_changes = history.reach(full.revision()) > full.revision()
+                || !history.steps(full.revision(), i64::MAX).is_empty();
+            // Among states, the revision of a full backup need not be one that can be restored.
+            let next = spans.iter().map(|(_, last)| *last).find(|last| *last > full.revision());
+            has_changes
+                && earlier.zip(next).is_none_or(|(earlier, next)| history.follow(earlier, next).is_none())
+        })
+    }
+
+    /// Removes these objects, and changes nothing about the gaps that are accepted.
+    pub(crate) fn removing(&self, names: Vec<Name>) -> Pruning {
+        let kept_from = self.lineages.iter().map(|history| (history.lineage, history.kept_from)).collect();
+        let released = names.iter().filter_map(|name| match name {
+            Name::Full(full, _) => Some(full.time),
+            _ => None,
+        });
+        Pruning { released: released.collect(), kept_from, names }
     }
 
     /// Accepts the losses before the newest range: removes damaged objects, and accepts the gaps.
@@ -106,7 +140,10 @@ impl Catalogue {
         };
         let kept_from =
             self.lineages.iter().map(|history| (history.lineage, kept_from(history).max(history.kept_from)));
-        Pruning { names: names.collect(), kept_from: kept_from.collect() }
+        let mut pruning = Pruning { kept_from: kept_from.collect(), ..self.removing(names.collect()) };
+        let is_absent = |time: &Time| self.fulls().all(|full| full.time() != *time);
+        pruning.released.extend(self.owed.iter().map(|full| full.time).filter(is_absent));
+        pruning
     }
 
     /// Whether a lineage is no longer written to, and all its full backups are known.
@@ -192,6 +229,20 @@ mod tests {
     }
 
     #[test]
+    fn the_first_full_of_a_lineage_or_after_a_gap_stays_with_its_changes() {
+        // All in one hour. The second lineage begins at 12, and has a gap before 30.
+        let mut fulls = vec![(1, 5, 1), (2, 12, 1), (2, 15, 1), (2, 30, 1)];
+        fulls.extend((31..=36).map(|revision| (2, revision, 1)));
+        let found = catalogue(&fulls, &[(1, 6, 8), (2, 13, 20), (2, 31, 40)]);
+        let gone =
+            found.prunable(Retention::default(), Time(DAY)).into_iter().filter_map(|name| match name {
+                Name::Full(full, _) => Some(full.revision),
+                _ => None,
+            });
+        assert_eq!(Vec::from_iter(gone), [15, 31]);
+    }
+
+    #[test]
     fn objects_of_a_restore_plan_are_kept() {
         let mut found = catalogue(&[(1, 10, 1), (1, 20, 2), (1, 30, 3)], &[(1, 11, 20), (1, 21, 30)]);
         let one = Retention { last: 1, daily: 0, weekly: 0, points: None };
@@ -223,8 +274,13 @@ mod tests {
         }
         assert_eq!(found.prunable(one, Time(3 * DAY)), names);
         // The clock jumps ahead.
-        found.lineages[0].state =
-            Some(State { format: FORMAT, time: Time(31 * DAY), revision: 30, since: None });
+        found.lineages[0].state = Some(State {
+            format: FORMAT,
+            time: Time(31 * DAY),
+            revision: 30,
+            since: None,
+            ..State::default()
+        });
         assert_eq!(found.prunable(one, Time(400 * DAY)), names);
         // The plan was made with a wrong clock.
         if let Some(plan) = found.plans.get_mut("a") {

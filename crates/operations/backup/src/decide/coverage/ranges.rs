@@ -72,7 +72,14 @@ pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Rang
         // Changes were stored in a lineage that has no full backup.
         gaps.push(Gap { revisions: None, from: last.until, until: None, is_lost: true, is_last: true });
     }
-    (ranges, gaps)
+    // The location's own documents may show the same loss.
+    let overlaps = |one: &Gap, other: &Gap| {
+        let shared = one.revisions.zip(other.revisions);
+        other.is_lost && shared.is_some_and(|(one, other)| one.0 <= other.1 && other.0 <= one.1)
+    };
+    let mut vanished = catalogue.vanished_gaps();
+    vanished.retain(|gap| !gaps.iter().any(|other| overlaps(gap, other)));
+    (ranges, [vanished, gaps].concat())
 }
 
 impl Gap {

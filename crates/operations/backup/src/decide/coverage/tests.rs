@@ -15,7 +15,7 @@ const NOW: Time = Time(9 * DAY);
 fn running(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)], revision: i64) -> Catalogue {
     let mut found = catalogue(fulls, deltas);
     if let Some(newest) = found.lineages.last_mut() {
-        newest.state = Some(State { format: FORMAT, time: NOW, revision, since: None });
+        newest.state = Some(State { format: FORMAT, time: NOW, revision, since: None, ..State::default() });
     }
     found
 }
@@ -82,7 +82,8 @@ fn older_gaps_are_a_loss_unless_they_were_pruned() {
     let mut found = running(&fulls, &[(1, 31, 40)], 40);
     assert_eq!((judge(&found).verdict, judge(&found).gaps.len()), (Verdict::Current, 1));
     let mut recorded = found.clone();
-    recorded.lineages[0].state = Some(State { format: FORMAT, time: NOW, revision: 40, since: Some(29) });
+    recorded.lineages[0].state =
+        Some(State { format: FORMAT, time: NOW, revision: 40, since: Some(29), ..State::default() });
     assert_eq!(lost(&judge(&recorded)), [Some((11, 29))], "or the writer's progress");
     found.lineages[0].claimed_by_fulls.push((10, 28));
     assert_eq!(lost(&judge(&found)), [Some((11, 29))]);

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Coverage, Gap, Verdict};
 use crate::decide::{
     catalogue::Drill,
+    fork::Fork,
+    names::Lineage,
     time::{SECOND, Time},
 };
 
@@ -28,6 +30,12 @@ pub struct Summary {
     pub until: Option<Time>,
     /// The newest revision that can be restored.
     pub revision: Option<i64>,
+    /// The lineage of that revision. Earlier releases send none.
+    #[serde(default)]
+    pub lineage: Option<Lineage>,
+    /// For a cluster: the members that have found the backup. The first is the writer, if there is one.
+    #[serde(default)]
+    pub checked_by: Vec<String>,
     /// When the target was listed.
     pub checked: Time,
 }
@@ -36,40 +44,50 @@ impl Summary {
     /// The answer without details, from the figures in a member's metrics.
     #[must_use]
     pub fn brief(verdict: Verdict, until: Option<Time>, revision: Option<i64>, now: Time) -> Summary {
-        let (headline, next) = (headline(verdict, until, revision, None, now), verdict.next().to_owned());
-        Summary { verdict, headline, details: Vec::new(), next, from: None, until, revision, checked: now }
+        let headline = headline(verdict, until, revision, None, now);
+        let next = verdict.next().to_owned();
+        Summary {
+            verdict,
+            headline,
+            details: Vec::new(),
+            next,
+            from: None,
+            until,
+            revision,
+            lineage: None,
+            checked_by: Vec::new(),
+            checked: now,
+        }
     }
-}
 
-/// The answer of a member that keeps a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberAnswer {
-    /// Whether it is the writer.
-    pub writes: bool,
-    /// The member's findings about the target.
-    #[serde(flatten)]
-    pub summary: Summary,
-}
+    /// [`Summary::checked_by`] in words; `None` if the answer is not that of a cluster whose members agree.
+    #[must_use]
+    pub fn witnesses(&self) -> Option<String> {
+        Some(match self.checked_by.split_first()? {
+            (only, []) => format!("only one member has checked it: {only}"),
+            (first, others) => format!("checked by {first}, and confirmed by {}", others.join(", ")),
+        })
+    }
 
-impl MemberAnswer {
-    /// The path at which a member serves this answer as JSON, or `null` if the member keeps no backup.
-    pub const PATH: &str = "/mainstay/backup";
-
-    /// The answer for a cluster: the writer's answer, since the writer checks the target most thoroughly. Without a
-    /// writer, the worst answer.
-    pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
-        let counts = answers.into_iter().max_by_key(|answer| (answer.writes, answer.summary.verdict));
-        counts.map(|answer| answer.summary)
+    /// Replaces the verdict and its words.
+    pub(super) fn set_verdict(&mut self, verdict: Verdict) {
+        self.verdict = verdict;
+        self.headline = headline(verdict, self.until, self.revision, None, self.checked);
+        verdict.next().clone_into(&mut self.next);
     }
 }
 
 impl Verdict {
     /// All verdicts.
-    pub const ALL: [Verdict; 8] = [
+    pub const ALL: [Verdict; 12] = [
         Verdict::Current,
         Verdict::DrillFailed,
+        Verdict::Unreadable,
         Verdict::Damaged,
         Verdict::Late,
+        Verdict::Misplaced,
+        Verdict::Unconfirmed,
+        Verdict::Forked,
         Verdict::Incomplete,
         Verdict::Empty,
         Verdict::Foreign,
@@ -83,7 +101,11 @@ impl Verdict {
             Verdict::Current => "current",
             Verdict::DrillFailed => "drill-failed",
             Verdict::Damaged => "damaged",
+            Verdict::Unreadable => "unreadable",
             Verdict::Late => "late",
+            Verdict::Misplaced => "misplaced",
+            Verdict::Unconfirmed => "unconfirmed",
+            Verdict::Forked => "forked",
             Verdict::Incomplete => "incomplete",
             Verdict::Empty => "empty",
             Verdict::Foreign => "foreign",
@@ -106,11 +128,23 @@ impl Verdict {
             Verdict::Damaged => {
                 "verify the backup to see what is missing or damaged; put those files back, or prune with --accept-loss"
             }
+            Verdict::Unreadable => {
+                "give all files of the location to the user who writes the backup, as with chown -R; the log names them"
+            }
+            Verdict::Misplaced => "correct --backup-to; the member's log has the likely spelling",
+            Verdict::Unconfirmed => {
+                "check that --backup-to leads to the same storage on these members: a mount may be missing"
+            }
+            Verdict::Forked => {
+                "restore with --side, or keep one history by a prune with --accept-loss and --side; a running writer begins a new lineage by itself"
+            }
             Verdict::Late => "start the backup writer, or check its log to see why it stores nothing",
             Verdict::Incomplete | Verdict::Empty => {
                 "a running writer takes a new full backup by itself; if this persists, read its log, or start a writer"
             }
-            Verdict::Foreign => "give each cluster a location of its own; after a restore, wait a minute",
+            Verdict::Foreign => {
+                "give each cluster, and each copy of a cluster, a location of its own; after a restore, wait a minute"
+            }
             Verdict::Unknown => {
                 "check that the location is mounted or reachable; the writer's log has the error"
             }
@@ -137,6 +171,8 @@ impl Coverage {
             from: self.ranges.first().and_then(|range| range.from),
             until: self.until(),
             revision,
+            lineage: self.ranges.last().map(|range| range.lineage),
+            checked_by: Vec::new(),
             checked: self.checked,
         }
     }
@@ -158,6 +194,16 @@ impl Coverage {
         }
         if !self.damaged.is_empty() {
             lines.push(format!("damaged objects: {}", self.damaged.len()));
+        }
+        lines.extend(self.forks.iter().map(Fork::text));
+        if !self.unreadable.is_empty() {
+            lines.push(format!("objects that cannot be read: {}", self.unreadable.len()));
+        }
+        if self.uncompared > 0 {
+            lines.push(format!(
+                "overlapping changes that only the private key can compare: {}",
+                self.uncompared
+            ));
         }
         if self.unread > 0 {
             lines.push(format!("objects that were listed, but not read: {}", self.unread));
@@ -185,6 +231,15 @@ fn headline(
         Verdict::Damaged => {
             "the newest state can be restored, but part of the backup is lost or damaged".to_owned()
         }
+        Verdict::Unreadable => {
+            "the newest state can be restored, but part of the backup cannot be read".to_owned()
+        }
+        Verdict::Misplaced => {
+            "the backup is on the member's own disk: its location is a mistyped URL, or in the data directory"
+                .to_owned()
+        }
+        Verdict::Unconfirmed => "the members do not see the same backup".to_owned(),
+        Verdict::Forked => "the backup holds two different histories".to_owned(),
         Verdict::Late => match users {
             _ if until > Some(now) => format!("the backup ends in the future, at {end}: a clock is wrong"),
             Some(users) if Some(users) < until => {

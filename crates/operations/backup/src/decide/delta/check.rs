@@ -1,7 +1,10 @@
 //! Checks that the records of a delta match its name, and summarizes them.
 
+use std::sync::Arc;
+
 use super::{Moments, Record};
 use crate::decide::{
+    chain::Link,
     names::{DeltaName, Name},
     stamp::Stamp,
     time::Time,
@@ -9,7 +12,7 @@ use crate::decide::{
 };
 
 /// The metadata in a delta, which is everything except its changes. No private key is needed to read it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) stamp: Option<Stamp>,
     /// The last times recorded in the delta.
@@ -17,6 +20,8 @@ pub(crate) struct Contents {
     /// If users change in the delta: the last time they were seen unchanged before the first change, and their version
     /// after the last change.
     pub(crate) users: Option<(Time, UsersVersion)>,
+    /// Sorted by revision.
+    pub(crate) links: Arc<[Link]>,
 }
 
 /// Summarizes the records, and checks the stamp record against the name.
@@ -25,6 +30,7 @@ pub(crate) struct Contents {
 /// Describes the damage.
 pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Contents, String> {
     let mut found = Contents::default();
+    let mut links = Vec::new();
     for record in records {
         match *record {
             Record::Stamp(stamp) => {
@@ -39,13 +45,16 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
                     |last: &Moments| (last.revision, last.until) > (moments.revision, moments.until);
                 found.last = found.last.filter(is_later).or(Some(moments));
             }
+            Record::Link(link) => links.push(link),
             Record::UsersChange { unchanged, version } => {
                 found.users = Some((found.users.map_or(unchanged, |(first, _)| first), version));
             }
             _ => {}
         }
     }
-    Ok(found)
+    links.sort_unstable();
+    links.dedup();
+    Ok(Contents { links: links.into(), ..found })
 }
 
 /// Checks that the records contain exactly the revisions in the name, each once and in order.

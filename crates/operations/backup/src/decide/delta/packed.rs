@@ -37,6 +37,7 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
         match record {
             Record::Moments(moments) => file.moments(moments),
             Record::UsersChange { unchanged, version } => file.users_change(unchanged, version),
+            Record::Link(link) => file.link(link),
             Record::Stamp(stamp) => file.stamp(stamp),
             Record::Revision { revision, rows } => {
                 last.push_back((revision, rows));

@@ -1,7 +1,7 @@
 //! `backup show` and `backup verify`. Also has the code that all commands use to print whether a backup can be
 //! restored.
 
-use backup::{Archive, Coverage, Depth, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
+use backup::{Archive, Coverage, Depth, Fork, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
 use serde_json::{Value, json};
 
 use super::{location, progress::ProgressPrinter, target};
@@ -23,7 +23,7 @@ pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
     let screen = Screen::of_stdout();
     let line = |text: &String| format!("{}\n", screen.hang("  ", &shown(text.as_bytes())));
     let next = Some(format!("do: {}", summary.next)).filter(|_| !summary.next.is_empty());
-    let lines: String = summary.details.iter().chain(&next).map(line).collect();
+    let lines: String = summary.details.iter().chain(&summary.witnesses()).chain(&next).map(line).collect();
     format!("{}\n{lines}", screen.paint(&screen.hang("", &shown(headline.as_bytes())), tone))
 }
 
@@ -36,6 +36,7 @@ pub(in crate::commands) fn document(summary: &Summary) -> Value {
         "from": summary.from.map(|time| time.rounded_up().to_string()),
         "until": summary.until.map(|time| time.to_string()),
         "revision": summary.revision,
+        "checked_by": summary.checked_by,
     })
 }
 
@@ -55,8 +56,12 @@ pub(super) fn full_document(coverage: &Coverage) -> Value {
     let mut all = document(&coverage.summary());
     all["ranges"] = coverage.ranges.iter().map(range).collect();
     all["gaps"] = coverage.gaps.iter().map(gap).collect();
-    all["damaged"] =
-        coverage.damaged.iter().map(|(name, reason)| json!({ "name": name, "reason": reason })).collect();
+    let object = |(name, reason): &(String, String)| json!({ "name": name, "reason": reason });
+    all["damaged"] = coverage.damaged.iter().map(object).collect();
+    all["unreadable"] = coverage.unreadable.iter().map(object).collect();
+    let fork =
+        |fork: &Fork| json!({ "lineage": fork.lineage, "revision": fork.revision, "objects": fork.objects });
+    all["forks"] = coverage.forks.iter().map(fork).collect();
     all
 }
 
@@ -112,6 +117,12 @@ fn print_damage(coverage: &Coverage) {
     for (name, reason) in &coverage.damaged {
         output::eprint_text(&format!("{name} is damaged: {}\n", shown(reason.as_bytes())));
     }
+    for (name, reason) in &coverage.unreadable {
+        output::eprint_text(&format!("{name} is unreadable: {}\n", shown(reason.as_bytes())));
+    }
+    for Fork { objects: [one, other], revision, .. } in &coverage.forks {
+        output::eprint_text(&format!("{one} and {other} disagree about revision {revision}\n"));
+    }
 }
 
 /// Reads the whole backup. Any damage is recorded in the target, so that the writer and commands that read only a part
@@ -137,6 +148,17 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
         return Ok(());
     }
     let to = quoted(location(context)?);
+    if let Some(fork) = coverage.forks.first() {
+        return Err(Failed::new(fork.text()).next(format!(
+            "`mainstay backup prune --to {to} --accept-loss` lists the histories, and keeps the one that --side names"
+        )));
+    }
+    if coverage.damaged.is_empty() && !coverage.unreadable.is_empty() {
+        let objects = output::count(coverage.unreadable.len() as i64, "object");
+        return Err(Failed::new(format!("{objects} cannot be read, but may be intact")).next(format!(
+            "run this as the user who writes the backup, or correct the permissions at {to}"
+        )));
+    }
     let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).count();
     let counts = format!(
         "{} damaged, {} lost",

@@ -30,6 +30,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(50);
 const NAME: &str = "drill";
+/// The key that the drill writes to its member.
+const PROBE: &[u8] = b"mainstay/backup/drill";
 
 /// The temporary directory of a drill, and the member that runs in it. Both are removed on drop.
 struct Scratch {
@@ -82,6 +84,7 @@ fn scratch(context: &Context) -> Done<Scratch> {
 struct Shown {
     restored: Restored,
     keys: u64,
+    writes: Writes,
     /// The time until the files were restored, and the time until a member served them.
     built: Duration,
     served: Duration,
@@ -100,7 +103,7 @@ pub(crate) async fn run(context: Context) -> Done {
     note(&target, &shown);
     // The restore has only read what the newest state needs.
     let coverage = answer::read_all(&target)?.coverage;
-    let Shown { restored, keys, built, served } =
+    let Shown { restored, keys, writes, built, served } =
         shown.inspect_err(|_| output::eprint_text(&answer::full_text(&coverage)))?;
     let compared = restored.compared.map(|hash| hash.revision);
     let row = Row::new(
@@ -115,11 +118,25 @@ pub(crate) async fn run(context: Context) -> Done {
         vec![restored.plan.revision.to_string()],
     );
     let proof = match compared {
+        Some(revision) if restored.is_compacted => {
+            format!(
+                "the keys had the cluster's hash at revision {revision}, before they were compacted to fit the quota"
+            )
+        }
         Some(revision) => format!("the member has the hash that the cluster had at revision {revision}"),
         None => "the backup has no cluster hash to compare with yet".to_owned(),
     };
+    let quota = match restored.quota {
+        Some(quota @ 1..) => format!("with the cluster's quota of {}", output::size(quota)),
+        Some(_) => "without a quota, like the cluster".to_owned(),
+        None => "without a quota: the backup does not record the cluster's".to_owned(),
+    };
+    let writes = match writes {
+        Writes::Accepted => format!("the member has accepted a write, {quota}"),
+        Writes::NeedLogin => format!("the member has room for writes, {quota}; a write needs a login"),
+    };
     let plain = format!(
-        "revision {} can be restored: {} served after {}, {} of them for the files\n{proof}\n{}",
+        "revision {} can be restored: {} served after {}, {} of them for the files\n{proof}\n{writes}\n{}",
         restored.plan.revision,
         output::count(bytes(keys), "key"),
         span(served),
@@ -176,15 +193,22 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
     let restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
     let built = begun.elapsed();
     output::eprint_text("starting a member on the restored data\n");
-    scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key)?);
-    let keys = ask(scratch, &clients, &restored).await?;
+    scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key, restored.quota)?);
+    let Served { keys, writes } = ask(scratch, &clients, &restored).await?;
     if keys != restored.keys {
         return Err(Failed::new(format!("the member has {keys} keys, but the backup has {}", restored.keys)));
     }
-    Ok(Shown { restored, keys, built, served: begun.elapsed() })
+    Ok(Shown { restored, keys, writes, built, served: begun.elapsed() })
 }
 
-fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &DrillKey) -> Done<Child> {
+fn start(
+    data_dir: &Path,
+    clients: &str,
+    peers: &str,
+    folder: &Path,
+    key: &DrillKey,
+    quota: Option<i64>,
+) -> Done<Child> {
     let failed = |error: std::io::Error| Failed::new(format!("a member cannot be started: {error}"));
     let log = std::fs::File::create(folder.join("log")).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -199,6 +223,8 @@ fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &Drill
     ] {
         command.args([flag, value]);
     }
+    // The default quota would fail the drill of a large cluster whose own is not known.
+    command.arg(format!("--quota-backend-bytes={}", quota.unwrap_or(-1)));
     // `ETCD_*` variables set flags for the member that normally runs on this machine, not for the drill's member.
     let variables = std::env::vars_os().map(|(name, _)| name);
     variables.filter(|name| name.to_string_lossy().starts_with("ETCD_")).for_each(|name| {
@@ -208,8 +234,28 @@ fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &Drill
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().map_err(failed)
 }
 
-/// Waits for the member, and compares its hash. Returns its number of keys.
-async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<u64> {
+/// How the drill has checked that its member takes writes.
+#[derive(Clone, Copy)]
+enum Writes {
+    Accepted,
+    /// The drill has no password, so it has only compared the size of the database with the quota.
+    NeedLogin,
+}
+
+/// What the member has shown.
+struct Served {
+    keys: u64,
+    writes: Writes,
+}
+
+fn no_room(quota: Option<i64>) -> Failed {
+    let quota = output::size(quota.unwrap_or_default());
+    Failed::new(format!("the restored member refuses writes: its database fills the cluster's quota of {quota}"))
+        .next("raise --quota-backend-bytes on all members, or delete keys; then take a full backup, which records the quota")
+}
+
+/// Waits for the member, compares its hash, and writes to it.
+async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<Served> {
     // Counting and hashing take longer the more keys there are.
     let request_timeout = Some(TIMEOUT);
     let endpoints = vec![address.to_owned()];
@@ -228,7 +274,9 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
         };
         // If authentication is enabled, the member refuses this request. The refusal still shows that the member works.
         if error.reason() == Some(Reason::NoUser) {
-            return Ok(restored.keys);
+            let has_room = restored.quota.is_none_or(|quota| quota < 0 || bytes(restored.bytes) < quota);
+            let served = Served { keys: restored.keys, writes: Writes::NeedLogin };
+            return if has_room { Ok(served) } else { Err(no_room(restored.quota)) };
         }
         let ended = scratch.member.as_mut().is_some_and(|member| !matches!(member.try_wait(), Ok(None)));
         if ended || begun.elapsed() > TIMEOUT {
@@ -238,7 +286,8 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
         }
         tokio::time::sleep(PAUSE).await;
     };
-    if let Some(known) = restored.compared {
+    // The restore has compared the hash too, before it compacted the revisions that the hash covers.
+    if let Some(known) = restored.compared.filter(|_| !restored.is_compacted) {
         let found = client.hash_kv(pb::HashKvRequest { revision: known.revision }).await?;
         if (found.hash, found.compact_revision) != (known.hash, known.compacted) {
             return Err(Failed::new(format!(
@@ -247,5 +296,9 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
             )));
         }
     }
-    Ok(keys)
+    match client.put(pb::PutRequest { key: PROBE.into(), value: PROBE.into(), ..Default::default() }).await {
+        Ok(_) => Ok(Served { keys, writes: Writes::Accepted }),
+        Err(error) if error.reason() == Some(Reason::NoSpace) => Err(no_room(restored.quota)),
+        Err(error) => Err(Failed::new(format!("the restored member refuses writes: {error}"))),
+    }
 }

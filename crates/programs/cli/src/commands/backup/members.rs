@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use backup::{MemberAnswer, Summary, Time, Verdict};
-use client::{Endpoint, Settings, fetch};
+use client::{Client, Endpoint, Settings, fetch};
 use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
 
@@ -16,19 +16,37 @@ const LAG_MAX: u64 = 60_000;
 pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Summary> {
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let (settings, place) = (settings.clone(), one.endpoint.clone());
+        let settings = settings.clone();
+        let address = one.endpoint.clone();
+        let name = one.label();
+        // The outer `None` means that the member serves no pages there.
         asked.spawn(async move {
-            let endpoint = Endpoint::parse(&place, settings.secure).ok()?;
+            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
             let page = async |path| {
                 tokio::time::timeout(TIMEOUT, fetch(&endpoint, &settings, path)).await.ok()?.ok()
             };
-            match page(MemberAnswer::PATH).await {
+            let answer = match page(MemberAnswer::PATH).await {
                 Some(text) => serde_json::from_str::<Option<MemberAnswer>>(&text).ok()?,
                 None => from_metrics(&Metrics::read(&page("/metrics").await?), backup::clock()),
-            }
+            };
+            Some(answer.map(|answer| answer.or_named(&name)))
         });
     }
-    MemberAnswer::of_cluster(asked.join_all().await.into_iter().flatten())
+    let fetched = asked.join_all().await;
+    let lacks_pages = fetched.iter().any(Option::is_none);
+    let mut answers: Vec<MemberAnswer> = fetched.into_iter().flatten().flatten().collect();
+    if lacks_pages {
+        let mut published = published(settings).await.unwrap_or_default();
+        published.retain(|one| answers.iter().all(|other| other.member != one.member));
+        answers.extend(published);
+    }
+    MemberAnswer::of_cluster(answers)
+}
+
+/// The answers that members with `--listen-client-http-urls` keep in the cluster.
+async fn published(settings: &Settings) -> Option<Vec<MemberAnswer>> {
+    let read = async { backup::published(&Client::open(settings).await.ok()?).await.ok() };
+    tokio::time::timeout(TIMEOUT, read).await.ok()?
 }
 
 /// The answer of a member for which only the metrics can be read.
@@ -41,7 +59,8 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
     if let Some(verdict) = Verdict::ALL.into_iter().find(is_set) {
         let until = time("mainstay_backup_newest_timestamp_seconds");
         let revision = page.value("mainstay_backup_newest_revision").map(|revision| revision as i64);
-        return Some(MemberAnswer { writes, summary: Summary::brief(verdict, until, revision, now) });
+        let summary = Summary::brief(verdict, until, revision, now);
+        return Some(MemberAnswer { writes, member: String::new(), is_witness: false, summary });
     }
     // Mainstay's first release does not inspect the backup location, so the answers of other members take precedence.
     let safe = time("mainstay_backup_safe_timestamp_seconds");
@@ -57,7 +76,7 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
     summary
         .details
         .push("the member runs an earlier release, which does not check what it has stored".to_owned());
-    Some(MemberAnswer { writes: false, summary })
+    Some(MemberAnswer { writes: false, member: String::new(), is_witness: false, summary })
 }
 
 #[cfg(test)]

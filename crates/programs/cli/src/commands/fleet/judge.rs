@@ -202,10 +202,15 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     let error = error.map(ToString::to_string);
     match worst.verdict {
         Verdict::Current => {}
-        Verdict::Incomplete | Verdict::Empty | Verdict::Foreign => {
+        Verdict::Misplaced
+        | Verdict::Unconfirmed
+        | Verdict::Forked
+        | Verdict::Incomplete
+        | Verdict::Empty
+        | Verdict::Foreign => {
             troubles.push(Trouble { error, ..Trouble::red(&worst.headline, &worst.next) });
         }
-        Verdict::DrillFailed | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
+        Verdict::DrillFailed | Verdict::Unreadable | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
             troubles.push(Trouble { error, ..Trouble::amber(&worst.headline, &worst.next) });
         }
     }

@@ -1,0 +1,53 @@
+//! Gives a restored database the size that its data needs. Replaying changes brings back history that the cluster had
+//! long compacted, so the file could exceed the quota, and the new cluster would refuse all writes.
+
+use bolt::{BoltError, Db, Element};
+use bytes::Bytes;
+use snapshots::LocalFile;
+
+use super::compact::broken;
+use crate::error::{Result, file};
+
+/// The database commits after this many bytes.
+const COMMIT_BYTES: usize = 64 << 20;
+/// Maximum number of pages that one commit moves.
+const STEP_PAGES: u64 = 1024;
+/// A file is rewritten if more than one part in this many is free.
+const FREE_SHARE: u64 = 16;
+
+/// Rewrites the database without its free pages, if that is worth the time. Returns the file, and the database in it.
+pub(crate) fn shrink(db: Db, at: LocalFile) -> Result<(Db, LocalFile)> {
+    if db.size().saturating_sub(db.size_in_use()) <= db.size() / FREE_SHARE {
+        return Ok((db, at));
+    }
+    let to = at.beside("shrunk");
+    let mut new = super::open(&to, true)?;
+    copy(&db, &mut new).map_err(broken)?;
+    drop(db);
+    std::fs::remove_file(&at.path).map_err(file(&at.path))?;
+    Ok((new, to))
+}
+
+fn copy(old: &Db, new: &mut Db) -> std::result::Result<(), BoltError> {
+    let mut waiting = 0;
+    let mut buckets = old.snapshot().top().elements();
+    while let Some(element) = buckets.next()? {
+        // Members never read keys outside of buckets.
+        let Element::Bucket(name, _) = element else { continue };
+        new.create_bucket_named(&name)?;
+        let mut rows = old.snapshot().cursor(&String::from_utf8_lossy(&name))?;
+        while let Some((key, value)) = rows.next_ref()? {
+            waiting += key.len() + value.len();
+            new.change(&name, Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value)))?;
+            if waiting >= COMMIT_BYTES {
+                waiting = 0;
+                new.commit()?;
+            }
+        }
+    }
+    new.commit()?;
+    while !new.shrink_step(STEP_PAGES)?.done {
+        new.commit()?;
+    }
+    Ok(())
+}

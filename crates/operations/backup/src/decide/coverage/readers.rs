@@ -1,0 +1,158 @@
+//! Combines the answers of the members. The writer is not its own witness: each member inspects the location as its
+//! machine sees it, and a backup that only the writer can see is lost with the writer's machine.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Summary, Verdict};
+
+/// The answer of a member that keeps a backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberAnswer {
+    /// Whether it is the writer.
+    pub writes: bool,
+    /// The member's name. Earlier releases send none.
+    #[serde(default)]
+    pub member: String,
+    /// Whether `unknown` always means that the location cannot be read. Earlier releases also say it while they stop.
+    #[serde(default)]
+    pub is_witness: bool,
+    /// The member's findings about the target.
+    #[serde(flatten)]
+    pub summary: Summary,
+}
+
+impl MemberAnswer {
+    /// The path at which a member serves this answer as JSON, or `null` if the member keeps no backup.
+    pub const PATH: &str = "/mainstay/backup";
+
+    /// The same answer, with this name if the member has sent none.
+    #[must_use]
+    pub fn or_named(self, name: &str) -> MemberAnswer {
+        if self.member.is_empty() { MemberAnswer { member: name.to_owned(), ..self } } else { self }
+    }
+
+    /// The answer for a cluster: the writer's answer, as far as the other members confirm it. Without a writer, the
+    /// worst answer.
+    pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
+        let mut readers: Vec<MemberAnswer> = answers.into_iter().collect();
+        let is_vague = |answer: &MemberAnswer| {
+            !answer.writes && !answer.is_witness && answer.summary.verdict == Verdict::Unknown
+        };
+        if !readers.iter().all(is_vague) {
+            readers.retain(|answer| !is_vague(answer));
+        }
+        readers.sort_by(|one, other| one.member.cmp(&other.member));
+        let (index, _) =
+            readers.iter().enumerate().max_by_key(|(_, one)| (one.writes, one.summary.verdict))?;
+        let lead = readers.remove(index);
+        let (agreeing, differing): (Vec<_>, Vec<_>) =
+            readers.iter().partition(|reader| reader.agrees_with(&lead));
+        let mut summary = lead.summary.clone();
+        if let Some(verdict) = differing.iter().map(|reader| reader.doubt(&lead)).max() {
+            if verdict > summary.verdict && !summary.verdict.loses_writes() {
+                summary.set_verdict(verdict);
+            }
+            let lines = [&lead].into_iter().chain(differing).map(MemberAnswer::text);
+            summary.details.splice(..0, lines);
+        } else if !summary.verdict.loses_writes() {
+            summary.confirm(&lead, &agreeing);
+        }
+        Some(summary)
+    }
+
+    fn has_other_lineage(&self, lead: &MemberAnswer) -> bool {
+        self.summary.lineage.zip(lead.summary.lineage).is_some_and(|(own, other)| own != other)
+    }
+
+    /// The writer reads more objects, so it may know of damage that a reader has yet to learn of.
+    fn agrees_with(&self, lead: &MemberAnswer) -> bool {
+        let own = self.summary.verdict;
+        let other = lead.summary.verdict;
+        let is_worse = own > other.max(Verdict::DrillFailed);
+        !self.has_other_lineage(lead) && !is_worse && own.loses_writes() == other.loses_writes()
+    }
+
+    /// The verdict for a cluster in which this member differs from `lead`.
+    fn doubt(&self, lead: &MemberAnswer) -> Verdict {
+        match self.summary.verdict {
+            Verdict::Misplaced => Verdict::Misplaced,
+            verdict if verdict.loses_writes() || self.has_other_lineage(lead) => Verdict::Unconfirmed,
+            verdict => verdict,
+        }
+    }
+
+    fn text(&self) -> String {
+        let role = if self.writes { ", the writer," } else { "" };
+        let lineage = self.summary.lineage.map(|lineage| format!(" (lineage {lineage})")).unwrap_or_default();
+        format!("member {}{role} finds: {}{lineage}", self.member, self.summary.headline)
+    }
+}
+
+impl Summary {
+    /// Limits the answer to what a second member has found, and says who has checked it.
+    fn confirm(&mut self, lead: &MemberAnswer, readers: &[&MemberAnswer]) {
+        let confirmed = readers.iter().filter_map(|reader| reader.summary.until).max();
+        if let Some((until, confirmed)) = self.until.zip(confirmed) {
+            self.until = Some(until.min(confirmed));
+        }
+        self.checked_by = [&lead].into_iter().chain(readers).map(|one| one.member.clone()).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Time, decide::catalogue::tests::lineage};
+
+    fn answer(member: &str, verdict: Verdict, number: u32) -> MemberAnswer {
+        let until = Some(Time(if member == "w" { 9000 } else { 5000 }));
+        let summary =
+            Summary { lineage: Some(lineage(number)), ..Summary::brief(verdict, until, Some(7), Time(9000)) };
+        MemberAnswer { writes: member == "w", member: member.to_owned(), is_witness: true, summary }
+    }
+
+    fn beside_writer(readers: &[MemberAnswer]) -> Summary {
+        MemberAnswer::of_cluster(readers.iter().cloned().chain([answer("w", Verdict::Current, 1)])).unwrap()
+    }
+
+    #[test]
+    fn the_answer_reaches_as_far_as_a_second_member_has_read() {
+        let alone = beside_writer(&[]);
+        assert_eq!(
+            (alone.verdict, &*alone.witnesses().unwrap()),
+            (Verdict::Current, "only one member has checked it: w")
+        );
+        let confirmed = beside_writer(&[answer("r", Verdict::Current, 1)]);
+        assert_eq!((confirmed.verdict, confirmed.until), (Verdict::Current, Some(Time(5000))));
+        assert_eq!(confirmed.witnesses().unwrap(), "checked by w, and confirmed by r");
+    }
+
+    #[test]
+    fn members_that_disagree_are_named() {
+        for (verdict, number, combined) in [
+            (Verdict::Empty, 1, Verdict::Unconfirmed),
+            (Verdict::Late, 1, Verdict::Unconfirmed),
+            (Verdict::Unknown, 1, Verdict::Unconfirmed),
+            (Verdict::Current, 2, Verdict::Unconfirmed),
+            (Verdict::Unreadable, 1, Verdict::Unreadable),
+        ] {
+            let summary =
+                beside_writer(&[answer("good", Verdict::Current, 1), answer("odd", verdict, number)]);
+            assert_eq!(summary.verdict, combined, "{verdict:?}");
+            assert!(summary.details[1].starts_with("member odd finds: "), "{summary:?}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_release_confirms_and_disagrees_but_may_be_stopping() {
+        let earlier = |verdict: &str| {
+            let text = format!(
+                r#"{{"writes":false,"verdict":"{verdict}","headline":"","details":[],"next":"","from":null,"until":1,"revision":1,"checked":1}}"#
+            );
+            beside_writer(&[serde_json::from_str::<MemberAnswer>(&text).unwrap().or_named("old")])
+        };
+        assert_eq!(earlier("current").witnesses().unwrap(), "checked by w, and confirmed by old");
+        assert_eq!(earlier("empty").verdict, Verdict::Unconfirmed);
+        assert_eq!(earlier("unknown").witnesses().unwrap(), "only one member has checked it: w");
+    }
+}
