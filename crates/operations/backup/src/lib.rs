@@ -45,6 +45,8 @@ mod published;
 mod restore;
 mod run;
 pub mod simulated;
+#[cfg(test)]
+mod situations;
 mod source;
 pub mod undo;
 

@@ -72,6 +72,7 @@ func TestRepairs(t *testing.T) {
 		if failures := metric(t, r.member, "mainstay_backup_failures_total"); failures != 0 {
 			t.Fatalf("%v failures without a cause:\n%s", failures, r.member.LogTail(20))
 		}
+		remembered(t, r.member, "000001-")
 		r.harm(r.target)
 	}
 	for name, r := range repairs {
@@ -84,10 +85,11 @@ func TestRepairs(t *testing.T) {
 		if said := restore(t, "--from", r.target, "--data-dir", filepath.Join(t.TempDir(), "data")); said.Revision < r.last {
 			t.Errorf("%s: revision %d was restored, and %d was written", name, said.Revision, r.last)
 		}
-		// A damaged object is reported until an operator accepts the loss.
-		if _, stderr, err := try(t, "backup", "verify", "--from", r.target); (err != nil) != (name == "a bit flipped") {
-			t.Errorf("%s: verify: %v, %s", name, err, stderr)
-		}
+		// Only the delta can be stored again. What is damaged or gone is reported until an operator accepts the loss.
+		eventually(t, name+": verify reports what is lost", func() bool {
+			_, _, err := try(t, "backup", "verify", "--from", r.target)
+			return (err == nil) == (name == "a delta removed")
+		})
 		mainstay(t, "backup", "prune", "--to", r.target, "--accept-loss", "--yes")
 		mainstay(t, "backup", "verify", "--from", r.target)
 	}
