@@ -158,6 +158,7 @@ pub fn read<E: From<Error>>(
     let first = histories.iter().rposition(|history| history.fulls.iter().any(is_earlier)).unwrap_or(0);
     for &history in &histories[first..] {
         let full = &history.fulls[history.fulls.iter().rposition(is_earlier).unwrap_or(0)];
+        archive.check_unforked(history.lineage, i64::MAX)?;
         (reader.visit)(Event::Lineage(history.lineage.to_string()))?;
         reader.full(target, full, 0)?;
         reader.follow(archive.clone(), history.clone())?;

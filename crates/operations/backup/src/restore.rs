@@ -217,11 +217,7 @@ fn build(
 ) -> Result<(Chosen, Built)> {
     let Choice { full, revision, .. } = &chosen.choice;
     // The chosen objects may all be of one history, but not of the one that the operator wants.
-    let history = archive.catalogue.history(full.name.lineage);
-    let fork = history.and_then(|history| archive.overlapping_fork(history));
-    if let Some(fork) = fork.filter(|fork| fork.revision <= *revision) {
-        return Err(Error::Forked(fork.into()));
-    }
+    archive.check_unforked(full.name.lineage, *revision)?;
     report(&format!(
         "restoring revision {revision}, from the full backup at {} and the changes after it",
         full.time()
@@ -244,7 +240,7 @@ fn build(
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
     let mut built = build::build(archive, &chosen.choice, chosen.users, database, report)?;
-    let state = history.and_then(|history| history.state);
+    let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
     built.time = built.time.max(recorded).max(taken);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Archive, Listing};
 use crate::{
-    Fork, History, Pruning, Record,
+    Fork, History, Lineage, Pruning, Record,
     decide::{
         follow::RevisionSum,
         fork::{self, Agreement, Conflict, Ends, Links, Pair, Side},
@@ -154,6 +154,12 @@ impl Archive {
             .flat_map(|(links, _)| links)
             .collect();
         Fork::of(&self.conflicts(history, &links))
+    }
+
+    /// Fails if overlapping deltas of a lineage disagree about a revision up to `last`.
+    pub(crate) fn check_unforked(&self, lineage: Lineage, last: i64) -> Result<()> {
+        let fork = self.catalogue.history(lineage).and_then(|history| self.overlapping_fork(history));
+        fork.filter(|fork| fork.revision <= last).map_or(Ok(()), |fork| Err(Error::Forked(fork.into())))
     }
 
     /// Reads all deltas of a lineage. Returns its fork and its sides.

@@ -85,6 +85,7 @@ impl Newest {
             }
             Until::Newest => return Ok(None),
         };
+        archive.check_unforked(choice.full.name.lineage, choice.revision)?;
         self.scan(&open_full(target, &choice.full)?, choice.revision)?;
         let wanted = choice.full.revision() + 1..=choice.revision;
         let mut add = |revision, is_deletion, row: &[u8]| {
