@@ -3,10 +3,10 @@ package sites
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -25,7 +25,9 @@ const (
 	limit = time.Minute
 )
 
-var full = flag.Bool("full", false, "repeat faults many times, and require the times of a quiet machine")
+// full repeats faults many times, and requires the times of a quiet machine. It is a variable of the
+// environment, because flags do not reach the process in the namespace.
+var full = os.Getenv("SITES_FULL") != ""
 
 // site is a cluster of three, with our binary for the commands.
 type site struct {
@@ -205,7 +207,7 @@ func load(t *testing.T) {
 
 // rounds returns how often a fault is repeated.
 func rounds(short, long int) int {
-	if *full {
+	if full {
 		return long
 	}
 	return short

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -58,6 +61,25 @@ func TestGate(t *testing.T) {
 			s.expect(0, "member lead m1 --for 1m --user root:secret")
 		})
 	}
+}
+
+// TestGateWithoutKey takes the encryption key from a running member, in a cluster with etcd.
+func TestGateWithoutKey(t *testing.T) {
+	if !inside(t) {
+		return
+	}
+	ours := harness.MustTarget(t)
+	key := filepath.Join(t.TempDir(), "key")
+	if out, err := exec.Command(ours.Path, "encryption", "new-key", key).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s := start(t, places(t, "ETCD_ENCRYPTION_KEY_FILE="+key), nil, ours, ours, harness.MustEtcd(t, "3.7"))
+	s.expect(0, "member ok-to-stop m1 --wait")
+	if err := os.Remove(key); err != nil {
+		t.Fatal(err)
+	}
+	s.await("member ok-to-stop m1", "m0 could not start again")
+	s.expect(3, "member ok-to-stop m0", "it could not start again")
 }
 
 // TestTwoScripts lets two scripts restart random members under load.
