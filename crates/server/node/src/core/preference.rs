@@ -207,7 +207,9 @@ impl Tenure {
             // Round trips that were measured while the members started may be far too long.
             None => contact.peers.standing(id).is_some_and(|other| other.priority > priority),
         };
-        self.may_hurry && has_reason && contact.is_connected_since(id, self.since)
+        // Writes that were lost with the previous leader finish first, so that none waits through both changes.
+        let has_served = self.commits.len() > LAG_TICKS_MAX as usize;
+        self.may_hurry && has_served && has_reason && contact.is_connected_since(id, self.since)
     }
 
     fn is_steady(&self, id: MemberId, backoff: Option<&Backoff>, local: &Local) -> bool {
