@@ -28,7 +28,7 @@ func TestGate(t *testing.T) {
 			if kind == "etcd" {
 				bin = harness.MustEtcd(t, "3.7")
 			}
-			s := start(t, places(t), nil, bin, bin, bin)
+			s := start(t, places(t), []string{"--bcrypt-cost=4"}, bin, bin, bin)
 			s.expect(1, "member ok-to-stop m9 --wait", `there is no member "m9"`)
 			s.expect(2, "member ok-to-stop m0 --for 1m", "--hold")
 			s.expect(0, "member ok-to-stop m0 --wait --hold", "m0 may be stopped")

@@ -2,6 +2,7 @@
 
 pub(crate) mod gate;
 pub(crate) mod lead;
+mod pages;
 
 use std::net::IpAddr;
 

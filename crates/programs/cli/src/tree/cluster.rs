@@ -105,13 +105,17 @@ static PROMOTE: Command<Run> = Command {
     ..Command::NEW
 };
 
+const HTTP_ENDPOINTS: Flag =
+    flag::HTTP_ENDPOINTS.help("comma-separated addresses to ask, if members use --listen-client-http-urls");
+
 static LEAD: Command<Run> = Command {
     name: "lead",
     usage: "MEMBER",
     short: "Make another member the leader",
-    flags: &[flag::FOR
-        .help("how long it keeps the leadership if another member is preferred")
-        .default("15m")],
+    flags: &[
+        flag::FOR.help("how long it keeps the leadership if another member is preferred").default("15m"),
+        HTTP_ENDPOINTS,
+    ],
     positional: Positional::Exactly(1),
     action: run!(member::lead::run),
     ..Command::NEW
@@ -129,8 +133,7 @@ static OK_TO_STOP: Command<Run> = Command {
         flag::HOLD.help("after a yes, refuse all other checks until the member has restarted"),
         flag::FOR.help("with --hold: time after which the hold expires").default("10m"),
         flag::RELEASE.help("end the hold for this member, if it will not be stopped after all"),
-        flag::HTTP_ENDPOINTS
-            .help("comma-separated addresses to ask, if members use --listen-client-http-urls"),
+        HTTP_ENDPOINTS,
     ],
     positional: Positional::Exactly(1),
     action: run!(member::gate::run),

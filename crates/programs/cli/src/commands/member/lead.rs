@@ -7,7 +7,7 @@ use proto::etcdserverpb as pb;
 use routes::Route;
 use serde_json::json;
 
-use super::{all, find, row};
+use super::{all, find, pages, row};
 use crate::{
     commands::backup::span,
     context::Context,
@@ -30,7 +30,7 @@ pub(crate) async fn run(context: Context) -> Done {
         format!("member {:x} is the leader now, in place of {leader:x}\n", member.id)
     };
     let mut row = row(&member);
-    match hold(&context, &member, duration).await {
+    match hold(&context, &client, &member, duration).await {
         Ok(Held::Yes) => {
             row.fields.insert("leadership_held_seconds".into(), json!(duration.as_secs()));
             plain.push_str(&match duration.is_zero() {
@@ -71,17 +71,23 @@ enum Held {
     Needless,
 }
 
-async fn hold(context: &Context, leader: &pb::Member, duration: Duration) -> Done<Held> {
+async fn hold(context: &Context, client: &Client, leader: &pb::Member, duration: Duration) -> Done<Held> {
     let address = leader.client_ur_ls.first().ok_or_else(|| Failed::new("it has no client URL"))?;
-    let client = Client::open(&context.settings()?.only(address)).await?;
-    // The other members may learn of the election first. Once the member has answered, its pages know of it too.
-    client.status(pb::StatusRequest {}).await?;
+    // The token is used again, because each login costs the cluster a password hash.
     let settings = Settings { token: client.token(), ..client.settings().clone() };
-    let endpoint = Endpoint::parse(address, settings.secure)?;
+    // The other members may learn of the election first. Once the member has answered, its pages know of it too.
+    Client::open(&settings.only(address)).await?.status(pb::StatusRequest {}).await?;
+    let separate =
+        pages::addresses(&settings, context.flags.get(flag::HTTP_ENDPOINTS), std::slice::from_ref(leader))
+            .await;
+    let endpoint = Endpoint::parse(separate.get(&leader.id).unwrap_or(address), settings.secure)?;
     match fetch(&endpoint, &settings, Route::Placement.path()).await {
         Err(error) if error.reason() == Some(Reason::PageNotFound) => return Ok(Held::Needless),
-        fetched => fetched?,
-    };
+        Err(error) => {
+            return Err(Failed::from(error).next("--http-endpoints, if it has --listen-client-http-urls"));
+        }
+        Ok(_) => {}
+    }
     post(&endpoint, &settings, &format!("{}?seconds={}", Route::HoldLeader.path(), duration.as_secs()))
         .await?;
     Ok(Held::Yes)

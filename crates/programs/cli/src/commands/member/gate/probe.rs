@@ -10,7 +10,10 @@ use routes::Route;
 use tokio::task::JoinSet;
 
 use super::label;
-use crate::fail::{Done, Failed};
+use crate::{
+    commands::member::pages,
+    fail::{Done, Failed},
+};
 
 /// A member that is up to date.
 #[derive(Debug, Default)]
@@ -48,21 +51,11 @@ pub(super) struct Prober {
 }
 
 impl Prober {
-    /// `http_endpoints` is the value of that flag. The metrics at each address say whose it is.
+    /// `http_endpoints` is the value of that flag.
     pub(super) async fn new(client: &Client, http_endpoints: &str, members: &[pb::Member]) -> Prober {
         let settings = Settings { token: client.token(), ..client.settings().clone() };
-        let mut prober = Prober { settings, http_addresses: BTreeMap::new() };
-        for address in http_endpoints.split(',').map(str::trim).filter(|address| !address.is_empty()) {
-            // A member whose pages are not found counts as absent.
-            let Ok(Some(page)) = prober.page(address, Route::Metrics).await else { continue };
-            let metrics = Metrics::read(&page);
-            let is_there =
-                |id: &u64| metrics.labelled("etcd_server_id", "server_id", &format!("{id:x}")).is_some();
-            prober.http_addresses.extend(
-                members.iter().map(|member| member.id).find(is_there).map(|id| (id, address.to_owned())),
-            );
-        }
-        prober
+        let http_addresses = pages::addresses(&settings, http_endpoints, members).await;
+        Prober { settings, http_addresses }
     }
 
     /// The answers in the order of `members`.
@@ -106,16 +99,16 @@ impl Prober {
         }
     }
 
-    async fn inspect(&self, member: &pb::Member, client: &Client, pages: &str) -> Done<Presence> {
+    async fn inspect(&self, member: &pb::Member, client: &Client, address: &str) -> Done<Presence> {
         // The start is read first, so that the answers below are from that start or a later one.
-        let mut presence = match self.page(pages, Route::Placement).await? {
+        let mut presence = match self.page(address, Route::Placement).await? {
             Some(page) => {
                 let report: PlacementReport = serde_json::from_str(&page).map_err(invalid)?;
                 let connected = report.connected.iter().filter_map(|id| u64::from_str_radix(id, 16).ok());
                 Presence { start: Some(report.start), connected: Some(connected.collect()), obstacle: None }
             }
             None => {
-                let metrics = self.page(pages, Route::Metrics).await?.map(|page| Metrics::read(&page));
+                let metrics = self.page(address, Route::Metrics).await?.map(|page| Metrics::read(&page));
                 let start = metrics.and_then(|metrics| metrics.value("process_start_time_seconds"));
                 Presence { start: start.map(|start| start.to_string()), ..Presence::default() }
             }
@@ -125,9 +118,9 @@ impl Prober {
             // This returns only when the member has applied all that the leader had committed.
             client.member_list(pb::MemberListRequest { linearizable: true }).await?;
             // A member with a stalled disk still serves reads, but is not ready.
-            self.page(pages, Route::Ready).await?;
+            self.page(address, Route::Ready).await?;
         }
-        if let Some(page) = self.page(pages, Route::Encryption).await? {
+        if let Some(page) = self.page(address, Route::Encryption).await? {
             let report: Report = serde_json::from_str(&page).map_err(invalid)?;
             presence.obstacle = match report.key.and_then(|key| key.problem) {
                 Some(Problem::Unavailable) => Some("the source of its encryption key does not answer"),
