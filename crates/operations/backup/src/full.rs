@@ -1,4 +1,4 @@
-//! Takes a full backup: receives a member's snapshot, checks it, and stores it.
+//! Checks, packs, stores and fetches full backups.
 
 use std::{
     io::{self, Read},
@@ -6,86 +6,26 @@ use std::{
 };
 
 use snapshots::LocalFile;
-use types::{bucket, bucket::auth};
+use types::bucket::{self, auth};
 
 use crate::{
-    Event, HashRecord, Link, Report,
+    HashRecord,
     database::{self, compare::Extent},
     decide::{
         catalogue::{FORMAT, Full, Seal},
         feed::PROOF,
-        names::{Form, FullName, Lineage, Name},
+        names::{Form, Name},
         stamp::Stamp,
         users::UsersVersion,
     },
     error::{Error, Result, file},
     location::{Draft, Target, packing},
-    source::Source,
 };
 
 /// Length of the SHA-256 that follows the database in a snapshot.
 pub(crate) const DIGEST_LEN: u64 = 32;
 /// Full backups up to this size are verified in memory, and larger ones as files.
 const IN_MEMORY_BYTES: u64 = 4 << 20;
-
-/// The parameters of a full backup.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Order {
-    pub(crate) lineage: Lineage,
-    /// See [`Seal::follows`].
-    pub(crate) follows: Option<(i64, i64)>,
-    /// See [`Seal::without_quorum`].
-    pub(crate) without_quorum: bool,
-    /// See [`Seal::link`].
-    pub(crate) link: Option<Link>,
-}
-
-/// Takes a full backup. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
-///
-/// # Errors
-/// If the snapshot cannot be received, checked or stored. In that case, no full backup is added to the target.
-pub(crate) fn take(
-    settings: &client::Settings,
-    target: &Target,
-    Order { lineage, follows, without_quorum, link }: Order,
-    report: &Report,
-) -> Result<Full> {
-    let begun = std::time::Instant::now();
-    report(Event::FullBegins);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(file(Path::new("the event loop")))?;
-    let source = runtime.block_on(Source::without_timeout(settings))?;
-    let source = if without_quorum { source.without_quorum() } else { source };
-    // A reply proves that this member is up to date. The following calls reuse the connection, because another member
-    // may be partitioned and behind.
-    let now = runtime.block_on(source.ask())?;
-    if now.cluster != lineage.cluster {
-        let what = format!("cluster {:x} has replaced {:x}", now.cluster.0, lineage.cluster.0);
-        return Err(Error::Missing(what));
-    }
-    let quota = runtime.block_on(source.quota());
-    let draft = target.plain_draft(target.form())?;
-    let time = runtime
-        .block_on(source.snapshot(&draft.0, |bytes, left| report(Event::FullGrows { bytes, left })))?;
-    let hash = async |revision| match source.hash(revision).await {
-        // The connection was idle while the file was checked, and may be closed.
-        Err(_) => Source::without_timeout(settings).await?.hash(revision).await,
-        answer => answer,
-    };
-    let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;
-    // Without a quorum, any member's data is better than none. The seal records that there was no quorum.
-    if !without_quorum {
-        check_current(revision, now.revision)?;
-    }
-    let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, link, quota, ..seal })?;
-    let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
-    target.take(&full.object().to_string(), &draft.0)?;
-    write_document(target, &Name::Seal(full.name), &full.seal)?;
-    report(Event::Full { revision, bytes: full.seal.bytes, took: begun.elapsed() });
-    Ok(full)
-}
 
 /// Refuses a snapshot that is older than `reached`, the cluster's revision before the request. A proxy or a reconnect
 /// can lead to a partitioned member, whose old data would then be stored with the current time.
@@ -100,7 +40,7 @@ pub(crate) fn check_current(revision: i64, reached: i64) -> Result<()> {
 }
 
 /// Compresses and encrypts a snapshot as the target is configured.
-fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
+pub(crate) fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
     let form = target.form();
     if form == Form::default() {
         return Ok((plain, seal));
@@ -117,7 +57,10 @@ fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
 }
 
 /// Checks every page and row, and compares the keys with a hash from a member.
-fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Result<(i64, Seal)> {
+pub(crate) fn check(
+    snapshot: &LocalFile,
+    ask: impl FnOnce(i64) -> Result<Option<HashRecord>>,
+) -> Result<(i64, Seal)> {
     let damaged =
         |what: String| Error::Damaged(format!("the snapshot that a member sent cannot be used: {what}"));
     let path = &snapshot.path;

@@ -9,6 +9,7 @@ mod owner;
 mod resume;
 mod rival;
 mod store;
+mod take_full;
 mod unlocked;
 mod writer;
 
@@ -22,7 +23,6 @@ use crate::{
     Inspection, Time,
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
     error::{Error, Result, file},
-    full,
     location::Target,
     source::Source,
 };
@@ -291,8 +291,9 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
         }
     }
     let follows = start.full.map(|full| (full.revision(), start.next - 1));
-    let order = full::Order { lineage, follows, without_quorum, link: start.chain.map(|chain| chain.link()) };
-    in_background("full-backup", move || full::take(&settings.client, &target, order, &report)).await
+    let order =
+        take_full::Order { lineage, follows, without_quorum, link: start.chain.map(|chain| chain.link()) };
+    in_background("full-backup", move || take_full::take(&settings.client, &target, order, &report)).await
 }
 
 /// Runs long work on a low-priority thread with this name. The process can exit even if the work hangs.

@@ -18,7 +18,7 @@ use crate::{
         writer::{Answer, Begin, Millis, Question, Work, Writer},
     },
     error::{Error, Result},
-    full,
+    run::take_full,
     run::{
         Settings,
         feed::Watched,
@@ -266,8 +266,8 @@ impl Shell<'_> {
                 let report = self.report.clone();
                 let link = self.writer.link();
                 let take = move || {
-                    let order = full::Order { lineage, follows, without_quorum: false, link };
-                    let full = full::take(&settings.client, &settings.target, order, &report);
+                    let order = take_full::Order { lineage, follows, without_quorum: false, link };
+                    let full = take_full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {
                         // Leftover files of killed processes may occupy the space that the full backup needs. Errors
                         // are ignored: they would occur again with the next full backup.
