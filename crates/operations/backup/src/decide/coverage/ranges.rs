@@ -111,6 +111,8 @@ fn timed(history: &History, given: &CoverageInputs<'_>) -> Vec<Range> {
         let from = begins.or(inside.first().map(|(_, time)| *time));
         // A delta may end at a full backup's revision, and record times from before that backup.
         let taken = inside.iter().map(|(_, time)| *time).filter(|time| Some(*time) == begins).max();
+        // If the clock was set back since, that backup must not make the range end in the future.
+        let taken = taken.filter(|time| time.since(given.now) <= given.lag_max);
         Range {
             lineage: history.lineage,
             first,
