@@ -59,10 +59,10 @@ impl World {
             // Without a reserve from an earlier run, a full disk prevents the start.
             Err(_) if machine.filled && !machine.published => self.ended(machine_index, None),
             Err(error) if error.has_lost_log() && self.had_not_begun(machine_index) => {
-                self.begin_again(machine_index)
+                self.begin_again(machine_index);
             }
             Err(error) if self.machines[machine_index].hurt.is_some() => {
-                self.refused(machine_index, &error, givers)
+                self.refused(machine_index, &error, givers);
             }
             Err(error) => {
                 let what = format!("{} does not start: {error}", self.machines[machine_index].name);

@@ -54,7 +54,7 @@ impl World {
             FaultKind::PowerLoss => self.lose_power(machine_index),
             FaultKind::PowerLossAtIo => self.lose_power_soon(machine_index),
             FaultKind::Blackout => {
-                (0..self.machines.len()).for_each(|machine_index| self.lose_power(machine_index))
+                (0..self.machines.len()).for_each(|machine_index| self.lose_power(machine_index));
             }
             FaultKind::Kill => self.kill(machine_index),
             FaultKind::Stop => {

@@ -318,13 +318,13 @@ impl Life {
         let mut context = Context::from_waker(&waker);
         while self.woken.0.swap(false, Ordering::Relaxed) {
             self.drive.take_if(|drive| drive.as_mut().poll(&mut context).is_ready());
-            let mut machine_index = 0;
-            while machine_index < self.calls.len() {
-                match self.calls[machine_index].pending.as_mut().poll(&mut context) {
+            let mut index = 0;
+            while index < self.calls.len() {
+                match self.calls[index].pending.as_mut().poll(&mut context) {
                     std::task::Poll::Ready(outcome) => {
-                        ended.push((self.calls.remove(machine_index), outcome))
+                        ended.push((self.calls.remove(index), outcome));
                     }
-                    std::task::Poll::Pending => machine_index += 1,
+                    std::task::Poll::Pending => index += 1,
                 }
             }
         }

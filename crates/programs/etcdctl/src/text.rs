@@ -189,7 +189,6 @@ fn unescape<'a>(escape: char, rest: &'a str, bytes: &mut Vec<u8>) -> Option<&'a 
         }
         '0'..='7' => {
             let high = escape.to_digit(8)?;
-            let rest = rest;
             let (low, rest) = digits(2, 8, rest)?;
             bytes.push(u8::try_from(high * 64 + low).ok()?);
             return Some(rest);

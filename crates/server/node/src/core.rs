@@ -253,7 +253,7 @@ impl Core {
             Input::Peer(input) => self.peer_input(input),
             Input::Removed => self.membership.leave(self.local.now),
             Input::HoldLeadership(duration) => {
-                self.leadership.preference.hold(duration, &self.raft, &self.local)
+                self.leadership.preference.hold(duration, &self.raft, &self.local);
             }
             Input::Kill => self.stopping = Some(Stop::Fault("the member was killed".into())),
             Input::Pause(gate) => while gate.send(()).is_ok() {},

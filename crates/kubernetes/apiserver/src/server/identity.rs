@@ -101,13 +101,13 @@ pub(super) async fn renew(settings: &Settings, url: &str, mut created: SystemTim
                 log!(Warn, "renewed the generated certificates; replace any copies of the kubeconfig");
             }
             Ok(Err(error)) => {
-                log!(Error, "cannot renew the generated certificates", "error" => error.to_string())
+                log!(Error, "cannot renew the generated certificates", "error" => error.to_string());
             }
             // A panic was already reported by its thread.
             Err(_) => {}
         }
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Certificates are also of no use if the clock was set back to before their start.

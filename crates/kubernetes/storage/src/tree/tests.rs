@@ -58,7 +58,7 @@ fn trees_agree_with_a_map() {
         assert_eq!(tree.get(start.as_bytes()).map(|object| object.mod_revision.0), map.get(&start).copied());
         let rest = tree.from(start.as_bytes()).map(|object| object.mod_revision.0);
         assert!(rest.eq(map.range(start..).map(|(_, revision)| *revision)));
-        if dice % 8 == 0 {
+        if dice.is_multiple_of(8) {
             // The differences turn the older state into the new state, and none is redundant.
             tree.compare(&older.0, &mut |old, new| {
                 let key = old.or(new).unwrap().key.to_string();

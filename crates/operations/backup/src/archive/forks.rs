@@ -72,7 +72,7 @@ impl Archive {
                     compared.conflicts.push(Conflict { pair, revision });
                 }
                 (Some(RowsAre::Encrypted), _) => {
-                    compared.encrypted += usize::from(matches!(pair.one, Name::Delta(_)))
+                    compared.encrypted += usize::from(matches!(pair.one, Name::Delta(_)));
                 }
                 _ => {}
             }

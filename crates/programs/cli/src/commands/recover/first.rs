@@ -31,7 +31,7 @@ pub(super) async fn advise(context: &Context) -> Done {
             Ok(member) if live.iter().any(|known| known.id == member.id) => {}
             Ok(member) => live.push(member),
             Err(failed) => {
-                output::eprint_text(&format!("Warning: {endpoint} cannot be asked: {}\n", failed.what))
+                output::eprint_text(&format!("Warning: {endpoint} cannot be asked: {}\n", failed.what));
             }
         }
     }
