@@ -50,7 +50,7 @@ pub(crate) struct Conflict {
 /// One of the histories of a forked lineage.
 #[derive(Clone, Debug)]
 pub(crate) struct Side {
-    /// Its newest revision.
+    /// Its newest revision that can be restored.
     pub(crate) last: i64,
     /// The time of its newest object.
     pub(crate) time: Time,
@@ -163,7 +163,6 @@ pub(crate) fn first_difference(one: &[RevisionSum], other: &[RevisionSum]) -> Op
 
 /// A newest object, and all objects that its links lead back to.
 struct Ancestry {
-    last: i64,
     time: Time,
     names: BTreeSet<Name>,
     links: BTreeSet<Link>,
@@ -172,8 +171,7 @@ struct Ancestry {
 impl Ancestry {
     /// `deltas` must be sorted by descending last revision.
     fn of(tip: Name, time: Time, own: &[Link], deltas: &[(&DeltaName, &Arc<[Link]>)]) -> Ancestry {
-        let (_, last) = revisions(&tip);
-        let mut found = Ancestry { last, time, names: [tip].into(), links: own.iter().copied().collect() };
+        let mut found = Ancestry { time, names: [tip].into(), links: own.iter().copied().collect() };
         for (name, links) in deltas {
             if links.last().is_some_and(|end| end.revision == name.last && found.links.contains(end)) {
                 found.names.insert(Name::Delta(**name));
@@ -227,19 +225,24 @@ pub(crate) fn sides(history: &History, links: &Links, ends: &Ends, conflicts: &[
         let fulls = history.fulls.iter().filter(|full| !full.seal.link.is_some_and(is_own));
         let deltas = history.deltas.iter().chain(&history.thinned).map(|delta| Name::Delta(*delta));
         let others = fulls.map(super::catalogue::Full::object).chain(deltas);
-        let others = others.filter(|name| revisions(name).1 >= floor && !ancestry.names.contains(name));
+        let others: BTreeSet<Name> =
+            others.filter(|name| revisions(name).1 >= floor && !ancestry.names.contains(name)).collect();
+        let mut left = history.clone();
+        left.fulls.retain(|full| !others.contains(&full.object()));
+        left.deltas.retain(|delta| !others.contains(&Name::Delta(*delta)));
+        left.thinned.retain(|delta| !others.contains(&Name::Delta(*delta)));
         // The order must stay the same while a side grows: the members of a cluster are restored one by one.
         let own = ancestry
             .names
             .iter()
             .filter(|name| found.iter().filter(|side| side.names.contains(name)).count() == 1);
         let began = own.filter_map(|name| match name {
-            Name::Delta(delta) => Some(end(delta)),
+            Name::Delta(delta) if delta.last >= floor => Some(end(delta)),
             _ => None,
         });
         (
             began.min().unwrap_or(ancestry.time),
-            Side { last: ancestry.last, time: ancestry.time, others: others.collect() },
+            Side { last: left.newest().unwrap_or(0), time: ancestry.time, others },
         )
     };
     let mut sides: Vec<(Time, Side)> = found.iter().map(side).collect();

@@ -16,7 +16,7 @@ use super::{
     leases::Leases,
     names::{DeltaName, Lineage},
     schedule::Schedule,
-    time::Time,
+    time::{SECOND, Time},
     users::UsersVersion,
 };
 
@@ -400,7 +400,12 @@ impl Writer {
         }
         let delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
         let (first, last) = delta.span.unwrap_or((come + 1, come));
-        let time = delta.time.unwrap_or(self.heard);
+        let mut time = delta.time.unwrap_or(self.heard);
+        // The first delta repeats the last time of the writer before. After a rollback, it would get the name of the
+        // other history's first delta, and replace that in a copy of the backup.
+        if let Some(lease) = self.lease.filter(|_| first == self.begins) {
+            time = Time(time.0.saturating_sub(u64::from(crc32c::crc32c(&lease.to_le_bytes())) % SECOND));
+        }
         self.fulls.grow(delta.len());
         let name = DeltaName { lineage: self.lineage, first, last, time, is_thinned: false };
         self.queue.push(Content::Delta { name, delta: Arc::new(delta), safe });
