@@ -20,8 +20,8 @@ const (
 	commandsFile    = "transcript/commands.sh"
 	recordedFile    = "transcript/recorded.txt"
 	differencesFile = "transcript/differences.tsv"
-	// patience is the timeout of a command.
-	patience = time.Minute
+	// commandTimeout is the timeout of a command.
+	commandTimeout = time.Minute
 )
 
 // entry is a paragraph of commands, identified by its first line, with its output.
@@ -71,7 +71,7 @@ func run(t *testing.T, dir, port, commands string) []entry {
 		if paragraph == "" || strings.HasPrefix(paragraph, "#") {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 		shell := exec.CommandContext(ctx, "sh", "-c", paragraph)
 		shell.Dir, shell.Env, shell.WaitDelay = work, env, time.Second
 		output, err := shell.CombinedOutput()

@@ -41,7 +41,7 @@ func (s *server) hold(t *testing.T, user string) net.Conn {
 func (s *server) awaitMetric(t *testing.T, name, user, rest string) {
 	t.Helper()
 	line := fmt.Sprintf(`apiserver_flowcontrol_%s{flow_schema=%q,priority_level=%[2]q%s`, name, user, rest)
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		found := s.metrics("apiserver_flowcontrol_" + name)
 		if slices.Contains(found, line) {
 			return

@@ -21,7 +21,7 @@ const (
 	// Scenarios that run at the same time.
 	workers = 6
 	// Longest wait for a write to take effect.
-	patience = 60 * time.Second
+	waitTimeout = 60 * time.Second
 
 	applyPatch     = "application/apply-patch+yaml"
 	strategicPatch = "application/strategic-merge-patch+json"
@@ -135,7 +135,7 @@ func (s *server) settle(f family, phase int) {
 }
 
 func (s *server) send(id string, next step) *exchange {
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		done := s.sendOnce(id, next)
 		if strings.Contains(done.verdict.String(), next.Until) {
 			return done

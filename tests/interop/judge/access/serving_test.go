@@ -56,7 +56,7 @@ func TestClientsAreAskedToReconnect(t *testing.T) {
 				dials.Add(1)
 				return net.Dial(network, address)
 			}
-			client := http.Client{Timeout: patience, Transport: &http.Transport{
+			client := http.Client{Timeout: waitTimeout, Transport: &http.Transport{
 				DialContext: dial, ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 			}}
 			// The probability that none of these requests gets a GOAWAY is 1 in 600 million.
@@ -153,7 +153,7 @@ func TestTheLimitOfStreamsIsAnnounced(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer connection.Close()
-		_ = connection.SetDeadline(time.Now().Add(patience))
+		_ = connection.SetDeadline(time.Now().Add(waitTimeout))
 		// The preface, and an empty SETTINGS frame.
 		fmt.Fprint(connection, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 		settings := make([]byte, 1024)

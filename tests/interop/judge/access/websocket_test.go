@@ -30,7 +30,7 @@ func (s *server) roundTrip(method, path string, header http.Header) *http.Respon
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	time.AfterFunc(patience, func() { response.Body.Close() })
+	time.AfterFunc(waitTimeout, func() { response.Body.Close() })
 	return response
 }
 

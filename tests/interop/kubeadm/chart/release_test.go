@@ -51,7 +51,7 @@ func (r *release) try(verb, values string, flags ...string) error {
 	r.t.Helper()
 	began := time.Now()
 	_, err := r.Try(values, r.helm, append([]string{
-		verb, "store", r.chart, "--namespace=" + r.namespace, "--values=-", "--timeout=" + node.Patience.String(),
+		verb, "store", r.chart, "--namespace=" + r.namespace, "--values=-", "--timeout=" + node.Timeout.String(),
 	}, flags...)...)
 	r.t.Logf("%s %q took %.0f s", verb, flags, time.Since(began).Seconds())
 	return err
@@ -80,7 +80,7 @@ func (r *release) refuses(text, verb, values string, flags ...string) {
 func (r *release) uninstall() {
 	r.t.Helper()
 	r.Run(r.helm, "uninstall", "store", "--namespace="+r.namespace)
-	r.kubectl("wait", "pods", "--selector=app.kubernetes.io/name=mainstay", "--for=delete", "--timeout="+node.Patience.String())
+	r.kubectl("wait", "pods", "--selector=app.kubernetes.io/name=mainstay", "--for=delete", "--timeout="+node.Timeout.String())
 }
 
 func pod(ordinal int) string { return fmt.Sprintf("store-mainstay-%d", ordinal) }
@@ -95,7 +95,7 @@ func (r *release) host(ordinal int) string {
 // pods. It returns the ids of the members.
 func (r *release) settle(replicas int) []uint64 {
 	r.t.Helper()
-	r.kubectl("rollout", "status", "statefulset/store-mainstay", "--timeout="+node.Patience.String())
+	r.kubectl("rollout", "status", "statefulset/store-mainstay", "--timeout="+node.Timeout.String())
 	ids := make([]uint64, replicas)
 	r.Await("the members", func() error {
 		for i := range replicas {

@@ -43,8 +43,8 @@ func (n *Node) Join(name string, flags ...string) Host {
 	join = append(join, "--ignore-preflight-errors=all", "--cri-socket=unix:///run/containerd/containerd.sock")
 	n.Run("nsenter", host.Enter(append(join, flags...)...)...)
 	n.serveOn(host, "kube-proxy", "kube-proxy", "--config=kube-proxy.yaml")
-	n.Run("kubectl", "wait", "node/"+name, "--for=create", "--timeout="+Patience.String())
-	n.Run("kubectl", "wait", "node/"+name, "--for=condition=Ready", "--timeout="+Patience.String())
+	n.Run("kubectl", "wait", "node/"+name, "--for=create", "--timeout="+Timeout.String())
+	n.Run("kubectl", "wait", "node/"+name, "--for=condition=Ready", "--timeout="+Timeout.String())
 	n.Hosts = append(n.Hosts, host)
 	return host
 }

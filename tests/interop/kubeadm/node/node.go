@@ -192,9 +192,9 @@ func (n *Node) startServices() {
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}}}}`, i, dir)
 	}
 	n.Apply("---\n" + objects)
-	n.Run("kubectl", "wait", "node/node", "--for=condition=Ready", "--timeout="+Patience.String())
+	n.Run("kubectl", "wait", "node/node", "--for=condition=Ready", "--timeout="+Timeout.String())
 	n.Await("the first service", func() error {
-		connection, err := net.DialTimeout("tcp", "kubernetes.default.svc.cluster.local:443", Patience/60)
+		connection, err := net.DialTimeout("tcp", "kubernetes.default.svc.cluster.local:443", Timeout/60)
 		if err != nil {
 			return err
 		}

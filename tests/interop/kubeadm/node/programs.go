@@ -14,8 +14,8 @@ import (
 	"mainstay.dev/tests/interop/starter"
 )
 
-// Patience is the timeout for each command and each wait. The machine may be very busy.
-const Patience = 6 * time.Minute
+// Timeout is the timeout for each command and each wait. The machine may be very busy.
+const Timeout = 6 * time.Minute
 
 // Path returns a path in the repository, which must exist.
 func Path(t *testing.T, relative string) string {
@@ -58,7 +58,7 @@ func (n *Node) Command(ctx context.Context, program string, args ...string) *exe
 
 // Try runs a program, such as kubectl, helm or kubeadm, and returns its standard output.
 func (n *Node) Try(input, program string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*Timeout)
 	defer cancel()
 	var complaints strings.Builder
 	cmd := n.Command(ctx, program, args...)
@@ -102,7 +102,7 @@ func (n *Node) serve(name string, env []string, program string, args ...string) 
 // Await repeats a check until it succeeds.
 func (n *Node) Await(what string, check func() error) {
 	n.t.Helper()
-	deadline := time.Now().Add(Patience)
+	deadline := time.Now().Add(Timeout)
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 3*time.Second) {
 		err := check()
 		if err == nil {

@@ -67,7 +67,7 @@ func TestElection(t *testing.T) {
 		select {
 		case name := <-elected:
 			return name
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("nobody becomes leader")
 			return ""
 		}

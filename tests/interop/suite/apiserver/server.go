@@ -54,7 +54,7 @@ func (a *api) serve() {
 		"--etcd-servers="+strings.Join(members, ","), "--cert-dir="+a.dir, "--token-auth-file="+filepath.Join(a.dir, "tokens"),
 		"--write-kubeconfig="+a.kubeconfig(), "--secure-port="+a.port)
 	a.server = starter.Run(a.t, cmd)
-	address, err := a.server.AwaitAPI(a.t.Context(), patience, token)
+	address, err := a.server.AwaitAPI(a.t.Context(), waitTimeout, token)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func (a *api) replace() {
 // elected.
 func (a *api) replaceLeader() {
 	a.t.Helper()
-	ctx := harness.Context(a.t, patience)
+	ctx := harness.Context(a.t, waitTimeout)
 	leader, err := a.store.Leader(ctx)
 	if err != nil {
 		a.t.Fatal(err)
@@ -99,13 +99,13 @@ func (a *api) config() *rest.Config {
 	}
 }
 
-// patience is the maximum time to wait for any condition.
-const patience = 30 * time.Second
+// waitTimeout is the maximum time to wait for any condition.
+const waitTimeout = 30 * time.Second
 
 // eventually repeats a call until it succeeds.
 func eventually(t *testing.T, what string, try func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		err := try()

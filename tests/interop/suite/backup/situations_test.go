@@ -196,12 +196,12 @@ func withFlags(bin harness.Binary, flags ...string) harness.Binary {
 // TestMountsDiffer gives each member a directory of its own under the same path.
 func TestMountsDiffer(t *testing.T) {
 	t.Parallel()
-	var places []harness.Place
+	var placements []harness.Placement
 	for range 2 {
-		places = append(places, harness.Place{Command: []string{"env", "-C", t.TempDir()}})
+		placements = append(placements, harness.Placement{Command: []string{"env", "-C", t.TempDir()}})
 	}
 	ours := harness.MustTarget(t)
-	cluster := harness.StartPlacedCluster(t, []string{"--backup-to", "/proc/self/cwd/mnt"}, places, ours, ours)
+	cluster := harness.StartPlacedCluster(t, []string{"--backup-to", "/proc/self/cwd/mnt"}, placements, ours, ours)
 	becomes(t, cluster.Members[0], "unconfirmed")
 	stdout, _, err := try(t, "doctor", "--endpoints", cluster.Members[0].Addr, "-o", "json")
 	if err == nil || !strings.Contains(stdout, "member m0") || !strings.Contains(stdout, "member m1") {

@@ -80,15 +80,15 @@ func TestTooManyOperations(t *testing.T) {
 func TestStartsUnderACapJustAboveAGibibyte(t *testing.T) {
 	t.Parallel()
 	for _, mib := range []int{1100, 1200} {
-		harness.StartPlacedCluster(t, nil, []harness.Place{capped(mib)}, harness.MustTarget(t))
+		harness.StartPlacedCluster(t, nil, []harness.Placement{capped(mib)}, harness.MustTarget(t))
 	}
 }
 
-func capped(mib int) harness.Place {
+func capped(mib int) harness.Placement {
 	if mib == 0 {
-		return harness.Place{}
+		return harness.Placement{}
 	}
-	return harness.Place{Command: []string{"sh", "-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, mib<<10), "sh"}}
+	return harness.Placement{Command: []string{"sh", "-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, mib<<10), "sh"}}
 }
 
 // size returns the number in a variable, and whether it is set.
@@ -124,8 +124,8 @@ func start(t *testing.T, measured bool) *run {
 	// The harness would shorten the timeouts.
 	args := []string{"--quota-backend-bytes=" + strconv.Itoa(64<<30), "--heartbeat-interval=100", "--election-timeout=1000"}
 	// The ulimit also counts unused address space, so it only protects the machine. capMiB limits resident memory.
-	places, bins := []harness.Place{capped(2 * r.capMiB)}, []harness.Binary{harness.MustTarget(t)}
-	r.cluster = harness.StartPlacedCluster(t, args, slices.Repeat(places, members), slices.Repeat(bins, members)...)
+	placements, bins := []harness.Placement{capped(2 * r.capMiB)}, []harness.Binary{harness.MustTarget(t)}
+	r.cluster = harness.StartPlacedCluster(t, args, slices.Repeat(placements, members), slices.Repeat(bins, members)...)
 	leader, err := r.cluster.Leader(r.ctx)
 	r.check(err)
 	if os.Getenv("COSTLY_FOLLOWER") != "" {

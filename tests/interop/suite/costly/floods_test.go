@@ -88,9 +88,9 @@ func startVictim(t *testing.T, capMiB int) *victim {
 	if !target.IsMainstay() {
 		t.Skip("skipped: etcd has no memory limit")
 	}
-	place := harness.Place{Command: harness.WithMemoryLimit(t, capMiB)}
+	placement := harness.Placement{Command: harness.WithMemoryLimit(t, capMiB)}
 	args := []string{"--auth-token-ttl=36000", "--mainstay-audit-log=" + filepath.Join(t.TempDir(), "audit.log")}
-	server := harness.StartPlacedCluster(t, args, []harness.Place{place}, target).Members[0]
+	server := harness.StartPlacedCluster(t, args, []harness.Placement{placement}, target).Members[0]
 	v := &victim{T: t, server: server, client: server.Client(t), capMiB: capMiB}
 	ctx, kv, auth := harness.Context(t, time.Minute), v.client.KV, v.client.Auth
 	must := func(_ any, err error) {

@@ -18,12 +18,12 @@ func TestDNS(t *testing.T) {
 	const domain = "cluster.test"
 	n := &names{hosts: map[string][4]byte{}, services: map[string][]service{}}
 	records := fmt.Sprintf("_etcd-server._tcp.%s.", domain)
-	places := make([]harness.Place, 3)
-	for i := range places {
+	placements := make([]harness.Placement, 3)
+	for i := range placements {
 		host := fmt.Sprintf("h%d.%s", i, domain)
 		n.hosts[host+"."] = [4]byte{127, 0, 7, byte(i + 1)}
 		n.services[records] = append(n.services[records], service{host + ".", 2380})
-		places[i] = harness.Place{
+		placements[i] = harness.Placement{
 			Host:  fmt.Sprintf("127.0.7.%d", i+1),
 			Front: func(string) string { return host + ":2380" },
 		}
@@ -40,7 +40,7 @@ func TestDNS(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			ctx := harness.Context(t, limit)
 			before := n.times(records)
-			cluster := harness.StartDiscoveredAt(t, []string{"--discovery-srv=" + domain}, slices.Clone(places), c.members...)
+			cluster := harness.StartDiscoveredAt(t, []string{"--discovery-srv=" + domain}, slices.Clone(placements), c.members...)
 			foundEachOther(ctx, t, cluster)
 			put(ctx, t, cluster.Members[2].Client(t), "k", "v")
 			if asked := n.times(records) - before; asked < 3 {

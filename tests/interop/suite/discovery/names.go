@@ -54,14 +54,14 @@ func serveNames(t *testing.T, n *names) {
 		t.Fatal(err)
 	}
 	// The path may be a symbolic link, so its target must be mounted over.
-	place, err := filepath.EvalSymlinks("/etc/resolv.conf")
+	path, err := filepath.EvalSymlinks("/etc/resolv.conf")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount(config, place, "", syscall.MS_BIND, ""); err != nil {
+	if err := syscall.Mount(config, path, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = syscall.Unmount(place, syscall.MNT_DETACH) })
+	t.Cleanup(func() { _ = syscall.Unmount(path, syscall.MNT_DETACH) })
 }
 
 // times returns the number of queries for a name.

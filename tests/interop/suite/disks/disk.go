@@ -40,8 +40,8 @@ func (d disk) does(what string) {
 	}
 }
 
-// disks returns n working disks, and for each a [harness.Place] that makes a member use it.
-func disks(t *testing.T, n int) ([]disk, []harness.Place) {
+// disks returns n working disks, and for each a [harness.Placement] that makes a member use it.
+func disks(t *testing.T, n int) ([]disk, []harness.Placement) {
 	t.Helper()
 	dir := t.TempDir()
 	shim := filepath.Join(dir, "shim.so")
@@ -51,14 +51,14 @@ func disks(t *testing.T, n int) ([]disk, []harness.Place) {
 		t.Fatal(err)
 	}
 	var all []disk
-	var places []harness.Place
+	var placements []harness.Placement
 	for i := range n {
 		d := disk{t: t, fault: filepath.Join(dir, "fault."+string(rune('0'+i)))}
 		d.does(works)
 		all = append(all, d)
-		places = append(places, harness.Place{Command: []string{env, "LD_PRELOAD=" + shim, "DISK_FAULT=" + d.fault}})
+		placements = append(placements, harness.Placement{Command: []string{env, "LD_PRELOAD=" + shim, "DISK_FAULT=" + d.fault}})
 	}
-	return all, places
+	return all, placements
 }
 
 func compile(t *testing.T, shim string) {

@@ -42,8 +42,8 @@ func begin(t *testing.T) *trial {
 	if !target.IsMainstay() {
 		t.Skip("upstream's binaries use no libc: there is no place for a disk of ours")
 	}
-	all, places := disks(t, members)
-	c := harness.StartPlacedCluster(t, nil, places, target, target, target)
+	all, placements := disks(t, members)
+	c := harness.StartPlacedCluster(t, nil, placements, target, target, target)
 	return &trial{c, history.Record(t, c, history.Load{Clients: 2, Pause: 10 * time.Millisecond, Seed: 1}), all}
 }
 

@@ -87,9 +87,9 @@ func (j *journey) watchTemp() func() {
 func (j *journey) cluster() {
 	bin := ours(j, j.key...)
 	keeper := ours(j, slices.Concat(j.key, words("--backup-to="+j.backups, "--backup-encrypt-to="+j.encryptTo))...)
-	place := harness.Place{Command: words("env", "TMPDIR="+j.temp)}
+	placement := harness.Placement{Command: words("env", "TMPDIR="+j.temp)}
 	flags := words("--snapshot-count=20", "--snapshot-catchup-entries=5", "--replace-lost-member", "--strict-reconfig-check=false")
-	c := harness.StartPlacedCluster(j, flags, []harness.Place{place, place, place}, keeper, bin, bin)
+	c := harness.StartPlacedCluster(j, flags, []harness.Placement{placement, placement, placement}, keeper, bin, bin)
 	first, endpoints := c.Members[0], words("--endpoints", c.Members[0].Addr)
 
 	client, ctx := first.Client(j), harness.Context(j, limit)

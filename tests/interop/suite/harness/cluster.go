@@ -30,9 +30,9 @@ type Cluster struct {
 
 	t    testing.TB
 	base Options
-	// places contains the [Place] of each initial member. Members that are added later use the default
-	// place.
-	places []Place
+	// placements contains the [Placement] of each initial member. Members that are added later use the default
+	// placement.
+	placements []Placement
 	// peers contains the entries of --initial-cluster by position. The entry of a removed member is
 	// empty.
 	peers []string
@@ -42,13 +42,13 @@ type Cluster struct {
 // at the end of the test.
 func StartCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args}, make([]Place, len(bins)), bins)
+	return startCluster(t, Options{Args: args}, make([]Placement, len(bins)), bins)
 }
 
-// StartPlacedCluster is [StartCluster] with a [Place] for each member.
-func StartPlacedCluster(t testing.TB, args []string, places []Place, bins ...Binary) *Cluster {
+// StartPlacedCluster is [StartCluster] with a [Placement] for each member.
+func StartPlacedCluster(t testing.TB, args []string, placements []Placement, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args}, places, bins)
+	return startCluster(t, Options{Args: args}, placements, bins)
 }
 
 // Restore creates the data directory dir for a member with this name, this peer address, and this
@@ -58,7 +58,7 @@ type Restore func(name, peer, initial, dir string) error
 // StartRestored is [StartCluster] with data directories that are created before the members start.
 func StartRestored(t testing.TB, restore Restore, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{restore: restore}, make([]Place, len(bins)), bins)
+	return startCluster(t, Options{restore: restore}, make([]Placement, len(bins)), bins)
 }
 
 // StartSecureCluster is [StartCluster] with TLS for clients and members. Both must present
@@ -75,34 +75,34 @@ func StartSecureCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 // StartSecuredCluster is [StartSecureCluster] with the given certificates.
 func StartSecuredCluster(t testing.TB, certs *TLS, args []string, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args, TLS: certs, Metrics: true}, make([]Place, len(bins)), bins)
+	return startCluster(t, Options{Args: args, TLS: certs, Metrics: true}, make([]Placement, len(bins)), bins)
 }
 
 // StartDiscovered is [StartCluster] without --initial-cluster. The flags in args define how the
 // members find each other.
 func StartDiscovered(t testing.TB, args []string, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args, discovers: true}, make([]Place, len(bins)), bins)
+	return startCluster(t, Options{Args: args, discovers: true}, make([]Placement, len(bins)), bins)
 }
 
-// StartDiscoveredAt is [StartDiscovered] with a [Place] for each member.
-func StartDiscoveredAt(t testing.TB, args []string, places []Place, bins ...Binary) *Cluster {
+// StartDiscoveredAt is [StartDiscovered] with a [Placement] for each member.
+func StartDiscoveredAt(t testing.TB, args []string, placements []Placement, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args, discovers: true}, places, bins)
+	return startCluster(t, Options{Args: args, discovers: true}, placements, bins)
 }
 
 // StartAutoTLSCluster is [StartCluster] with TLS between members. The members use self-signed
 // certificates, so they do not authenticate each other.
 func StartAutoTLSCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 	t.Helper()
-	return startCluster(t, Options{Args: args, autoTLS: true}, make([]Place, len(bins)), bins)
+	return startCluster(t, Options{Args: args, autoTLS: true}, make([]Placement, len(bins)), bins)
 }
 
-func startCluster(t testing.TB, base Options, places []Place, bins []Binary) *Cluster {
+func startCluster(t testing.TB, base Options, placements []Placement, bins []Binary) *Cluster {
 	t.Helper()
 	base.WorkDir, base.Args = t.TempDir(), append(append([]string{}, clusterArgs...), base.Args...)
 	for try := range portTries {
-		c := &Cluster{t: t, base: base, places: places}
+		c := &Cluster{t: t, base: base, placements: placements}
 		err := c.bring(bins)
 		if err != nil && try < portTries-1 && slices.ContainsFunc(c.Members, (*Server).portTaken) {
 			for _, s := range c.Members {
@@ -129,7 +129,7 @@ func (c *Cluster) bring(bins []Binary) error {
 		return err
 	}
 	for i := range bins {
-		c.places[i].move(&at[i])
+		c.placements[i].move(&at[i])
 		c.peers = append(c.peers, c.entry(i, at[i]))
 	}
 	for i, bin := range bins {
@@ -155,8 +155,8 @@ func (c *Cluster) bring(bins []Binary) error {
 
 func (c *Cluster) options(i int, state string) Options {
 	opts := c.base
-	if i < len(c.places) {
-		opts.command = c.places[i].Command
+	if i < len(c.placements) {
+		opts.command = c.placements[i].Command
 	}
 	opts.DataDir = filepath.Join(opts.WorkDir, fmt.Sprintf("m%d", i))
 	present := slices.DeleteFunc(slices.Clone(c.peers), func(entry string) bool { return entry == "" })

@@ -36,8 +36,8 @@ func TestOverload(t *testing.T) {
 	}
 	t.Parallel()
 	bins := slices.Repeat([]harness.Binary{bin}, 3)
-	small := harness.Place{Command: []string{"env", "MAINSTAY_MEMORY_LIMIT_MIB=128"}}
-	c := harness.StartPlacedCluster(t, nil, slices.Repeat([]harness.Place{small}, 3), bins...)
+	small := harness.Placement{Command: []string{"env", "MAINSTAY_MEMORY_LIMIT_MIB=128"}}
+	c := harness.StartPlacedCluster(t, nil, slices.Repeat([]harness.Placement{small}, 3), bins...)
 	r := Record(t, c, Load{Clients: 2, Pause: 30 * time.Millisecond, Seed: *seedFlag, Padding: 50_000, Holders: 2})
 	large := &pb.PutRequest{Key: []byte(largeKey), Value: make([]byte, largeBytes)}
 	if _, err := dialSlow(t, c.Members[0]).KV.Put(harness.Context(t, progressWait), large); err != nil {

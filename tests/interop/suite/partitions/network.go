@@ -103,27 +103,27 @@ func (h host) enter(command ...string) []string {
 	return append([]string{"nsenter", "-t", fmt.Sprint(h.holder.Process.Pid), "-n", "--"}, command...)
 }
 
-// places returns a [harness.Place] for a member on each host.
-func (n *network) places() []harness.Place {
-	var places []harness.Place
+// placements returns a [harness.Placement] for a member on each host.
+func (n *network) placements() []harness.Placement {
+	var placements []harness.Placement
 	for _, h := range n.hosts {
-		places = append(places, harness.Place{Host: h.addr, Command: h.enter()})
+		placements = append(placements, harness.Placement{Host: h.addr, Command: h.enter()})
 	}
-	return places
+	return placements
 }
 
-// loopback returns a [harness.Place] on the loopback interface for each member. If the test runs in its
+// loopback returns a [harness.Placement] on the loopback interface for each member. If the test runs in its
 // own network namespace, each member gets its own address, so that no other process can take its ports
 // while it is down.
-func loopback(members int) []harness.Place {
-	places := make([]harness.Place, members)
+func loopback(members int) []harness.Placement {
+	placements := make([]harness.Placement, members)
 	if noNetwork == nil {
 		number := networks.Add(1)
-		for i := range places {
-			places[i].Host = fmt.Sprintf("127.77.%d.%d", number, i+1)
+		for i := range placements {
+			placements[i].Host = fmt.Sprintf("127.77.%d.%d", number, i+1)
 		}
 	}
-	return places
+	return placements
 }
 
 // drop makes these links drop all packets, and all other links forward them.

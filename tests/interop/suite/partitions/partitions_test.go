@@ -17,7 +17,7 @@ func TestPartitions(t *testing.T) {
 	needNetwork(t)
 	eachCombination(t, func(t *testing.T, bins []harness.Binary) {
 		n := newNetwork(t, len(bins))
-		x := begin(t, n.places(), bins)
+		x := begin(t, n.placements(), bins)
 		for round := range *roundsFlag {
 			for _, c := range cuts {
 				x.runFault(t, round, c.name, func(t *testing.T) { x.cut(t, n, c) })
@@ -78,7 +78,7 @@ func TestSelfStale(t *testing.T) {
 	t.Parallel()
 	etcd := harness.MustEtcd(t, "3.7")
 	n := newNetwork(t, 3)
-	c := harness.StartPlacedCluster(t, nil, n.places(), etcd, etcd, etcd)
+	c := harness.StartPlacedCluster(t, nil, n.placements(), etcd, etcd, etcd)
 	x := newTrial(c, history.Record(t, c, history.Load{Clients: 2, Pause: 10 * time.Millisecond, Seed: *seedFlag, Serializable: true}))
 	p := apart([]int{0, 1, 2}, []int{x.leader(t)})
 	n.drop(p.dropped...)

@@ -65,9 +65,9 @@ func eachCombination(t *testing.T, test func(t *testing.T, bins []harness.Binary
 
 // begin starts a cluster and its clients. If the test succeeds, the recorded calls are checked and
 // the members are compared at its end.
-func begin(t *testing.T, places []harness.Place, bins []harness.Binary) *trial {
+func begin(t *testing.T, placements []harness.Placement, bins []harness.Binary) *trial {
 	t.Helper()
-	c := harness.StartPlacedCluster(t, []string{"--snapshot-count=500", "--snapshot-catchup-entries=100"}, places, bins...)
+	c := harness.StartPlacedCluster(t, []string{"--snapshot-count=500", "--snapshot-catchup-entries=100"}, placements, bins...)
 	return newTrial(c, history.Record(t, c, history.Load{Clients: 2, Pause: 40 * time.Millisecond, Seed: *seedFlag}))
 }
 

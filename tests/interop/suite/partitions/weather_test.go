@@ -31,15 +31,15 @@ var weathers = []struct {
 // TestWeather connects members through forwarders that delay data and reset connections.
 func TestWeather(t *testing.T) {
 	eachCombination(t, func(t *testing.T, bins []harness.Binary) {
-		places := loopback(len(bins))
+		placements := loopback(len(bins))
 		forwarders := make([]*forwarder, len(bins))
-		for i := range places {
-			places[i].Front = func(peer string) string {
+		for i := range placements {
+			placements[i].Front = func(peer string) string {
 				forwarders[i] = forward(t, peer, *seedFlag+uint64(i))
 				return forwarders[i].addr()
 			}
 		}
-		x := begin(t, places, bins)
+		x := begin(t, placements, bins)
 		for round := range *roundsFlag {
 			for _, w := range weathers {
 				x.runFault(t, round, w.name, func(t *testing.T) { x.disturb(t, forwarders, w.weather) })

@@ -48,9 +48,9 @@ func inside(t *testing.T) bool {
 func host(member int) string { return fmt.Sprintf("10.69.0.%d", member+1) }
 
 // places gives each member its own address, and these environment variables.
-func places(t *testing.T, variables ...string) []harness.Place {
+func placements(t *testing.T, variables ...string) []harness.Placement {
 	t.Helper()
-	all := make([]harness.Place, 3)
+	all := make([]harness.Placement, 3)
 	for i := range all {
 		if out, err := exec.Command("ip", "address", "add", host(i)+"/32", "dev", "lo").CombinedOutput(); err != nil {
 			t.Fatalf("ip: %v: %s", err, out)
@@ -63,15 +63,15 @@ func places(t *testing.T, variables ...string) []harness.Place {
 	return all
 }
 
-func start(t *testing.T, places []harness.Place, args []string, bins ...harness.Binary) *site {
+func start(t *testing.T, placements []harness.Placement, args []string, bins ...harness.Binary) *site {
 	t.Helper()
-	return &site{harness.StartPlacedCluster(t, args, places, bins...), t, harness.MustTarget(t)}
+	return &site{harness.StartPlacedCluster(t, args, placements, bins...), t, harness.MustTarget(t)}
 }
 
 // startStretched starts a cluster in which all connections from and to the far member are delayed.
 func startStretched(t *testing.T, variables ...string) *site {
 	t.Helper()
-	all := places(t, variables...)
+	all := placements(t, variables...)
 	for i := range all {
 		all[i].Front = func(peer string) string { return relay(t, i, peer) }
 	}

@@ -28,7 +28,7 @@ func TestGate(t *testing.T) {
 			if kind == "etcd" {
 				bin = harness.MustEtcd(t, "3.7")
 			}
-			s := start(t, places(t), []string{"--bcrypt-cost=4"}, bin, bin, bin)
+			s := start(t, placements(t), []string{"--bcrypt-cost=4"}, bin, bin, bin)
 			s.expect(1, "member ok-to-stop m9 --wait", `there is no member "m9"`)
 			s.expect(2, "member ok-to-stop m0 --for 1m", "--hold")
 			s.expect(0, "member ok-to-stop m0 --wait --hold", "m0 may be stopped")
@@ -73,7 +73,7 @@ func TestGateWithoutKey(t *testing.T) {
 	if out, err := exec.Command(ours.Path, "encryption", "new-key", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	s := start(t, places(t, "ETCD_ENCRYPTION_KEY_FILE="+key), nil, ours, ours, harness.MustEtcd(t, "3.7"))
+	s := start(t, placements(t, "ETCD_ENCRYPTION_KEY_FILE="+key), nil, ours, ours, harness.MustEtcd(t, "3.7"))
 	s.expect(0, "member ok-to-stop m1 --wait")
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestTwoScripts(t *testing.T) {
 				return
 			}
 			ours := harness.MustTarget(t)
-			s := start(t, places(t), nil, ours, ours, ours)
+			s := start(t, placements(t), nil, ours, ours, ours)
 			load(t)
 			restarts := rounds(8, 200)
 			if gate == "none" {

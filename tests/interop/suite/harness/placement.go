@@ -2,9 +2,9 @@ package harness
 
 import "net"
 
-// Place defines where a member of a [Cluster] runs, and at which address others find it. The zero
+// Placement defines where a member of a [Cluster] runs, and at which address others find it. The zero
 // value stands for free ports of the loopback interface.
-type Place struct {
+type Placement struct {
 	// Host is an address that only this member uses, so that all its ports are free.
 	Host string
 	// Command is put in front of the member's command line. It must exec the member, because signals
@@ -15,8 +15,8 @@ type Place struct {
 	Front func(peer string) string
 }
 
-// move changes the ports according to the Place.
-func (p Place) move(at *ports) {
+// move changes the ports according to the Placement.
+func (p Placement) move(at *ports) {
 	if p.Host != "" {
 		for to, port := range map[*string]string{&at.client: "2379", &at.peer: "2380", &at.metrics: "2381"} {
 			*to = net.JoinHostPort(p.Host, port)
