@@ -99,8 +99,8 @@ fn served(site: &Site) -> Option<Wanted> {
         && (&status.page, status.replicas) == (&site.spec.page, site.spec.replicas)
         && !status.address.is_empty()
         && site.metadata.deletion_timestamp.is_none();
-let page = site.spec.page.clone();
-let replicas = site.spec.replicas;
+    let page = site.spec.page.clone();
+    let replicas = site.spec.replicas;
     is_served.then(|| Wanted { uid: site.uid().unwrap_or_default(), page, replicas })
 }
 

@@ -71,8 +71,8 @@ impl User {
 
     /// Performs one action on each site. Meanwhile, asks the parent process to kill servers.
     pub async fn work(&self, round: usize, before: Expected) -> Outcome<Expected> {
-let before = &before;
-let done = &AtomicUsize::new(0);
+        let before = &before;
+        let done = &AtomicUsize::new(0);
         let results = stream::iter(0..SITES).map(|at| async move {
             let name = format!("site-{at}");
             let after = self.act(round, at, &name, before.get(&name)).await;
@@ -117,15 +117,15 @@ let done = &AtomicUsize::new(0);
 
     async fn apply(&self, name: &str, page: String) -> Outcome<Wanted> {
         let site = Site::new(name, SiteSpec { page: page.clone(), replicas: 1, notice: None });
-let parameters = PatchParams::apply("user").force();
-let patch = Patch::Apply(&site);
+        let parameters = PatchParams::apply("user").force();
+        let patch = Patch::Apply(&site);
         let site = insist(|| self.sites.patch(name, &parameters, &patch)).await?;
         Ok(Wanted { uid: site.uid().ok_or("no uid")?, page, replicas: 1 })
     }
 
     async fn scale(&self, name: &str, old: &Wanted, replicas: i32) -> Outcome<Wanted> {
-let parameters = PatchParams::default();
-let scale = Patch::Merge(json!({"spec": {"replicas": replicas}}));
+        let parameters = PatchParams::default();
+        let scale = Patch::Merge(json!({"spec": {"replicas": replicas}}));
         insist(|| self.sites.patch_scale(name, &parameters, &scale)).await?;
         Ok(Wanted { replicas, ..old.clone() })
     }
@@ -133,8 +133,8 @@ let scale = Patch::Merge(json!({"spec": {"replicas": replicas}}));
     /// Changes and deletes a child. The operator must restore it.
     async fn break_page(&self, name: &str) -> Outcome {
         let maps: Api<ConfigMap> = Api::default_namespaced(self.sites.clone().into_client());
-let parameters = PatchParams::default();
-let broken = Patch::Merge(json!({"data": {"page": "broken"}}));
+        let parameters = PatchParams::default();
+        let broken = Patch::Merge(json!({"data": {"page": "broken"}}));
         insist(|| maps.patch(name, &parameters, &broken)).await?;
         let parameters = DeleteParams::default();
         insist(|| maps.delete_opt(name, &parameters)).await?;
