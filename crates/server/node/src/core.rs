@@ -46,7 +46,6 @@ mod persist;
 mod preference;
 mod proposals;
 mod publish;
-mod quota;
 mod raft;
 mod raft_log;
 mod raft_snapshots;
@@ -56,6 +55,7 @@ mod read;
 mod replies;
 mod request_id;
 mod revoked_watches;
+mod room;
 mod rotation;
 mod sent_databases;
 mod silence;
@@ -93,8 +93,8 @@ use self::{
     outbox::Outbox,
     persist::Persist,
     proposals::{Proposals, Refusal},
-    quota::Room,
     read::Read,
+    room::Room,
     watches::Watches,
 };
 use crate::{
@@ -297,7 +297,7 @@ impl Core {
         }
         let is_checked = limits.quotas.is_active(state.auth());
         if is_checked {
-            let request = ::quota::Request {
+            let request = quota::Request {
                 entry: draft.entry(),
                 user: &subject.user,
                 store: state.store(),

@@ -271,7 +271,7 @@ impl Core {
             }
             Effect::ChangedBetween(_) => {}
             Effect::Alarms => {
-                self.proposals.quota.forget_alarm();
+                self.proposals.space_alarm.forget();
                 super::meters::show_alarms(&self.state, &self.local);
             }
             Effect::Tokens(tokens) => {

@@ -281,7 +281,7 @@ impl Core {
     }
 
     pub(super) fn raise_no_space(&mut self) {
-        if let Some(alarm) = self.proposals.quota.alarm(&self.persist, &self.state, &self.local) {
+        if let Some(alarm) = self.proposals.space_alarm.due(&self.persist, &self.state, &self.local) {
             self.proposals.push_own(alarm, &self.state, self.persist.gauge());
         }
     }

@@ -185,7 +185,7 @@ impl Core {
         // The snapshot may contain changes of permissions, which take effect before its other changes.
         let ended = self.watches.end_revoked(&self.state, &self.local);
         self.check_watchers(ended);
-        self.proposals.quota.forget_alarm();
+        self.proposals.space_alarm.forget();
         meters::show_facts(&self.state, &self.local);
         self.membership.refresh(&self.state, &mut *self.peers, &self.local);
         versions::show(&self.state, &self.local);

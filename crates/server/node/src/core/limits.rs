@@ -1,5 +1,5 @@
 //! Connects the limits of prefixes and users ([`quota`]) to requests, entries and reports. The limit of the whole
-//! database is in `super::quota`.
+//! database is in `super::room`.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 

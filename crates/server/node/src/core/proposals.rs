@@ -25,9 +25,9 @@ use super::{
     forwarded::Forwarded,
     local::Local,
     outbox::Outbox,
-    quota::{Quota, Room},
     raft::{leads, takes_proposals},
     request_id::RequestIds,
+    room::{Room, SpaceAlarm},
 };
 use crate::{
     api::{Error, port::ReplyTo, write::Draft},
@@ -83,7 +83,7 @@ pub(super) struct Proposals {
     /// When raft last learned of a new leader.
     leader_known_since: Moment,
     fates: Fates,
-    pub(super) quota: Quota,
+    pub(super) space_alarm: SpaceAlarm,
     /// Changes of membership that raft does not have yet.
     pub(super) changes: ChangeQueue,
     /// Proposals from followers that raft cannot accept at the moment.
@@ -102,7 +102,7 @@ impl Proposals {
             waiting: 0,
             leader_known_since: Moment(0),
             fates: Fates::default(),
-            quota: Quota::default(),
+            space_alarm: SpaceAlarm::default(),
             changes: ChangeQueue::default(),
             forwarded: Forwarded::default(),
         }
@@ -263,7 +263,7 @@ impl Proposals {
             Ok(()) => Ok(()),
             Err(verdict @ consensus::Error::ProposalDropped) => {
                 // An alarm may have been dropped with them.
-                self.quota.forget_alarm();
+                self.space_alarm.forget();
                 for id in ids {
                     if let Some(waiter) = self.take_waiter(*id) {
                         waiter.dropped(&verdict, outbox);

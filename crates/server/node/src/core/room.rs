@@ -53,22 +53,22 @@ impl Room {
 
 /// The alarm for an exhausted quota.
 #[derive(Debug, Default)]
-pub(super) struct Quota {
+pub(super) struct SpaceAlarm {
     /// When this member proposed a NOSPACE alarm that is not yet known to be active. The proposal may be lost
     /// when the leader changes.
-    alarm_proposed: Option<Moment>,
+    proposed: Option<Moment>,
 }
 
-impl Quota {
+impl SpaceAlarm {
     /// The NOSPACE alarm to propose, unless it is active or already proposed.
-    pub(super) fn alarm(&mut self, persist: &Persist, state: &State, local: &Local) -> Option<Operation> {
+    pub(super) fn due(&mut self, persist: &Persist, state: &State, local: &Local) -> Option<Operation> {
         let member_id = local.member_id.0;
         let raised = state.alarms(AlarmType::Nospace).any(|alarm| alarm.member_id == member_id);
         let is_fresh = |at: Moment| local.now.since(at) < local.config.request_timeout();
-        if raised || self.alarm_proposed.is_some_and(is_fresh) {
+        if raised || self.proposed.is_some_and(is_fresh) {
             return None;
         }
-        self.alarm_proposed = Some(local.now);
+        self.proposed = Some(local.now);
         log!(Warn, "database space exceeded; raising alarm",
             "size" => persist.size().total, "largest" => limits::holders(state).to_string());
         let action = AlarmAction::Activate as i32;
@@ -77,7 +77,7 @@ impl Quota {
     }
 
     /// Allows another alarm: alarms have changed, or a proposal was lost.
-    pub(super) fn forget_alarm(&mut self) {
-        self.alarm_proposed = None;
+    pub(super) fn forget(&mut self) {
+        self.proposed = None;
     }
 }
