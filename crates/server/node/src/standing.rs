@@ -4,8 +4,6 @@ use std::time::Duration;
 
 /// Round trips that differ by less than this, plus a quarter of the shorter one, count as equal.
 const ROUND_TRIP_MARGIN: Duration = Duration::from_millis(5);
-/// A leader that is at most this far from its quorum never hands over because of the distance.
-const NEAR_MAX: Duration = Duration::from_millis(10);
 
 /// What a member announces about itself. All members rank each other by these announcements, so they agree on the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +18,9 @@ pub struct Standing {
 }
 
 impl Standing {
+    /// A leader that is at most this far from its quorum never hands over because of the distance.
+    pub const NEAR_MAX: Duration = Duration::from_millis(10);
+
     /// Stands in for the standing of a member that announces none, such as etcd.
     pub(crate) const UNKNOWN: Standing = Standing { priority: 0, quorum_round_trip: None, is_fit: true };
 
@@ -35,7 +36,7 @@ impl Standing {
 
     /// Whether it is so much better than a working `leader` that a hand-over is worth the interruption.
     pub fn displaces(self, leader: Standing) -> bool {
-        let is_far = leader.quorum_round_trip.is_some_and(|round_trip| round_trip > NEAR_MAX);
+        let is_far = leader.quorum_round_trip.is_some_and(|round_trip| round_trip > Standing::NEAR_MAX);
         self.is_fit && self.outranks(leader) && (self.priority > leader.priority || is_far)
     }
 }

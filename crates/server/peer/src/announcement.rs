@@ -10,6 +10,10 @@ use serde::{Deserialize, Serialize};
 const SAMPLES_MAX: usize = 150;
 /// Fewer measurements give no result. The first one includes the handshakes.
 const SAMPLES_MIN: usize = 3;
+/// From this many measurements on, the shortest counts even if no other is like it: about a minute of them.
+const SAMPLES_CERTAIN: usize = 36;
+/// Measurements agree if they exceed the shortest by at most this part of it.
+const AGREEING_PART: u32 = 10;
 
 /// The zone and the standing of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +53,7 @@ impl Announcement {
 #[derive(Debug, Default)]
 pub(crate) struct Location {
     pub(crate) announcement: Option<Announcement>,
-    /// The shortest of `samples`, once there are enough.
+    /// The shortest of `samples`, once it is credible.
     pub(crate) round_trip: Option<Duration>,
     samples: VecDeque<Duration>,
 }
@@ -60,7 +64,15 @@ impl Location {
             self.samples.pop_front();
         }
         self.samples.push_back(round_trip);
-        self.round_trip = self.samples.iter().min().copied().filter(|_| self.samples.len() >= SAMPLES_MIN);
+        self.round_trip = self.samples.iter().min().copied().filter(|shortest| self.is_credible(*shortest));
+    }
+
+    /// A machine that is short of CPU may delay each of the first measurements. Its delays scatter, while a distance adds
+    /// the same time to all. So a long round trip needs others that agree with it.
+    fn is_credible(&self, shortest: Duration) -> bool {
+        let is_near = shortest <= Standing::NEAR_MAX;
+        let agrees = |sample: &&Duration| is_near || **sample <= shortest + shortest / AGREEING_PART;
+        self.samples.iter().filter(agrees).count() >= SAMPLES_MIN || self.samples.len() >= SAMPLES_CERTAIN
     }
 }
 
@@ -82,6 +94,21 @@ mod tests {
         }
         location.measured(far);
         assert_eq!(location.round_trip, Some(far));
+    }
+
+    #[test]
+    fn scattered_delays_are_no_distance() {
+        let round_trip = |samples: &[u64]| {
+            let mut location = Location::default();
+            samples.iter().for_each(|millis| location.measured(Duration::from_millis(*millis)));
+            location.round_trip.map(|round_trip| round_trip.as_millis())
+        };
+        assert_eq!(round_trip(&[140, 31, 95, 52, 33, 210]), None);
+        assert_eq!(round_trip(&[140, 31, 95, 2]), Some(2));
+        assert_eq!(round_trip(&[190, 61, 95, 60, 64]), Some(60));
+        let unsteady: Vec<u64> = (0..SAMPLES_CERTAIN as u64).map(|number| 60 + 7 * number).collect();
+        assert_eq!(round_trip(&unsteady[1..]), None);
+        assert_eq!(round_trip(&unsteady), Some(60));
     }
 
     #[test]

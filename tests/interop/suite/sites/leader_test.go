@@ -36,15 +36,8 @@ func TestNearMemberLeads(t *testing.T) {
 	s.expect(0, "member lead m2 --for 1h", "it keeps the leadership for 60 min")
 	s.await("doctor", "ms from its quorum (m2)")
 	s.expect(0, "member lead m0 --for 0s")
-	// On a busy machine, the first round trips between the near members can be long too.
-	for ctx := harness.Context(t, limit); ; time.Sleep(200 * time.Millisecond) {
-		out, code := s.run(t.Context(), "doctor")
-		if code >= 0 && !strings.Contains(out, "from its quorum") {
-			break
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("a near leader is a finding: %s", out)
-		}
+	if out, _ := s.run(t.Context(), "doctor"); strings.Contains(out, "from its quorum") {
+		t.Errorf("a near leader is a finding: %s", out)
 	}
 	leader := 0
 	for _, fault := range []string{"kill", "stop"} {

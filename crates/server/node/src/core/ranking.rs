@@ -52,5 +52,9 @@ fn quorum_round_trip(contact: Contact<'_>) -> Option<Duration> {
     let mut round_trips: Vec<Duration> =
         contact.cluster.voters().filter_map(|voter| round_trip(voter.id)).collect();
     round_trips.sort_unstable();
-    round_trips.get(contact.cluster.voters().count() / 2).copied()
+    let found = *round_trips.get(contact.cluster.voters().count() / 2)?;
+    // A voter that is still being measured may turn out to be nearer than those that are known.
+    let is_pending = |id: MemberId| round_trip(id).is_none() && contact.is_connected(id);
+    let is_final = found <= Standing::NEAR_MAX || !contact.cluster.voters().any(|voter| is_pending(voter.id));
+    is_final.then_some(found)
 }

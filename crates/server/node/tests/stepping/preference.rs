@@ -199,6 +199,17 @@ fn the_wait_for_a_member_that_has_failed_doubles_and_restarts_when_it_is_silent(
 }
 
 #[test]
+fn a_member_is_not_far_while_another_is_still_being_measured() {
+    let mut trio = Trio::new(0, 60);
+    trio.rank(trio.other, 0, 1);
+    trio.known.lock().unwrap().round_trips.remove(&MemberId(trio.other));
+    trio.take_over("stopping");
+    assert_eq!(trio.hand_over(15), None);
+    trio.known.lock().unwrap().round_trips.insert(MemberId(trio.other), Duration::from_millis(60));
+    assert_eq!(trio.hand_over(15).map(|(to, _)| to), Some(trio.other));
+}
+
+#[test]
 fn equal_unfit_and_unknown_members_get_no_hand_over() {
     let mut trio = Trio::new(0, 1);
     trio.take_over("stopping");
