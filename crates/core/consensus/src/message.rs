@@ -154,7 +154,15 @@ pub struct Message {
     pub context: Bytes,
 }
 
+/// Marks vote requests of a campaign that the leader has asked for.
+pub(crate) const TRANSFER_MARK: &[u8] = b"CampaignTransfer";
+
 impl Message {
+    /// Whether this vote request belongs to a campaign that the leader has asked for.
+    pub fn has_transfer_mark(&self) -> bool {
+        self.context == TRANSFER_MARK
+    }
+
     /// Creates a message. The sender and its term are filled in when it is sent.
     pub(crate) fn new(kind: MessageKind, to: u64) -> Message {
         Message { kind, to, ..Message::default() }

@@ -171,7 +171,7 @@ impl Call {
         }
         let version = self.api_version.ok_or(Reason::InvalidClientApiVersion)?;
         self.thread.shard.count_request(version, self.method.kind());
-        if self.needs_leader && summary.leader().is_none() {
+        if self.needs_leader && summary.leader().is_none() && !summary.is_handing_over() {
             return Err(Reason::NoLeader);
         }
         Ok(())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/metadata"
 
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -92,6 +93,8 @@ func TestPriorities(t *testing.T) {
 	defer stop()
 	for _, member := range s.Members {
 		writer := member.Client(t)
+		// With this, etcd refuses a write during any election.
+		ctx := metadata.AppendToOutgoingContext(ctx, "hasleader", "true")
 		clients.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
 				if _, err := writer.KV.Put(ctx, &pb.PutRequest{Key: []byte("leased"), Lease: lease.ID}); err != nil && ctx.Err() == nil {

@@ -9,10 +9,11 @@ use super::{
     leader::Leader,
     role::{Campaign, Candidate, Follower, Next, Role, RoleKind},
 };
-use crate::{LogStore, Message, MessageKind, journal::note, message::NO_NODE};
-
-/// Marks vote requests of a campaign that the leader has asked for.
-pub(super) const TRANSFER_MARK: &[u8] = b"CampaignTransfer";
+use crate::{
+    LogStore, Message, MessageKind,
+    journal::note,
+    message::{NO_NODE, TRANSFER_MARK},
+};
 
 impl<S: LogStore> Raft<S> {
     /// Advances the time by one tick.

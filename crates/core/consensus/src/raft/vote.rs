@@ -2,7 +2,7 @@
 
 use types::mutant::{self, Mutant};
 
-use super::{Raft, election::TRANSFER_MARK};
+use super::Raft;
 use crate::{EntryId, LogStore, Message, MessageKind, journal::note, message::NO_NODE};
 
 impl<S: LogStore> Raft<S> {
@@ -14,7 +14,7 @@ impl<S: LogStore> Raft<S> {
             && self.leader() != NO_NODE
             && core.election_elapsed < core.config.election_ticks
             && !mutant::is_on(Mutant::EvidenceDeposes);
-        if !leased || message.context == TRANSFER_MARK {
+        if !leased || message.has_transfer_mark() {
             return false;
         }
         let remaining = core.config.election_ticks - core.election_elapsed;

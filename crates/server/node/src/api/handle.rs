@@ -31,6 +31,7 @@ pub struct Summary {
     pub release: Release,
     leader: AtomicU64,
     has_leader: Signal<bool>,
+    handing_over: AtomicBool,
     term: AtomicU64,
     committed: AtomicU64,
     applied: AtomicU64,
@@ -72,6 +73,16 @@ impl Summary {
     /// Whether this member knows a leader, for tasks that wait for a change.
     pub fn has_leader(&self) -> &Signal<bool> {
         &self.has_leader
+    }
+
+    /// Whether a leader has handed over within the last election timeout. Its successor is then known after a few round
+    /// trips, so the lack of a leader is no reason to refuse a request.
+    pub fn is_handing_over(&self) -> bool {
+        self.handing_over.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_handing_over(&self, is_handing_over: bool) {
+        self.handing_over.store(is_handing_over, Ordering::Relaxed);
     }
 
     /// Raft's term.

@@ -32,6 +32,8 @@ pub(super) struct Leadership {
     stall: Stall,
     pub(super) transfers: Transfers,
     pub(super) preference: Preference,
+    /// Until then, the lack of a leader is taken to be part of a hand-over.
+    hand_over_ends: Option<Moment>,
     /// Why this member cannot serve.
     pub(super) outage: Option<Outage>,
     /// Whether this member's stalled disk has kept calls waiting while the other members made progress.
@@ -48,6 +50,7 @@ impl Leadership {
             stall: Stall::default(),
             transfers: Transfers::default(),
             preference: Preference::default(),
+            hand_over_ends: None,
             outage: None,
             is_left_behind: false,
         }
@@ -56,6 +59,9 @@ impl Leadership {
     /// Passes due ticks to raft, unless the disk is stalled, and replaces a lost leader. Returns whether a tick was due.
     pub(super) fn tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) -> bool {
         self.silence.look(contact.local);
+        if self.hand_over_ends.take_if(|end| *end <= contact.local.now).is_some() {
+            contact.local.summary.set_handing_over(false);
+        }
         let ticks = self.timers.ticks_due(contact.local.now);
         for _ in 0..ticks {
             self.silence.tick(raft, contact);
@@ -89,6 +95,18 @@ impl Leadership {
                 && contact.peers.standing(id).is_none_or(|standing| standing.is_fit)
         };
         self.transfers.stop_asked(raft, is_ready, contact)
+    }
+
+    /// Notices the election that a leader has asked for. Must be called before raft gets `message`.
+    pub(super) fn notice_hand_over(&mut self, message: &Message, raft: &Raft, local: &Local) {
+        let begins = match message.kind {
+            MessageKind::TimeoutNow => message.term == raft.current_term(),
+            _ => message.has_transfer_mark() && message.term > raft.current_term(),
+        };
+        if begins && raft.leader() != 0 {
+            self.hand_over_ends = Some(local.now + local.config.election_timeout());
+            local.summary.set_handing_over(true);
+        }
     }
 
     /// Handles another member's campaign. Must be called before raft gets `request`.

@@ -219,6 +219,9 @@ impl Core {
         if message.kind == MessageKind::Snapshot {
             return self.take_snapshot(message);
         }
+        if matches!(message.kind, MessageKind::Vote | MessageKind::TimeoutNow) {
+            self.leadership.notice_hand_over(&message, &self.raft, &self.local);
+        }
         if matches!(message.kind, MessageKind::PreVote | MessageKind::Vote) {
             let contact = Contact::new(&self.local, &self.state, &*self.peers);
             self.leadership.rival(&message, &mut self.raft, contact);

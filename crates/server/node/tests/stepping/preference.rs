@@ -210,6 +210,28 @@ fn a_member_is_not_far_while_another_is_still_being_measured() {
 }
 
 #[test]
+fn only_an_election_that_the_leader_has_asked_for_is_a_hand_over_and_only_for_a_while() {
+    for (context, expected) in [("CampaignTransfer", true), ("", false)] {
+        let mut trio = Trio::new(0, 1);
+        let summary = trio.world.member.handle().summary();
+        let request = Message {
+            kind: MessageKind::Vote,
+            from: trio.other,
+            to: trio.world.own(),
+            term: TERM + 1,
+            context: context.into(),
+            ..Message::default()
+        };
+        trio.world.member.handle().peer_input(PeerInput::Messages(vec![request]));
+        trio.world.settle_with(&mut |_| None);
+        assert_eq!((summary.leader().is_none(), summary.is_handing_over()), (expected, expected));
+        trio.world.wait(1100);
+        trio.world.settle_with(&mut |_| None);
+        assert!(!summary.is_handing_over());
+    }
+}
+
+#[test]
 fn equal_unfit_and_unknown_members_get_no_hand_over() {
     let mut trio = Trio::new(0, 1);
     trio.take_over("stopping");

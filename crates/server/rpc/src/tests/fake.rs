@@ -27,6 +27,7 @@ use crate::member::MemberClient;
 #[derive(Debug, Default)]
 pub(crate) struct Knobs {
     pub(super) leaderless: AtomicBool,
+    pub(super) handing_over: AtomicBool,
     pub(super) learner: AtomicBool,
     pub(super) stalled: AtomicBool,
     outages: node::Outages,
@@ -75,6 +76,10 @@ impl Knobs {
 
     pub(super) fn outages(&self) -> &node::Outages {
         &self.outages
+    }
+
+    pub(super) fn is_handing_over(&self) -> bool {
+        self.handing_over.load(SeqCst)
     }
 
     pub(super) fn is_learner(&self) -> bool {

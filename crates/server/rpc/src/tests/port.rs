@@ -215,6 +215,7 @@ macro_rules! facts {
 
 facts! {
     leader() -> Option<MemberId>;
+    is_handing_over() -> bool;
     is_learner() -> bool;
     auth_enabled() -> bool;
     disk_stalled() -> Option<Duration>;

@@ -235,6 +235,8 @@ async fn leader_learner_and_api_version() {
     let reply = client.call(PUT, &needs_leader, body.clone()).await;
     assert_eq!(reply.outcome, (14, "etcdserver: no leader".into()));
     assert_eq!(client.call(PUT, &[], body.clone()).await.outcome.0, 0);
+    harness.knobs.handing_over.store(true, SeqCst);
+    assert_eq!(client.call(PUT, &needs_leader, body.clone()).await.outcome.0, 0);
     harness.knobs.learner.store(true, SeqCst);
     let refused = (9, "etcdserver: rpc not supported for learner".to_owned());
     assert_eq!(client.call(PUT, &[], body).await.outcome, refused);
@@ -248,13 +250,13 @@ async fn leader_learner_and_api_version() {
         refused
     );
     let requests = harness.server.metrics().client_requests();
-    assert_eq!(requests, [("3.6".into(), 2, 0), ("unknown".into(), 3, 0)]);
+    assert_eq!(requests, [("3.6".into(), 3, 0), ("unknown".into(), 3, 0)]);
     let metrics = harness.server.metrics();
     assert_eq!(metrics.handled(Method::Put, Code::Unavailable), 1);
-    assert_eq!(metrics.handled(Method::Put, Code::Ok), 2);
+    assert_eq!(metrics.handled(Method::Put, Code::Ok), 3);
     let observed =
         metrics.sum(|s| s.method(Method::Put).handling.counts.iter().map(|bucket| bucket.value()).sum());
-    assert_eq!(observed, 4);
+    assert_eq!(observed, 5);
 }
 
 #[tokio::test]
