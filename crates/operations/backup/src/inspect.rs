@@ -16,7 +16,7 @@ use crate::{
     decide::{
         catalogue::{Damage, DamagedObject, FORMAT},
         coverage::CoverageInputs,
-        fork::Links,
+        fork::{self, Links},
         memory::{KnownFull, Lost},
         names::Name,
     },
@@ -154,7 +154,7 @@ impl Inspector {
             listings += 1;
             let is_settled = self.read(&archive, depth, &mut reads, progress)?;
             let mut found = self.judge(&archive, depth, expected, now);
-            self.find_forks(&mut found, expected, &mut reads);
+            self.find_forks(&mut found, expected);
             let coverage = &found.coverage;
             let is_confirmed = |before: Coverage| {
                 let lost = |one: &Coverage| {
@@ -251,16 +251,20 @@ impl Inspector {
     ) -> Result<bool> {
         let mut bytes = if depth == Depth::All { u64::MAX } else { self.limits.bytes };
         let names = Inspector::by_importance(archive);
+        // A restore compares these, however old they are, and stops if they disagree. So no limit applies to them.
+        let overlapping = archive.catalogue.restorable().map(fork::overlapping).unwrap_or_default();
         let mut failures = 0;
         let mut is_settled = true;
         for (at, name) in names.iter().enumerate() {
             let Some((object, finding)) = self.findings.get_mut(name) else { continue };
-            let Some(left) = bytes.checked_sub(object.bytes) else { continue };
-            bytes = left;
-            if finding.is_final() || *reads == 0 {
+            let left = bytes.checked_sub(object.bytes);
+            bytes = left.unwrap_or(bytes);
+            let is_within_limits = left.is_some() && *reads > 0;
+            let is_overlapping = matches!(name, Name::Delta(delta) if overlapping.contains(delta));
+            if finding.is_final() || !(is_within_limits || is_overlapping) {
                 continue;
             }
-            *reads -= 1;
+            *reads = reads.saturating_sub(1);
             progress(&object.name, at, names.len());
             match read::object(archive, name, depth)? {
                 // The object was also missing after the previous listing.
@@ -323,7 +327,7 @@ impl Inspector {
     }
 
     /// Compares the objects that were read with each other.
-    fn find_forks(&mut self, found: &mut Inspection, expected: Option<Expected>, reads: &mut usize) {
+    fn find_forks(&mut self, found: &mut Inspection, expected: Option<Expected>) {
         let Some(archive) = &found.archive else { return };
         let links = self.findings.iter().filter_map(|entry| match entry {
             (Name::Delta(delta), (_, Finding::Intact(contents))) => Some((*delta, contents.links.clone())),
@@ -331,7 +335,7 @@ impl Inspector {
         });
         let links: Links = links.collect();
         for history in archive.catalogue.lineages.iter().rev() {
-            let compared = archive.compare(history, &links, &mut self.comparisons, reads);
+            let compared = archive.compare(history, &links, &mut self.comparisons);
             found.coverage.uncompared += compared.encrypted;
             if let Some(fork) = Fork::of(&compared.conflicts) {
                 found.coverage.add_fork(fork, expected);

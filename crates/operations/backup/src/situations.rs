@@ -70,6 +70,8 @@ enum Mutant {
     BlindToForks,
     /// Retention keeps only the full backups that its numbers name.
     CountsOnly,
+    /// Retention removes the full backups that the clock calls older than a day.
+    TrustsClock,
     /// The restored database keeps its history.
     Bloated,
     /// The time of the last state does not matter.
@@ -310,6 +312,12 @@ fn a_green_answer_means_that_another_machine_restores_the_keys() {
     assert!(cases < 20 || greens.len() > 1, "the cases are too alike: {greens:?}");
 }
 
+/// The objects in which the histories differ are older than those that an inspection of a bucket reads.
+#[test]
+fn a_fork_among_old_objects_is_not_green() {
+    case(20_838, None, &SITUATIONS).unwrap();
+}
+
 #[test]
 fn each_mutant_is_found() {
     for (mutant, kinds) in [
@@ -318,6 +326,7 @@ fn each_mutant_is_found() {
         (Mutant::BlindToForks, &[Situation::Rollback]),
         (Mutant::BlindToForks, &[Situation::Clone]),
         (Mutant::CountsOnly, &[Situation::NewLineage, Situation::ManyFulls]),
+        (Mutant::TrustsClock, &[Situation::ClockJumps, Situation::ManyFulls]),
         (Mutant::Bloated, &[Situation::Churn]),
         (Mutant::Timeless, &[Situation::Rollback, Situation::MountsDiffer, Situation::ClockJumps]),
         (Mutant::UnreadableIsDamaged, &[Situation::RootWrites]),

@@ -43,14 +43,8 @@ pub(crate) struct Compared {
 
 impl Archive {
     /// Compares the full backups and the deltas in `links` with each other. Rows are only read where the links do not
-    /// prove agreement, and only for as long as `reads` lasts. An object that cannot be read proves nothing.
-    pub(crate) fn compare(
-        &self,
-        history: &History,
-        links: &Links,
-        cache: &mut Comparisons,
-        reads: &mut usize,
-    ) -> Compared {
+    /// prove agreement. An object that cannot be read proves nothing.
+    pub(crate) fn compare(&self, history: &History, links: &Links, cache: &mut Comparisons) -> Compared {
         let mut compared = Compared::default();
         // Many small deltas are compared with the same large one.
         let mut last_read = None;
@@ -61,8 +55,7 @@ impl Archive {
             };
             let agreement = fork::compare_links(one, other);
             let needs_rows = pair.last_shared().is_some_and(|last| agreement != Agreement::SameUntil(last));
-            if needs_rows && *reads > 0 && !cache.0.contains_key(&pair) {
-                *reads -= 1;
+            if needs_rows && !cache.0.contains_key(&pair) {
                 cache.0.extend(
                     self.compare_rows(history, &pair, &mut last_read).map(|rows| (pair.clone(), rows)),
                 );
@@ -136,19 +129,13 @@ impl Archive {
     }
 
     fn conflicts(&self, history: &History, links: &Links) -> Vec<Conflict> {
-        let mut reads = usize::MAX;
-        self.compare(history, links, &mut Comparisons::default(), &mut reads).conflicts
+        self.compare(history, links, &mut Comparisons::default()).conflicts
     }
 
     /// The fork that overlapping deltas show. Usually none overlap, and nothing is read.
     pub(crate) fn overlapping_fork(&self, history: &History) -> Option<Fork> {
-        let overlapping = fork::pairs(history).into_iter().filter_map(|pair| match pair.one {
-            Name::Delta(one) => pair.last_shared().map(|_| [one, pair.other]),
-            _ => None,
-        });
-        let names: BTreeSet<DeltaName> = overlapping.flatten().collect();
         // A restore must not fail because of an unreadable delta that it does not need.
-        let links = names
+        let links = fork::overlapping(history)
             .into_iter()
             .filter_map(|name| self.links([name]).ok())
             .flat_map(|(links, _)| links)

@@ -120,6 +120,15 @@ pub(crate) fn pairs(history: &History) -> BTreeSet<Pair> {
     pairs
 }
 
+/// The deltas that share revisions with another. Usually there are none.
+pub(crate) fn overlapping(history: &History) -> BTreeSet<DeltaName> {
+    let both = |pair: Pair| match pair.one {
+        Name::Delta(one) => pair.last_shared().map(|_| [one, pair.other]),
+        _ => None,
+    };
+    pairs(history).into_iter().filter_map(both).flatten().collect()
+}
+
 /// The links of an object; `None` if it was not read.
 pub(crate) fn links_of<'a>(history: &'a History, links: &'a Links, name: &Name) -> Option<&'a [Link]> {
     match name {

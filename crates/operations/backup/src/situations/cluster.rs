@@ -14,6 +14,7 @@ use crate::{
         follow::{RevisionSum, Whole},
         memory::Memory,
         names::Name,
+        time::DAY,
         writer::{Answer, Begin, Work, Writer},
     },
     full::write_document,
@@ -189,7 +190,7 @@ impl Cluster {
         // The cluster compacts regularly, so its own database stays small.
         self.compacted = self.compacted.max(self.revision() - 2);
         self.remember(target, *now);
-        prune(target, *now, load.mutant == Some(Mutant::CountsOnly));
+        prune(target, *now, load.mutant);
         self.remember(target, *now);
     }
 
@@ -202,13 +203,18 @@ impl Cluster {
     }
 }
 
-fn prune(target: &Target, now: Time, counts_only: bool) {
+fn prune(target: &Target, now: Time, mutant: Option<Mutant>) {
     let archive = Archive::read(target).unwrap();
     let retention = Retention::default();
     let mut pruning = archive.pruning(retention, now).unwrap();
-    if counts_only {
-        let kept = retention.kept(&Vec::from_iter(archive.catalogue.fulls().map(Full::time)));
-        for (_, full) in archive.catalogue.fulls().enumerate().filter(|(index, _)| !kept.contains(index)) {
+    let kept = retention.kept(&Vec::from_iter(archive.catalogue.fulls().map(Full::time)));
+    for (index, full) in archive.catalogue.fulls().enumerate() {
+        let is_removed = match mutant {
+            Some(Mutant::CountsOnly) => !kept.contains(&index),
+            Some(Mutant::TrustsClock) => full.time().0 + DAY < now.0,
+            _ => false,
+        };
+        if is_removed {
             pruning.names.extend([Name::Seal(full.name), full.object()]);
         }
     }
