@@ -2,6 +2,7 @@
 
 mod fate;
 mod open;
+mod queue;
 mod reply;
 mod request;
 mod sample;
@@ -23,6 +24,7 @@ pub(crate) use self::{
 use crate::{
     audit::Record,
     errors::{Code, Reason, Status},
+    fairness::{Permit, Queue},
     head::Head,
     messages::Messages,
     method::{Kind, Method},
@@ -48,6 +50,10 @@ pub(crate) struct Call {
     /// `None` without credentials, as for most calls, or after [`Call::take_caller`]. Boxed to keep calls
     /// small.
     caller: Option<Box<Caller>>,
+    /// The queue of the caller; `None` without credentials.
+    queue: Option<Rc<Queue>>,
+    /// Held by a write from that queue until its reply begins.
+    permit: Option<Permit>,
     pub(crate) messages: Messages,
     pub(crate) exchange: Exchange,
     /// Data for the audit log and for traces.

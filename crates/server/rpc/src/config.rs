@@ -8,8 +8,8 @@ use telemetry::span::Tracer;
 use types::defaults;
 
 use crate::{
-    audit::AuditLog, insight::Insight, metrics::Metrics, page_calls::PageCalls, passwords::Passwords,
-    peer_guard::PeerGuard, slow::Slow, tokens::Tokens,
+    audit::AuditLog, fairness::Contention, insight::Insight, metrics::Metrics, page_calls::PageCalls,
+    passwords::Passwords, peer_guard::PeerGuard, slow::Slow, tokens::Tokens,
 };
 
 /// The settings of this crate.
@@ -210,6 +210,7 @@ pub(crate) struct Common {
     pub(crate) slow: Slow,
     pub(crate) page_calls: Option<PageCalls>,
     pub(crate) insight: Option<Insight>,
+    pub(crate) contention: Arc<Contention>,
 }
 
 impl Common {
@@ -230,6 +231,7 @@ impl Common {
             slow: config.slow,
             page_calls: config.page_calls,
             insight: config.insight,
+            contention: Arc::new(Contention::new()),
         }
     }
 

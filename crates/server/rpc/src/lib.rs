@@ -32,6 +32,7 @@
 //! - **audit**: every call is an `rpc::call::Call`, including gateway calls and streams. While the audit log is on,
 //!   each has a `Trail`, from which the thread of `rpc::audit` writes a line (`docs/audit.md`). The core
 //!   reports the user as whom it has judged the call.
+//! - **several users**: writes and lists wait in `rpc::fairness` while their user has too much in the member.
 //! - **login**: `rpc` reads the stored hash from the core (after the read barrier), compares the password on
 //!   dedicated threads (`rpc::passwords`, which remembers verified passwords), and proposes the login. Each member
 //!   that applies it stores the simple token (`core/tokens.rs`).
@@ -50,6 +51,7 @@ mod call;
 mod config;
 mod documents;
 pub mod errors;
+mod fairness;
 mod forward;
 #[doc(hidden)]
 pub mod fuzzing;

@@ -6,6 +6,7 @@ mod audit_member;
 mod bench;
 mod client;
 mod counts;
+mod fairness;
 mod fake;
 mod fates;
 mod floods;

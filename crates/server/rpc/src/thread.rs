@@ -12,6 +12,7 @@ use tokio::{
 use crate::{
     config::Common,
     errors::Reason,
+    fairness::Queues,
     member::MemberClient,
     metrics::{Metrics, Shard},
     watch_memory::{ConnectionWatchers, UnreadBodies},
@@ -38,6 +39,7 @@ pub(crate) struct Thread {
     late_since: Cell<(Instant, Option<Instant>)>,
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
+    pub(crate) queues: Queues,
     pub(crate) connection_watchers: ConnectionWatchers,
     pub(crate) unread_bodies: UnreadBodies,
     /// Has [`KEY_READS_MAX`] permits, and is never closed.
@@ -51,6 +53,7 @@ impl Thread {
             member,
             metrics: Arc::clone(&common.metrics),
             shard: common.metrics.shard(net.index),
+            queues: Queues::new(Arc::clone(&common.contention)),
             common,
             net: Rc::clone(net),
             leaderless: watch::Sender::new(0),

@@ -1,6 +1,6 @@
 //! Makes a call from the head of a request.
 
-use std::rc::Rc;
+use std::{cell::OnceCell, rc::Rc};
 
 use http::request::Parts;
 use node::Caller;
@@ -15,6 +15,7 @@ use super::{AUDIT_BYTES, Call, cost};
 use crate::{
     documents::Documents,
     errors::{Reason, Status},
+    fairness::Queue,
     head::{self, Head},
     messages::Messages,
     method::{Kind, Method},
@@ -39,6 +40,8 @@ pub(crate) struct Settings {
     head: Head,
     /// The client's API version; `None` if the header is not valid text.
     api_version: Option<ApiVersion>,
+    /// The queue of the user, once this member knows who that is.
+    queue: OnceCell<Rc<Queue>>,
 }
 
 impl Opening {
@@ -60,7 +63,28 @@ impl Settings {
             Some(value) => std::str::from_utf8(value.as_bytes()).ok(),
             None => Some("unknown"),
         };
-        Settings { api_version: version.map(|version| thread.shard.version(version)), head }
+        Settings {
+            api_version: version.map(|version| thread.shard.version(version)),
+            head,
+            queue: OnceCell::new(),
+        }
+    }
+
+    /// Counts a call as activity of its user, and returns the user's queue.
+    fn queue_of(&self, caller: &Caller, thread: &Thread) -> Option<Rc<Queue>> {
+        let queue = match self.queue.get() {
+            Some(known) => known,
+            None => {
+                let user = match (&caller.claims, &caller.token) {
+                    (Some(claims), _) => claims.subject.user.clone(),
+                    (None, Some(token)) => thread.member.summary.user_of_token(token)?,
+                    (None, None) => caller.common_name.clone()?,
+                };
+                self.queue.get_or_init(|| thread.queues.of(user))
+            }
+        };
+        queue.note_call(thread.net.now());
+        Some(Rc::clone(queue))
     }
 }
 
@@ -162,12 +186,13 @@ impl Call {
     fn new(
         thread: Rc<Thread>,
         method: Method,
-        Settings { head, api_version }: &Settings,
+        settings: &Settings,
         (common_name, is_member): (Option<String>, bool),
         origin: Origin<'_>,
         messages: impl FnOnce() -> Messages,
         exchange: impl FnOnce() -> Exchange,
     ) -> Call {
+        let head = &settings.head;
         let cost = cost(head) + if thread.common.audit.is_some() { AUDIT_BYTES } else { 0 };
         let is_known = head.token.is_some() || common_name.is_some() || is_member;
         let mut caller = is_known
@@ -181,6 +206,8 @@ impl Call {
         let hold = thread.net.share.hold_request(cost, origin.open_requests);
         Call {
             method,
+            queue: caller.as_deref().and_then(|caller| settings.queue_of(caller, &thread)),
+            permit: None,
             caller,
             messages: messages(),
             exchange: exchange(),
@@ -190,7 +217,7 @@ impl Call {
             overdraft: None,
             writes: method.writes(),
             needs_leader: head.needs_leader,
-            api_version: *api_version,
+            api_version: settings.api_version,
             gather: head.gather,
             started: None,
             remote: origin.remote,

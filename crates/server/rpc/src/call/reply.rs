@@ -61,6 +61,7 @@ impl Call {
         append: impl FnOnce(&P, usize, &mut Vec<u8>),
         reply: &P,
     ) -> Result<Option<Bytes>, End> {
+        self.permit = None;
         let len = reply.encoded_len();
         let encoding = self.exchange.encoding();
         let at_once = !message::is_compressed(len, encoding) && self.takes_answer(PREFIX_LEN + len);
@@ -157,6 +158,7 @@ impl Call {
 
     /// Sends `wrapper` and the body as one message.
     async fn send_pieces(&mut self, wrapper: &[u8], mut body: impl Body) -> Result<(), End> {
+        self.permit = None;
         let mut left = body.for_log().len;
         if let Some(late) = self.late() {
             late.write_log(&self.remote, Some(body.for_log()), None);
@@ -183,7 +185,9 @@ impl Call {
         self.send_in_time(first.into(), false).await?;
         let mut left_at_yield = left;
         while left > 0 {
-            if left_at_yield - left >= YIELD_BYTES {
+            if let Some(queue) = self.queue_in_force() {
+                queue.pace(left.min(PIECE)).await;
+            } else if left_at_yield - left >= YIELD_BYTES {
                 // A fast client may accept many megabytes without a pause, while other calls of this thread wait.
                 tokio::task::yield_now().await;
                 left_at_yield = left;

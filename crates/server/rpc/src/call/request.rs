@@ -105,6 +105,10 @@ impl Call {
         if let Some(trail) = &self.trail {
             trail.asked(&bytes);
         }
+        if let Some(queue) = self.queue_of_write() {
+            // Boxed, because this future would otherwise enlarge the future of every call.
+            Box::pin(self.wait_to_write(queue, bytes.len())).await?;
+        }
         let weight = (form.weigh)(&bytes);
         if weight > 0 {
             if weight > COUNTED_WEIGHT_MIN && self.method == Method::Txn {

@@ -1,6 +1,6 @@
 //! KV.Range and KV.RangeStream. Replies are streamed from the store in limited memory.
 
-use std::pin::pin;
+use std::{pin::pin, rc::Rc};
 
 use proto::etcdserverpb::RangeRequest;
 
@@ -8,6 +8,7 @@ use crate::{
     body::Charged,
     call::{Call, Form},
     errors::Reason,
+    fairness::Queue,
     validate,
 };
 use serve::exchange::End;
@@ -21,11 +22,28 @@ pub(super) async fn range(call: &mut Call) -> Result<(), End> {
         validate::range(request)
     };
     let request = checked(request, check)?;
+    if !request.range_end.is_empty()
+        && let Some(queue) = call.queue_in_force()
+    {
+        return Box::pin(queued_list(call, queue, request)).await;
+    }
     let caller = call.take_caller();
     let body = call.exchange.wait(pin!(call.thread.member.port.range(caller, request))).await?;
     let Some(body) = call.answer_body(body.map_err(Reason::from)?)? else { return Ok(()) };
     // Boxed, because its state would otherwise enlarge the state of every call.
     Box::pin(call.send_body(Charged::new(body, call.rows_charge())?)).await
+}
+
+/// A list beside other users.
+async fn queued_list(call: &mut Call, queue: Rc<Queue>, request: RangeRequest) -> Result<(), End> {
+    let permit = call.wait_to_list(Rc::clone(&queue)).await?;
+    let caller = call.take_caller();
+    let body = call.exchange.wait(pin!(call.thread.member.port.range(caller, request))).await?;
+    drop(permit);
+    let body = body.map_err(Reason::from)?;
+    queue.listed(body.encoded_len());
+    let Some(body) = call.answer_body(body)? else { return Ok(()) };
+    call.send_body(Charged::new(body, call.rows_charge())?).await
 }
 
 pub(super) async fn range_stream(call: &mut Call) -> Result<(), End> {
