@@ -29,6 +29,9 @@ const (
 // environment, because flags do not reach the process in the namespace.
 var full = os.Getenv("SITES_FULL") != ""
 
+// released is an earlier release, if MAINSTAY_RELEASED names one.
+var released = harness.Binary{Label: "released", Path: os.Getenv("MAINSTAY_RELEASED"), Prefix: []string{"server"}}
+
 // site is a cluster of three, with our binary for the commands.
 type site struct {
 	*harness.Cluster

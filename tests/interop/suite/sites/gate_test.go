@@ -18,15 +18,22 @@ import (
 
 // TestGate checks each answer of `member ok-to-stop`, with members of each kind.
 func TestGate(t *testing.T) {
-	for _, kind := range []string{"mainstay", "etcd"} {
+	kinds := []string{"mainstay", "etcd"}
+	if released.Path != "" {
+		kinds = append(kinds, "released")
+	}
+	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			if !inside(t) {
 				return
 			}
 			bin := harness.MustTarget(t)
-			if kind == "etcd" {
+			switch kind {
+			case "etcd":
 				bin = harness.MustEtcd(t, "3.7")
+			case "released":
+				bin = released
 			}
 			s := start(t, placements(t), []string{"--bcrypt-cost=4"}, bin, bin, bin)
 			s.expect(1, "member ok-to-stop m9 --wait", `there is no member "m9"`)

@@ -123,3 +123,31 @@ func TestPriorities(t *testing.T) {
 	s.leads(0)
 	s.await("status", "handed over to a member with a higher priority")
 }
+
+// TestMixedCluster has a member of an earlier release and one of etcd. Neither knows priorities.
+func TestMixedCluster(t *testing.T) {
+	if released.Path == "" {
+		t.Skip("skipped: MAINSTAY_RELEASED is not set")
+	}
+	if !inside(t) {
+		return
+	}
+	bins := []harness.Binary{harness.MustTarget(t), released, harness.MustEtcd(t, "3.7")}
+	s := start(t, placements(t, "ETCD_ZONE=east ETCD_LEADER_PRIORITY=1"), nil, bins...)
+	for _, fault := range []string{"kill", "stop"} {
+		for leader, bin := range bins {
+			s.expect(0, fmt.Sprintf("member ok-to-stop m%d --wait", leader))
+			s.expect(0, fmt.Sprintf("member lead m%d", leader))
+			s.leads(leader)
+			if fault == "kill" {
+				s.Members[leader].Kill()
+			} else if err := s.Members[leader].Stop(); err != nil {
+				t.Fatal(err)
+			}
+			s.await("put "+fault+" "+bin.Label+" -o json", "revision")
+			s.Revive(leader, bin)
+		}
+	}
+	s.await("status", "healthy · 3/3")
+	s.expect(0, "doctor", "the member has no zone")
+}
