@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -99,43 +100,56 @@ func TestDelayOfFloods(t *testing.T) {
 	args := []string{"--quota-backend-bytes=8Gi", "--auto-compaction-retention=5s", "--bcrypt-cost=4"}
 	s := harness.Start(t, harness.MustTarget(t), harness.Options{Args: args})
 	toolAt(t, s).addTenants("a", "b")
-	root, b := toolAt(t, s, "--user", "root:secret"), dial(t, s, "b")
-	fill(t, dial(t, s, "a"), 5000, 1000, func(n int) string { return fmt.Sprint("/a/list/", n) })
-	p99 := func() time.Duration {
+	a, b := dial(t, s, "a"), dial(t, s, "b")
+	fill(t, a, 5000, 1000, func(n int) string { return fmt.Sprint("/a/list/", n) })
+	quantiles := func(c *harness.Client, key string) (p50, p99 time.Duration) {
 		ctx, cancel := context.WithTimeout(t.Context(), *measure)
 		defer cancel()
-		all := delays(t, ctx.Done(), func() error { return put(t, b, "/b/key", 500) })
-		return all[len(all)*99/100]
+		all := delays(t, ctx.Done(), func() error { return put(t, c, key, 500) })
+		return all[len(all)/2].Round(10 * time.Microsecond), all[len(all)*99/100].Round(10 * time.Microsecond)
 	}
-	alone := p99()
-	t.Logf("no flood: p99 %v", alone)
-	for _, limits := range []string{"without limits", "with limits"} {
+	p50, alone := quantiles(a, "/a/key")
+	t.Logf("no flood: p50 %v, p99 %v", p50, alone)
+	beside := func(who string, c *harness.Client, key string) {
 		for _, kind := range []string{"puts", "lists", "watches"} {
 			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=TestDelayOfFloods", "-measure="+measure.String())
 			child.Env = append(os.Environ(), "QUOTA_FLOOD="+kind+"@"+s.Addr)
-			output, err := child.StdoutPipe()
+			pipe, err := child.StdoutPipe()
 			must(t, err)
 			must(t, child.Start())
-			if line, _ := bufio.NewReader(output).ReadString('\n'); line != "flooding\n" {
+			output := bufio.NewReader(pipe)
+			if line, _ := output.ReadString('\n'); line != "flooding\n" {
 				t.Fatalf("the flood does not start: %s", line)
 			}
-			beside := p99()
+			p50, p99 := quantiles(c, key)
+			served, _ := output.ReadString('\n')
 			must(t, child.Wait())
-			t.Logf("%s %s: p99 %v, %.1f times", kind, limits, beside, float64(beside)/float64(alone))
+			t.Logf("%s, beside %s %s a second: p50 %v, p99 %v, %.1f times", who, strings.TrimSpace(served), kind, p50, p99, float64(p99)/float64(alone))
 		}
-		root.expect(0, "quota set /a/ --write-rate 100kB/s")
-		root.expect(0, "quota set --for-user a --watches 100")
 	}
+	// With one user there are no queues, so this shows what they gain.
+	beside("the same user", a, "/a/key")
+	beside("another user", b, "/b/key")
+	root := toolAt(t, s, "--user", "root:secret")
+	root.expect(0, "quota set /a/ --write-rate 100kB/s")
+	root.expect(0, "quota set --for-user a --watches 100")
+	beside("another user, with limits", b, "/b/key")
 }
 
 // flood keeps eight callers busy with puts of 1 MiB, lists of 5 MB, or 200 watches of a busy key. It
 // ignores errors, as a runaway client does.
 func flood(t *testing.T, a *harness.Client, kind string) {
+	var served atomic.Int64
+	count := func(_ any, err error) {
+		if err == nil {
+			served.Add(1)
+		}
+	}
 	puts := func(ctx context.Context) {
-		_, _ = a.KV.Put(ctx, &pb.PutRequest{Key: []byte("/a/large"), Value: make([]byte, 1<<20)})
+		count(a.KV.Put(ctx, &pb.PutRequest{Key: []byte("/a/large"), Value: make([]byte, 1<<20)}))
 	}
 	lists := func(ctx context.Context) {
-		_, _ = a.KV.Range(ctx, &pb.RangeRequest{Key: []byte("/a/list/"), RangeEnd: []byte("/a/list0")})
+		count(a.KV.Range(ctx, &pb.RangeRequest{Key: []byte("/a/list/"), RangeEnd: []byte("/a/list0")}))
 	}
 	watches := func(ctx context.Context) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -154,6 +168,7 @@ func flood(t *testing.T, a *harness.Client, kind string) {
 		}()
 		for err == nil {
 			_, err = stream.Recv()
+			count(nil, err)
 		}
 	}
 	call := map[string]func(context.Context){"puts": puts, "lists": lists, "watches": watches}[kind]
@@ -169,4 +184,5 @@ func flood(t *testing.T, a *harness.Client, kind string) {
 		})
 	}
 	group.Wait()
+	fmt.Printf("%.0f\n", float64(served.Load())/measure.Seconds())
 }
