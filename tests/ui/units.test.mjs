@@ -123,6 +123,14 @@ test('the state of a cluster, with a next step unless it is healthy', () => {
   }
 });
 
+test('a cluster with a finding that alerts is not healthy', () => {
+  const members = ['1', '2', '3'].map((id) => ({ id, name: `m${id}`, learner: false, error: null, facts: { leader: '1', alarms: [] } }));
+  const finding = { id: 'member-certificate', weight: 'warn', what: 'the certificate expires in 3 days', at: ['m2'], why: 'it matters', next: 'renew it' };
+  assert.equal(judge('1', members, null, [{ ...finding, alerts: false }]).word, 'Healthy');
+  const { tone, title, next } = judge('1', members, null, [{ ...finding, alerts: true }]);
+  assert.deepEqual([tone, title, next], ['warn', 'The certificate expires in 3 days (m2)', ['Renew it.']]);
+});
+
 test('a member is down since the last time that this one lost it', () => {
   const event = (unix_ms, kind, member = 'b', seen_by = ['a']) => ({ unix_ms, kind, member, seen_by });
   assert.equal(downSince('b', 'a', [event(1, 'down'), event(2, 'back'), event(3, 'down'), event(4, 'down', 'c'), event(5, 'back', 'b', ['c'])]), 3);

@@ -1,4 +1,4 @@
-//! The thread on which a member does its own chores, such as comparing hashes and reclaiming space.
+//! The thread on which a member does its own chores, such as looking for problems, comparing hashes and reclaiming space.
 //!
 //! Chores share one runtime and one port to the core, so they must not block. The thread begins with the first chore,
 //! and ends with the member. Backups have a thread of their own, because they end before the member does.

@@ -137,7 +137,6 @@ impl Helpers {
         settings: &Settings,
         backup: Option<backups::Plan>,
     ) -> Result<Helpers> {
-        crate::listed::check_peer_urls(&running.member.handle(), &node.advertise_peer_urls);
         let summary = running.member.handle().summary();
         let joins = !settings.cluster.join.is_empty();
         let promotion = match joins || settings.cluster.replace_lost_member {

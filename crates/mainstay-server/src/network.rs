@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use serve::Routes;
 use telemetry::log;
 
-use crate::{pause::Threads, scrape::Scraper};
+use crate::{findings::Findings, pause::Threads, scrape::Scraper};
 
 /// The flags of backups that take no value.
 const BACKUP_SWITCHES: [&str; 2] = ["backup-compress", "backup-instance-credentials"];
@@ -95,12 +95,12 @@ pub(crate) fn rpc_config(
     network: &Network,
     command_line: &[String],
     election_timeout: Duration,
-    handle: &node::NodeHandle,
+    findings: &Arc<Findings>,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
 ) -> rpc::Config {
-    let scraper = Scraper::new(counters, handle.summary(), network.extensive_metrics);
-    let versions = handle.summary();
-    let vars = handle.summary();
+    let scraper = Scraper::new(counters, Arc::clone(findings), network.extensive_metrics);
+    let versions = Arc::clone(&findings.summary);
+    let vars = Arc::clone(&findings.summary);
     rpc::Config {
         limits: network.limits.clone(),
         network_threads: network.network_threads,

@@ -73,6 +73,11 @@ impl Exposure {
         trust
     }
 
+    /// Whom the peer port admits.
+    pub(crate) fn admits(&self) -> PeerPort {
+        self.trust().admits
+    }
+
     fn clients_need_certificates(&self) -> bool {
         self.listen.client_tls.as_ref().is_some_and(|tls| tls.trusted_ca.is_some())
     }
@@ -83,7 +88,7 @@ impl Exposure {
         if !is_due || self.has_warned.swap(true, Ordering::Relaxed) {
             return;
         }
-        if let Some((what, advice)) = self.trust().admits.problem() {
+        if let Some((what, advice)) = self.admits().problem() {
             log!(Warn, &format!("{what}, and cannot tell users from members"), "risk" => PeerPort::RISK, "advice" => advice);
         }
     }
@@ -93,7 +98,7 @@ impl Exposure {
         let exposure = Arc::clone(self);
         routes.mount(Route::PeerPort, move |_, request| {
             let answer = if request.method() == Method::GET {
-                let json = serde_json::json!(exposure.trust().admits).to_string();
+                let json = serde_json::json!(exposure.admits()).to_string();
                 let mut response = Response::new(bytes::Bytes::from(json));
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
                 response.into()

@@ -133,13 +133,14 @@ impl Reporter {
     }
 }
 
-fn page(json: &Value) -> Answer {
+/// An answer with JSON.
+pub(crate) fn page(json: &Value) -> Answer {
     let mut response = Response::new(bytes::Bytes::from(json.to_string()));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response.into()
 }
 
-/// The doctor's findings about zones and distances, for the web page.
+/// The doctor's findings about zones and distances.
 pub(crate) fn findings(seen: &[ui::Seen], learners: &[MemberId]) -> Vec<Finding> {
     with_layout(seen, learners, |layout| layout.findings())
 }

@@ -11,6 +11,7 @@ use telemetry::{log, span::Tracer};
 
 use crate::{
     corruption,
+    findings::{self, Certificates, Findings},
     housekeeping::Housekeeping,
     lookout::{Lookout, Phase},
     network::{Network, announce, rpc_config, serve},
@@ -103,6 +104,7 @@ impl Running {
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =
             Exposure::new(&network.listen, peers.as_ref().and_then(|plan| plan.certificate.clone()));
+        let examination = findings::Own::new(Arc::clone(&exposure), config.advertise_peer_urls.clone());
         let (member, peer_server, questions) = match peers {
             None => (node::start(config, Arc::clone(&storage.disk))?, None, None),
             Some(plan) => {
@@ -117,13 +119,13 @@ impl Running {
         let handle = member.handle();
         let counters = Arc::new(OnceLock::new());
         let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
-        let own = handle.clone();
+        let findings = Findings::new(handle.summary(), Certificates::new(&network.listen));
         let server_config =
-            || rpc_config(&network, &setup.command_line, election_timeout, &own, Arc::clone(&counters));
+            || rpc_config(&network, &setup.command_line, election_timeout, &findings, Arc::clone(&counters));
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
         let placement = placement::Reporter::new(configured, handle.clone(), questions.clone());
         let site = site::start(
-            &handle,
+            &findings,
             questions.clone(),
             names,
             Arc::clone(&counters),
@@ -158,6 +160,10 @@ impl Running {
             let _ = member.stop();
             return Err(error);
         }
+        // Before the member waits for its quorum, so that the log and the metrics say what it lacks.
+        let checking = Arc::clone(&findings);
+        let figures = site.clone();
+        housekeeping.spawn(async move |port| checking.run(examination, figures, port).await)?;
         // Liveness probes use these pages, and must not stop a member that waits for its quorum.
         let metrics = if for_metrics.listeners.is_empty() {
             None
@@ -220,6 +226,7 @@ impl Running {
         config.routes = encryption.mount(config.routes, &site);
         config.routes = exposure.mount(config.routes);
         config.routes = placement.mount(config.routes, &site);
+        config.routes = findings.mount(config.routes, &site);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));
@@ -237,6 +244,7 @@ impl Running {
         let clients = serve(config, sockets, doors, &member, &threads)?;
         // Set only once, because this call creates only one server for clients.
         let _ = counters.set(Arc::clone(clients.metrics()));
+        let _ = findings.certificates.clients.set(clients.client_certificates());
         for (listener, bound) in for_clients.listeners.iter().zip(clients.addresses()) {
             announce(listener, bound);
         }

@@ -11,7 +11,11 @@ use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
-use crate::{checks, setup::Setup, storage::encryption};
+use crate::{
+    findings::{Findings, backup_answer},
+    setup::Setup,
+    storage::encryption,
+};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const TIMEOUT: Duration = Duration::from_millis(800);
@@ -41,7 +45,7 @@ pub(crate) fn names(config: &node::Config, listen: &rpc::Listen) -> Names {
 /// # Errors
 /// Fails if the thread cannot be started.
 pub(crate) fn start(
-    handle: &node::NodeHandle,
+    findings: &Arc<Findings>,
     questions: Option<peer::Questions>,
     names: Names,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
@@ -50,11 +54,11 @@ pub(crate) fn start(
     zones: ui::Zones,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
-    let summary = handle.summary();
     let backups = setup.backup.clone();
-    let doctor = Box::new(move |seen: &[Seen]| {
-        checks::findings(seen, &summary, &summary.learners(), backup_answer(seen).as_ref())
-    });
+    let for_page = Arc::clone(findings);
+    let doctor = Box::new(move |seen: &[Seen]| doctor::document(for_page.of_cluster(seen)));
+    let for_members = Arc::clone(findings);
+    let own_findings = Box::new(move || for_members.own());
     let methods = Box::new(move || counters.get().map_or_else(Vec::new, |counters| totals(counters)));
     let backups = Backups {
         own_answer: {
@@ -65,18 +69,8 @@ pub(crate) fn start(
         page: backups.map(|known| Box::new(move || known.to_json()) as Box<_>),
     };
     let encryption = Box::new(move || json!(keys.report()));
-    Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption, zones })
-}
-
-/// Whether the backup of the cluster can be restored, according to its members.
-fn backup_answer(seen: &[Seen]) -> Option<backup::Summary> {
-    let mut summary = backup::MemberAnswer::of_cluster(seen.iter().filter_map(|one| {
-        let answer: backup::MemberAnswer =
-            serde_json::from_value(one.facts.as_ref()?.backup.clone()?).ok()?;
-        Some(answer.or_named(&one.id))
-    }))?;
-    summary.details.extend(summary.witnesses());
-    Some(summary)
+    let sources = Sources { others, doctor, own_findings, methods, backups, encryption, zones };
+    Site::start(Arc::clone(&findings.summary), names, sources)
 }
 
 /// The call counts and durations of all methods.

@@ -32,6 +32,18 @@ spec:
   groups:
     - name: {{ $name }}
       rules:
+        - alert: MainstayFinding
+          expr: max by (job, id, severity) (mainstay_finding{{ $own }})
+          for: 30s
+          # Alertmanager's usual routes know these two severities.
+          labels: {severity: {{ `'{{ if eq $labels.severity "fail" }}critical{{ else }}warning{{ end }}'` }}}
+          annotations:
+            summary: {{ printf "%s has the finding {{ $labels.id }}. `mainstay doctor` says what to do." $job | quote }}
+        - alert: etcdFrequentElections
+          expr: max by (job) (increase(etcd_server_leader_changes_seen_total{{ $own }}[15m])) > 5
+          labels: {severity: warning}
+          annotations:
+            summary: The leader of {{ $job }} changes often, and writes wait each time.
         - alert: etcdNoLeader
           expr: etcd_server_has_leader{{ $own }} == 0
           for: 1m

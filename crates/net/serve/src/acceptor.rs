@@ -2,6 +2,7 @@
 //! use this code, so that none can skip a check.
 
 use std::{
+    borrow::Cow,
     fs, io,
     os::unix::fs::MetadataExt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -21,6 +22,8 @@ pub(crate) mod origin;
 
 pub use credential::Credential;
 use origin::OriginError;
+
+use crate::client_certificates::ClientCertificate;
 
 /// Timeout of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +60,8 @@ pub(crate) struct Identity {
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
+    /// Its issuer and validity. Boxed, because this is part of the state of every connection.
+    pub(crate) validity: Option<Box<ClientCertificate>>,
     /// Whether the verified certificate is marked as a member certificate.
     pub(crate) is_member: bool,
     /// A certificate that has not been verified yet.
@@ -88,21 +93,17 @@ struct Current {
 impl Acceptor {
     /// # Errors
     /// Fails if a file or a setting is invalid.
-    pub(crate) fn new(tls: ServerTls, extras: Extras, side: TlsSide) -> Result<Acceptor, TlsError> {
-        let seen = stamps(&tls, &extras);
-        let loaded = load(&tls, &extras, side)?;
-        Ok(Acceptor {
-            side,
-            tls,
-            extras,
-            members: None,
-            current: Mutex::new(Current { loaded, error: None, seen, retry: None, checked: 0 }),
-        })
-    }
-
-    /// See [`crate::Listen::members`].
-    pub(crate) fn with_members(self, members: Option<&'static str>) -> Acceptor {
-        Acceptor { members, ..self }
+    pub(crate) fn new(
+        tls: ServerTls,
+        extras: Extras,
+        side: TlsSide,
+        members: Option<&'static str>,
+    ) -> Result<Acceptor, TlsError> {
+        let in_force = with_revocations(&tls, members);
+        let seen = stamps(&in_force, &extras);
+        let loaded = load(&in_force, &extras, side)?;
+        let current = Mutex::new(Current { loaded, error: None, seen, retry: None, checked: 0 });
+        Ok(Acceptor { side, tls, extras, members, current })
     }
 
     /// The configuration for the next handshake, and the error if changed files are invalid.
@@ -124,13 +125,14 @@ impl Acceptor {
 
     /// Loads the files again if they have changed.
     fn refreshed(&self) -> MutexGuard<'_, Current> {
-        let seen = stamps(&self.tls, &self.extras);
+        let in_force = with_revocations(&self.tls, self.members);
+        let seen = stamps(&in_force, &self.extras);
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let has_changed = current.seen != seen;
         if has_changed || current.retry.is_some_and(|time| time <= Instant::now()) {
             current.seen = seen;
             current.retry = None;
-            match load(&self.tls, &self.extras, self.side) {
+            match load(&in_force, &self.extras, self.side) {
                 Ok(loaded) => current.loaded = loaded,
                 Err(error) => {
                     current.retry = Some(Instant::now() + RELOAD_PAUSE);
@@ -176,6 +178,7 @@ impl Acceptor {
             } else {
                 identity.common_name = self.tls.client_cert_auth.then(|| der::common_name(leaf)).flatten();
                 identity.certificate = der::names(leaf);
+                identity.validity = ClientCertificate::of(leaf).map(Box::new);
             }
         }
         if let Some(members) = self.members {
@@ -186,6 +189,17 @@ impl Acceptor {
             }
         }
         Ok((stream, identity))
+    }
+}
+
+/// The settings with the revocation list that belongs to the directory of a member's certificates, if it has one now.
+/// `members` is [`crate::Listen::members`].
+pub fn with_revocations<'a>(tls: &'a ServerTls, members: Option<&str>) -> Cow<'a, ServerTls> {
+    let authority = tls.trusted_ca.as_ref().filter(|_| members.is_some() && tls.crl.is_none());
+    // A list that cannot be examined must cause an error, and must not count as absent.
+    match authority.map(|path| path.with_extension("crl")).filter(|list| list.try_exists().unwrap_or(true)) {
+        Some(list) => Cow::Owned(ServerTls { crl: Some(list), ..tls.clone() }),
+        None => Cow::Borrowed(tls),
     }
 }
 
@@ -240,7 +254,7 @@ mod tests {
         let cert = CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
         fs::write(&tls.cert, cert.pem()).unwrap();
         fs::write(&tls.key, key.serialize_pem()).unwrap();
-        let acceptor = Acceptor::new(tls.clone(), Extras::default(), TlsSide::Client).unwrap();
+        let acceptor = Acceptor::new(tls.clone(), Extras::default(), TlsSide::Client, None).unwrap();
         let (first, _) = acceptor.current();
 
         fs::write(&tls.key, "half").unwrap();

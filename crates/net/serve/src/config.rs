@@ -16,7 +16,7 @@ pub struct Listen {
     /// Required if a listener for other members is secure.
     pub peer_tls: Option<ServerTls>,
     /// The organization that marks the certificates of members. If set, other certificates are refused
-    /// at the listeners for members.
+    /// at the listeners for members, and `ca.crl` beside a trusted `ca.crt` is a revocation list.
     pub members: Option<&'static str>,
     /// `SO_REUSEPORT` on TCP listeners (`--socket-reuse-port`).
     pub reuse_port: bool,

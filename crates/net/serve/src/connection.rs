@@ -76,7 +76,10 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         // Members always read, so a connection whose data stays unacknowledged is dead.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let Identity { common_name, certificate, is_member, credential } = identity;
+    let Identity { common_name, certificate, validity, is_member, credential } = identity;
+    let _connected = validity.filter(|_| !is_member).and_then(|validity| {
+        thread.common.client_certificates.connected(*validity, Instant::now().into_std())
+    });
     let peer = Rc::new(Peer {
         common_name,
         certificate,

@@ -134,9 +134,9 @@ fn acceptor(listen: &Listen, of: TlsSide) -> Result<Option<Arc<Acceptor>>, OpenE
     let Some(tls) = tls.as_ref().filter(|_| is_needed) else {
         return Ok(None);
     };
-    let acceptor = Acceptor::new(tls.clone(), listen.client_extras.clone(), of)
+    let acceptor = Acceptor::new(tls.clone(), listen.client_extras.clone(), of, listen.members)
         .map_err(|error| OpenError::Tls { side: of, error })?;
-    Ok(Some(Arc::new(acceptor.with_members(listen.members))))
+    Ok(Some(Arc::new(acceptor)))
 }
 
 fn side(listener: &Listener) -> TlsSide {

@@ -17,6 +17,7 @@ use tokio::{
 use crate::{
     budget::Share,
     buffers::{Buffered, Buffers},
+    client_certificates::ClientCertificates,
     config::{Keepalive, Limits, Notice},
     offenders::Offenders,
     pacing::Pacer,
@@ -55,6 +56,7 @@ pub(crate) struct Common {
     pub(crate) keepalive: Keepalive,
     pub(crate) notify: Arc<dyn Fn(Notice) + Send + Sync>,
     pub(crate) offenders: Offenders,
+    pub(crate) client_certificates: Arc<ClientCertificates>,
 }
 
 /// State shared by the connections of one network thread and its [`crate::App`].

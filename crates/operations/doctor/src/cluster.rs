@@ -4,7 +4,7 @@ use backup::{Summary, Verdict};
 use cmdline::text::{shown, size};
 use proto::etcdserverpb as pb;
 
-use crate::{Finding, Quorum, Seen, Weight, states};
+use crate::{Finding, Kind, Quorum, Seen, Weight, states};
 
 /// A member that is this many entries behind serves old data and cannot become the leader soon.
 const BEHIND: u64 = 5000;
@@ -23,10 +23,11 @@ pub fn of_lag(one: &Seen, all: &[Seen]) -> Option<Finding> {
     let newest = states(all).map(|(_, status)| status.raft_index).max()?;
     let behind = newest.saturating_sub(one.status.as_ref().ok()?.raft_applied_index);
     (behind > BEHIND).then(|| Finding {
+        kind: Kind::MemberBehind,
         weight: Weight::Warn,
         what: format!("{} is {behind} entries behind", one.title()),
         at: Vec::new(),
-        why: "its serializable reads return old data, and it cannot become the leader",
+        why: "its serializable reads return old data, and it cannot become the leader".into(),
         next: "check its disk (`mainstay bench disk` in its data directory) and its network".into(),
     })
 }
@@ -43,24 +44,24 @@ pub fn of_backup(backup: &Summary) -> Option<Finding> {
     let what = [&backup.headline].into_iter().chain(&backup.details).map(|text| shown(text.as_bytes()));
     let what = what.collect::<Vec<_>>().join("; ");
     let next = shown(backup.next.as_bytes());
-    Some(Finding { weight, what, at: Vec::new(), why, next })
+    Some(Finding { kind: Kind::Backup, weight, what, at: Vec::new(), why: why.into(), next })
 }
 
 fn members(seen: &[Seen], found: &mut Vec<Finding>) {
     let voters = seen.iter().filter(|one| !one.learner).count();
     match voters {
-        1 => found.push(Finding {
+        1 => found.push(Finding { kind: Kind::Voters,
             weight: Weight::Warn,
             what: "there is one voting member".into(),
             at: Vec::new(),
-            why: "when it fails, the cluster stops, and its disk is the only copy",
+            why: "when it fails, the cluster stops, and its disk is the only copy".into(),
             next: "`mainstay server --join ADDRESS --data-dir DIRECTORY` on other machines, until there are three".into(),
         }),
-        even if even % 2 == 0 => found.push(Finding {
+        even if even % 2 == 0 => found.push(Finding { kind: Kind::Voters,
             weight: Weight::Warn,
             what: format!("there are {even} voting members, an even number"),
             at: Vec::new(),
-            why: "the cluster tolerates no more failures than it would with one member fewer",
+            why: "the cluster tolerates no more failures than it would with one member fewer".into(),
             next: "add or remove a member".into(),
         }),
         _ => {}
@@ -73,11 +74,11 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
                 true => (Weight::Note, "it does not count towards the quorum until it is promoted"),
                 false => (Weight::Fail, "it counts as a member that is down"),
             };
-            found.push(Finding {
+            found.push(Finding { kind: Kind::MemberDown,
                 weight,
                 what: format!("{} has not been started yet", one.title()),
                 at: Vec::new(),
-                why,
+                why: why.into(),
                 next: format!(
                     "start it with the command that `mainstay member add` printed, or run: mainstay member remove {:x}",
                     one.id
@@ -101,7 +102,14 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
             ));
         }
         let what = format!("{} does not answer: {reason}", one.title());
-        found.push(Finding { weight: Weight::Fail, what, at: Vec::new(), why, next });
+        found.push(Finding {
+            kind: Kind::MemberDown,
+            weight: Weight::Fail,
+            what,
+            at: Vec::new(),
+            why: why.into(),
+            next,
+        });
     }
     let is_local = |one: &&Seen| {
         let host = one.endpoint.split("://").last().unwrap_or_default();
@@ -111,10 +119,11 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
     let elsewhere = seen.iter().any(|one| !one.endpoint.is_empty() && !is_local(&one));
     for one in seen.iter().filter(is_local).filter(|_| elsewhere) {
         found.push(Finding {
+            kind: Kind::LocalAddress,
             weight: Weight::Warn,
             what: format!("the member advertises {} to clients", one.endpoint),
             at: vec![one.label()],
-            why: "other machines cannot reach the member at that address",
+            why: "other machines cannot reach the member at that address".into(),
             next: "set `--advertise-client-urls` to an address that clients can reach".into(),
         });
     }
@@ -127,18 +136,20 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
     leaders.dedup();
     if quorum.is_lost() {
         found.push(Finding {
+            kind: Kind::NoQuorum,
             weight: Weight::Fail,
             what: quorum.problem(),
             at: Vec::new(),
-            why: "nothing can be written, and only stale reads are answered",
+            why: "nothing can be written, and only stale reads are answered".into(),
             next: quorum.remedy().into(),
         });
     } else if leaders.len() > 1 {
         found.push(Finding {
+            kind: Kind::LeaderDisputed,
             weight: Weight::Fail,
             what: "members do not agree on the leader".into(),
             at: Vec::new(),
-            why: "an election is in progress, or some members cannot reach the others",
+            why: "an election is in progress, or some members cannot reach the others".into(),
             next: "run `mainstay status` again; then check the connections between the peer URLs".into(),
         });
     }
@@ -148,10 +159,11 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
     versions.dedup();
     if versions.len() > 1 {
         found.push(Finding {
+            kind: Kind::MixedVersions,
             weight: Weight::Warn,
             what: format!("members run different versions: {}", versions.join(" and ")),
             at: Vec::new(),
-            why: "a cluster should do so only during an upgrade",
+            why: "a cluster should do so only during an upgrade".into(),
             next: "finish the upgrade, or roll it back".into(),
         });
     }
@@ -164,13 +176,15 @@ pub(crate) fn is_nearly_full(status: &pb::StatusResponse) -> bool {
 
 fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
     for alarm in alarms {
-        let (why, next) = match alarm.alarm() {
+        let (kind, why, next) = match alarm.alarm() {
             pb::AlarmType::Nospace => (
+                Kind::DatabaseFull,
                 "the database has reached its quota; writes are refused while the alarm lasts",
                 "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm"
                     .to_owned(),
             ),
             _ => (
+                Kind::Corrupt,
                 "this member has different data than the others; requests are refused while the alarm lasts",
                 format!(
                     "run `mainstay member remove {:x}`, then let it join with an empty data directory",
@@ -180,10 +194,11 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         };
         let name = seen.iter().find(|one| one.id == alarm.member_id);
         found.push(Finding {
+            kind,
             weight: Weight::Fail,
             what: format!("alarm {}", alarm.alarm().as_str_name()),
             at: vec![name.map_or_else(|| format!("{:x}", alarm.member_id), Seen::label)],
-            why,
+            why: why.into(),
             next,
         });
     }
@@ -191,20 +206,22 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         let quota = status.db_size_quota;
         if is_nearly_full(status) {
             found.push(Finding {
+                kind: Kind::DatabaseFilling,
                 weight: Weight::Warn,
                 what: format!("the database uses {} of its quota of {}", size(status.db_size), size(quota)),
                 at: vec![one.label()],
-                why: "when it reaches its quota, writes are refused",
+                why: "when it reaches its quota, writes are refused".into(),
                 next: "run `mainstay compact`, or raise `--quota-backend-bytes`".into(),
             });
         }
         let unused = status.db_size - status.db_size_in_use;
         if unused > status.db_size / 2 && unused > 256 << 20 {
             found.push(Finding {
+                kind: Kind::FreeSpace,
                 weight: Weight::Note,
                 what: format!("the database has {} of free space", size(unused)),
                 at: vec![one.label()],
-                why: "new keys use this space; only defragmentation returns it to the disk",
+                why: "new keys use this space; only defragmentation returns it to the disk".into(),
                 next: "run `mainstay compact` if the disk needs the space".into(),
             });
         }
@@ -300,11 +317,11 @@ mod tests {
             all.iter_mut().rev().take(down as usize).for_each(|one| one.status = Err("gone".into()));
             let mut found = Vec::new();
             members(&all, &mut found);
-            (found[0].why, found[0].next.contains("member remove"))
+            (found[0].why.clone(), found[0].next.contains("member remove"))
         };
-        assert_eq!(advice(5, 1), ("the cluster tolerates fewer failures while it is down", true));
-        assert_eq!(advice(3, 1), ("one more failure stops the cluster", true));
-        assert_eq!(advice(3, 2), ("a quorum needs more than half of the voting members", false));
+        assert_eq!(advice(5, 1), ("the cluster tolerates fewer failures while it is down".into(), true));
+        assert_eq!(advice(3, 1), ("one more failure stops the cluster".into(), true));
+        assert_eq!(advice(3, 2), ("a quorum needs more than half of the voting members".into(), false));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use keysource::{Problem, Report};
 
-use crate::{Finding, Weight};
+use crate::{Finding, Kind, Weight};
 
 /// Checks the reports of the members that answer. Each comes with the member's name.
 pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
@@ -10,12 +10,20 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
         return;
     }
     for (name, report) in reports {
-        let mut add = |weight, what: &str, why, next: &str| {
+        let mut add = |kind, weight, what: &str, why: &str, next: &str| {
             let at = vec![name.clone()];
-            found.push(Finding { weight, what: what.to_owned(), at, why, next: next.to_owned() });
+            found.push(Finding {
+                kind,
+                weight,
+                what: what.to_owned(),
+                at,
+                why: why.into(),
+                next: next.to_owned(),
+            });
         };
         if report.backup_in_clear {
             add(
+                Kind::BackupPlaintext,
                 Weight::Warn,
                 "the store is encrypted, but its backup is not",
                 "the backup has every key and value in plaintext",
@@ -24,6 +32,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
         }
         let Some(key) = &report.key else {
             add(
+                Kind::MemberPlaintext,
                 Weight::Warn,
                 "some members are not encrypted",
                 "their disks have every key and value in plaintext",
@@ -40,7 +49,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 Problem::RotationFailed => (Weight::Warn, "the old keys stay in use"),
             };
             let (what, next) = explain(problem);
-            add(weight, what, why, next);
+            add(Kind::EncryptionKey, weight, what, why, next);
         }
     }
 }

@@ -1,9 +1,13 @@
 //! The findings of the doctor.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::{Kind, Urgency};
+
 /// The severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Weight {
     /// Nothing needs to be done.
     Note,
@@ -20,9 +24,12 @@ impl Weight {
     }
 }
 
-/// A problem and its remedy.
-#[derive(Debug)]
+/// A problem and its remedy. Members exchange it as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Finding {
+    /// What it is about.
+    #[serde(rename = "id")]
+    pub kind: Kind,
     /// Its severity.
     pub weight: Weight,
     /// The problem.
@@ -30,7 +37,7 @@ pub struct Finding {
     /// The affected members or pages; equal findings are merged. Empty if the whole cluster is affected.
     pub at: Vec<String>,
     /// Its consequence.
-    pub why: &'static str,
+    pub why: String,
     /// The remedy.
     pub next: String,
 }
@@ -40,15 +47,27 @@ impl Finding {
     pub fn title(&self) -> String {
         if self.at.is_empty() { self.what.clone() } else { format!("{} ({})", self.what, self.at.join(", ")) }
     }
+
+    /// Whether a cluster with this finding must not be called healthy.
+    pub fn alerts(&self) -> bool {
+        match self.kind.urgency() {
+            Urgency::Alerts | Urgency::AlertsIfLasting => self.weight >= Weight::Warn,
+            Urgency::AlertsIfFailure => self.weight == Weight::Fail,
+            Urgency::Advises | Urgency::FoundByCommands => false,
+        }
+    }
 }
 
 /// Merges findings that differ only in the affected members, and puts the worst first.
 pub fn ranked(found: Vec<Finding>) -> Vec<Finding> {
     let mut all: Vec<Finding> = Vec::new();
-    for finding in found {
+    for mut finding in found {
         let equal = |other: &&mut Finding| (&other.what, &other.next) == (&finding.what, &finding.next);
         match all.iter_mut().find(equal) {
-            Some(other) => other.at.extend(finding.at),
+            Some(other) => {
+                finding.at.retain(|member| !other.at.contains(member));
+                other.at.extend(finding.at);
+            }
             None => all.push(finding),
         }
     }
@@ -56,8 +75,12 @@ pub fn ranked(found: Vec<Finding>) -> Vec<Finding> {
     all
 }
 
-/// The [`ranked`] findings, as objects with `weight`, `what`, `at`, `why` and `next`.
+/// The [`ranked`] findings, as objects with `id`, `weight`, `what`, `at`, `why`, `next` and `alerts`.
 pub fn document(found: Vec<Finding>) -> Value {
-    let object = |Finding { weight, what, at, why, next }| json!({ "weight": weight.name(), "what": what, "at": at, "why": why, "next": next });
-    ranked(found).into_iter().map(object).collect()
+    let object = |finding: &Finding| {
+        let mut object = json!(finding);
+        object["alerts"] = finding.alerts().into();
+        object
+    };
+    ranked(found).iter().map(object).collect()
 }

@@ -1,9 +1,11 @@
-//! Finds the problems of a cluster in what its members report. `mainstay doctor` and the web page collect the reports,
-//! and show the findings.
+//! Finds the problems of a cluster in what its members report. Members collect these reports and publish the findings;
+//! `mainstay doctor` collects them too, because it also works with etcd.
 
+mod certificates;
 mod cluster;
 mod encryption;
 mod finding;
+mod kind;
 mod metrics;
 mod pages;
 mod peer_port;
@@ -11,9 +13,11 @@ mod placement;
 mod quotas;
 mod seen;
 
+pub use certificates::{Authorities, Holder, Validity, authority_id};
 pub use cluster::{of_backup, of_cluster, of_lag};
 pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
+pub use kind::{Kind, Urgency};
 pub use metrics::Metrics;
 pub use pages::from_metrics;
 pub use peer_port::PeerPort;

@@ -29,6 +29,22 @@ impl Metrics {
         self.samples.iter().find(|sample| sample.0 == name && sample.1 == labels).map(|sample| sample.2)
     }
 
+    /// Only the histograms of disks.
+    #[must_use]
+    pub fn of_disks(&self) -> Metrics {
+        Metrics { samples: self.samples.iter().filter(|(name, ..)| is_of_disk(name)).cloned().collect() }
+    }
+
+    /// Leaves in the histograms of disks only what was observed after `earlier`.
+    #[must_use]
+    pub fn since(mut self, earlier: &Metrics) -> Metrics {
+        for (name, labels, value) in self.samples.iter_mut().filter(|(name, ..)| is_of_disk(name)) {
+            let before = earlier.samples.iter().find(|other| other.0 == *name && other.1 == *labels);
+            *value -= before.map_or(0.0, |before| before.2);
+        }
+        self
+    }
+
     /// The number of observations in a histogram.
     pub(crate) fn count(&self, name: &str) -> f64 {
         self.value(&format!("{name}_count")).unwrap_or(0.0)
@@ -54,9 +70,29 @@ impl Metrics {
     }
 }
 
+fn is_of_disk(name: &str) -> bool {
+    ["etcd_disk_wal_fsync_duration_seconds", "etcd_disk_backend_commit_duration_seconds"]
+        .iter()
+        .any(|histogram| name.starts_with(histogram))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_that_has_recovered_is_fast() {
+        let name = "etcd_disk_wal_fsync_duration_seconds";
+        let page = |fast: u32| {
+            let all = fast + 500;
+            Metrics::read(&format!(
+                "{name}_bucket{{le=\"0.032\"}} {fast}\n{name}_bucket{{le=\"+Inf\"}} {all}\nup 1\n"
+            ))
+        };
+        assert_eq!(page(2000).quantile(name, 0.99), Some(0.032));
+        let recent = page(2000).since(&page(0).of_disks());
+        assert_eq!((recent.quantile(name, 0.99), recent.value("up")), (Some(0.0), Some(1.0)));
+    }
 
     #[test]
     fn pages() {

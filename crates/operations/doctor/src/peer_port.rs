@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Finding, Weight};
+use crate::{Finding, Kind, Weight};
 
 /// Whom the peer port of a member admits, from the safest to the most open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,10 +40,11 @@ impl PeerPort {
     pub fn finding(self, member: String) -> Option<Finding> {
         let (what, next) = self.problem()?;
         Some(Finding {
+            kind: Kind::PeerPortOpen,
             weight: Weight::Fail,
             what: format!("authentication is enabled, but {what}"),
             at: vec![member],
-            why: PeerPort::RISK,
+            why: PeerPort::RISK.into(),
             next: next.into(),
         })
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cmdline::text::shown;
 use serde::{Deserialize, Serialize};
 
-use crate::{Finding, Quorum, Seen, Weight};
+use crate::{Finding, Kind, Quorum, Seen, Weight};
 
 /// Where a member runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -110,6 +110,7 @@ impl<'a> Layout<'a> {
         }
         let is_vital = |zone: &&Zone<'_>| voters - zone.members.len() < needed;
         let vital = |zone: &Zone<'_>| Finding {
+            kind: Kind::Zones,
             weight: Weight::Warn,
             what: format!(
                 "zone {} has {} of the {voters} voting members",
@@ -117,7 +118,7 @@ impl<'a> Layout<'a> {
                 zone.members.len()
             ),
             at: zone.members.iter().map(|one| one.label()).collect(),
-            why: "if that zone is lost, the others have no quorum, and the cluster stops",
+            why: "if that zone is lost, the others have no quorum, and the cluster stops".into(),
             next: format!(
                 "spread the members over three zones: run `mainstay server --join ADDRESS --zone ZONE --data-dir DIRECTORY` \
                  in another zone, then `mainstay member remove {:x}`",
@@ -127,10 +128,11 @@ impl<'a> Layout<'a> {
         let mut found: Vec<Finding> = zones.iter().filter(is_vital).map(vital).collect();
         let is_unplaced = |one: &&Seen| one.status.is_ok() && self.zone_of(one).is_none();
         found.extend(self.voters().filter(is_unplaced).map(|one| Finding {
+            kind: Kind::Zones,
             weight: Weight::Note,
             what: "the member has no zone, although others have one".into(),
             at: vec![one.label()],
-            why: "it may be in any zone, so it does not count when a zone is lost",
+            why: "it may be in any zone, so it does not count when a zone is lost".into(),
             next: "start it with `--zone`; a member that runs etcd cannot have one".into(),
         }));
         found
@@ -158,10 +160,11 @@ impl<'a> Layout<'a> {
             None => format!("place a majority of the members closer together. {accept}"),
         };
         Some(Finding {
+            kind: Kind::LeaderFar,
             weight: Weight::Warn,
             what: format!("the leader is {distance:.0} ms from its quorum"),
             at: vec![leader.label()],
-            why: "every write and every linearizable read takes at least that long",
+            why: "every write and every linearizable read takes at least that long".into(),
             next,
         })
     }

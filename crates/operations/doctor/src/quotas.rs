@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proto::etcdserverpb as pb;
 use quota::{Gauge, Holders, Report, Resource, Scope, Target};
 
-use crate::{Finding, Seen, Weight, cluster::is_nearly_full, states};
+use crate::{Finding, Kind, Seen, Weight, cluster::is_nearly_full, states};
 
 /// Maximum number of limits with a finding of their own.
 const LISTED_MAX: usize = 10;
@@ -27,18 +27,20 @@ pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
         fullest.iter().take(LISTED_MAX).map(|((target, _), gauge)| of_gauge(target, gauge)).collect();
     if fullest.len() > LISTED_MAX {
         found.push(Finding {
+            kind: Kind::LimitNear,
             weight: Weight::Warn,
             what: format!("{} more limits are used to 80 % or more", fullest.len() - LISTED_MAX),
             at: Vec::new(),
-            why: "requests are refused at a limit",
+            why: "requests are refused at a limit".into(),
             next: "run `mainstay quota list`".into(),
         });
     }
     found.extend(reports.iter().flat_map(|report| &report.ignored).map(|ignored| Finding {
+        kind: Kind::LimitUnenforced,
         weight: Weight::Warn,
         what: format!("the limit in the key {} is not enforced: {}", ignored.key, ignored.reason),
         at: Vec::new(),
-        why: "what it should limit can fill the database",
+        why: "what it should limit can fill the database".into(),
         next: format!("run `mainstay del {}`, and set the limit again", ignored.key.argument()),
     }));
     found
@@ -77,16 +79,16 @@ fn of_gauge(target: &Target, gauge: &Gauge) -> Finding {
         resource.format(gauge.used),
         resource.format(gauge.max)
     );
-    Finding { weight: Weight::Warn, what, at: Vec::new(), why, next }
+    Finding { kind: Kind::LimitNear, weight: Weight::Warn, what, at: Vec::new(), why: why.into(), next }
 }
 
 /// The finding for a member that knows nothing of limits, in a cluster that has some.
 pub fn of_unenforced_quotas(member: String) -> Finding {
-    Finding {
+    Finding { kind: Kind::LimitUnenforced,
         weight: Weight::Warn,
         what: "the member does not enforce the limits of prefixes and users".into(),
         at: vec![member],
-        why: "it runs etcd or an earlier release; its clients can exceed the limits, and change them without being root",
+        why: "it runs etcd or an earlier release; its clients can exceed the limits, and change them without being root".into(),
         next: "upgrade the member, or keep clients away from it".into(),
     }
 }
@@ -102,10 +104,11 @@ pub fn of_holders(holders: &Holders) -> Option<Finding> {
     let largest = &holders.largest()?.name;
     let prefix = Target { scope: Scope::Prefix, name: largest.clone() };
     Some(Finding {
+        kind: Kind::SpaceHolders,
         weight: Weight::Warn,
         what: format!("the most space is held by {holders}"),
         at: Vec::new(),
-        why: "without a limit, one writer can stop the writes of all",
+        why: "without a limit, one writer can stop the writes of all".into(),
         next: format!(
             "look closer with `mainstay du {}`, and limit it with `{}`",
             largest.argument(),

@@ -86,6 +86,7 @@ impl From<Error> for Failed {
 /// The remedy for an error, found by its text.
 fn advice(text: &str) -> &'static str {
     const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
+    const RENEW: &str = "`mainstay cert renew` where ca.key is, and copy the renewed files to their machines";
     const ADVICE: &[(&str, &str)] = &[
         // First, because the text contains a prefix, which may contain any of the other texts.
         ("quota exceeded", "`mainstay quota list` shows the limits, and `mainstay du` what holds the space"),
@@ -103,6 +104,9 @@ fn advice(text: &str) -> &'static str {
         ("future revision", "a lower --rev; `mainstay status` shows the newest revision"),
         ("not enough started members", "start the members that are down first; `mainstay status` shows them"),
         ("no leader", "`mainstay status`; a majority of the members must run and reach each other"),
+        ("certificate has expired", RENEW),
+        ("CertificateExpired", RENEW),
+        ("CertificateRevoked", "another certificate: this one was revoked"),
         ("wants a client certificate", "--cert FILE --key FILE"),
         (
             "signed by unknown authority",

@@ -37,7 +37,7 @@ table! {
     GatewayBeta: Member [Client] "POST" "/v3beta/" => AsTheCall,
         "the same";
     Metrics: Member [Client, Metrics] "GET" "/metrics" => Anyone,
-        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits";
+        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits; ids of findings, and when certificates end";
     Health: Member [Client, Metrics] "GET" "/health" => Anyone,
         "whether the member is healthy, and why not";
     Live: Member [Client, Metrics] "GET" "/livez" => Anyone,
@@ -66,6 +66,10 @@ table! {
         "limits and their use: those of the caller, and of prefixes that the caller may read";
     Events: Member [Client] "GET" "/mainstay/events" => Anyone,
         "recent elections and failures of members";
+    Findings: Member [Client] "GET" "/mainstay/findings" => Anyone,
+        "the problems of the cluster, with their cures; they name neither keys nor clients";
+    Authorities: Member [Client] "GET" "/mainstay/authorities" => Anyone,
+        "the authorities that the member trusts, and those that have signed its certificate and its clients'";
     Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,
         "whether the backup can be restored, without its location and errors";
     Encryption: Member [Client] "GET" "/mainstay/encryption" => Anyone,

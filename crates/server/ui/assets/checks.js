@@ -5,7 +5,7 @@ import { named } from './cluster.js';
 import { empty, h, heading, part, repeat, show, trouble } from './dom.js';
 import { counted, plain, prose, sentence } from './text.js';
 
-/** @typedef {{ weight: 'fail' | 'warn' | 'note', what: string, at: string[], why: string, next: string }} Finding */
+/** @typedef {{ id: string, weight: 'fail' | 'warn' | 'note', what: string, at: string[], why: string, next: string, alerts: boolean }} Finding */
 /** @typedef {{ found: Finding[] } | { error: string }} Result */
 
 const PERIOD = 10000;
@@ -64,8 +64,8 @@ function drawFindings(result) {
   const { found } = result;
   return [
     heading('Checks', found.length === 0 ? '' : `${counted(found.length, 'finding')}${found.length === 1 ? '' : ', the worst first'}.`),
-    found.length === 0 ? empty('No problems found', 'Members, versions, disks and space were checked.') : h('ul', { class: 'findings' }, ...found.map(finding)),
-    h('p', { class: 'note' }, prose('`mainstay doctor` also checks hashes, certificates, access, and the metrics of the other members.')),
+    found.length === 0 ? empty('No problems found', 'Members, versions, disks, space and certificates were checked.') : h('ul', { class: 'findings' }, ...found.map(finding)),
+    h('p', { class: 'note' }, prose('`mainstay doctor` also compares the data of the members, and checks what only a client sees.')),
   ];
 }
 

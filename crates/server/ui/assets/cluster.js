@@ -110,7 +110,8 @@ async function look() {
     const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
     const zones = /** @type {Zone[]} */ (said.zones ?? []).map((zone) => ({ ...zone, members: zone.members.map(named) }));
     const { self, backups, backup } = said;
-    const state = judge(self, members, backup);
+    const findings = /** @type {import('./checks.js').Finding[]} */ (said.findings ?? []).map((one) => ({ ...one, what: named(one.what), at: one.at.map(named) }));
+    const state = judge(self, members, backup, findings);
     latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, members, events, zones, backups, backup, state };
     others = members.filter(({ id }) => id !== self);
     if (!state.hasQuorum) quorum.abort();

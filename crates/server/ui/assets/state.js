@@ -4,6 +4,7 @@ import { counted, sentence } from './text.js';
 
 /** @typedef {import('./cluster.js').Answer} Answer */
 /** @typedef {import('./cluster.js').Member} Member */
+/** @typedef {import('./checks.js').Finding} Finding */
 /** @typedef {'good' | 'warn' | 'bad'} Tone */
 /**
  * @typedef {object} Summary
@@ -60,9 +61,10 @@ export function backupState({ verdict, headline }) {
  * @param {string} self
  * @param {Member[]} members
  * @param {Answer | null} [backup]
+ * @param {Finding[]} [findings] the worst first
  * @returns {State}
  */
-export function judge(self, members, backup) {
+export function judge(self, members, backup, findings = []) {
   const voters = members.filter((member) => !member.learner);
   const down = voters.filter((member) => member.error !== null);
   const needed = Math.floor(voters.length / 2) + 1;
@@ -70,7 +72,7 @@ export function judge(self, members, backup) {
   const leader = members.find((member) => member.id === self)?.facts?.leader ?? '';
   const lost = withoutQuorum(quorum, leader);
   const degraded = impaired(quorum, members, leader);
-  const summary = lost ?? alarmed(members) ?? (backup && unsafe(backup, degraded)) ?? degraded ?? complete(quorum, members);
+  const summary = lost ?? alarmed(members) ?? (backup && unsafe(backup, degraded)) ?? degraded ?? found(findings) ?? complete(quorum, members);
   return { ...summary, leader, hasQuorum: lost === null };
 }
 
@@ -172,6 +174,20 @@ function impaired(quorum, members, leader) {
   if (keyless.length === 0) return null;
   return degraded(about(keyless, 'has a problem with its encryption key', 'have problems with their encryption keys'), 'Reads and writes work, but a restart may fail.',
     'Do not restart the member before this is fixed. Its log has the reason, and `mainstay encryption status` shows the keys.');
+}
+
+/**
+ * The worst of the findings that alert.
+ * @param {Finding[]} findings
+ * @returns {Summary | null}
+ */
+function found(findings) {
+  const [worst, ...others] = findings.filter(({ alerts }) => alerts);
+  if (!worst) return null;
+  const where = worst.at.length > 0 ? ` (${worst.at.join(', ')})` : '';
+  const more = others.length > 0 ? ` Checks has ${counted(others.length, 'more problem')}.` : '';
+  const tone = worst.weight === 'fail' ? 'bad' : 'warn';
+  return { tone, word: 'Degraded', title: `${sentence(worst.what)}${where}`, detail: `${sentence(worst.why)}.${more}`, next: [`${sentence(worst.next)}.`] };
 }
 
 /**

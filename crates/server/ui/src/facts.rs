@@ -56,6 +56,8 @@ pub struct Facts {
     pub encryption: Option<serde_json::Value>,
     /// Its report on zones and round trips; `None` if it runs an earlier release.
     pub placement: Option<serde_json::Value>,
+    /// The findings that only this member can make, such as those about its certificates.
+    pub findings: Vec<serde_json::Value>,
 }
 
 /// An active alarm.
@@ -102,6 +104,7 @@ impl Facts {
                 .collect(),
             encryption: None,
             placement: None,
+            findings: Vec::new(),
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::{
     history::{History, STEP},
 };
 
-/// Returns the findings about members: objects with `weight`, `what`, `at`, `why` and `next`.
+/// Returns the findings about members: objects with `id`, `weight`, `what`, `at`, `why`, `next` and `alerts`.
 pub type Doctor = Box<dyn Fn(&[Seen]) -> Value + Send + Sync>;
 
 /// Returns the counts of all methods.
@@ -58,6 +58,8 @@ pub struct Sources {
     pub others: Option<Box<dyn Others>>,
     /// See [`Doctor`].
     pub doctor: Doctor,
+    /// Returns [`Facts::findings`].
+    pub own_findings: Box<dyn Fn() -> Vec<Value> + Send + Sync>,
     /// See [`Methods`].
     pub methods: Methods,
     /// See [`Backups`].
@@ -82,6 +84,7 @@ struct Inner {
     others: Option<Box<dyn Others>>,
     names: Names,
     doctor: Doctor,
+    own_findings: Box<dyn Fn() -> Vec<Value> + Send + Sync>,
     backups: Backups,
     encryption: Box<dyn Fn() -> Value + Send + Sync>,
     zones: Zones,
@@ -98,7 +101,7 @@ impl Site {
     /// # Errors
     /// Fails if its thread cannot be started.
     pub fn start(summary: Arc<Summary>, names: Names, sources: Sources) -> io::Result<Site> {
-        let Sources { others, doctor, methods, backups, encryption, zones } = sources;
+        let Sources { others, doctor, own_findings, methods, backups, encryption, zones } = sources;
         let busy = Arc::new(Busy::default());
         let sampled = Arc::clone(&busy);
         Ok(Site(Arc::new(Inner {
@@ -106,6 +109,7 @@ impl Site {
             others,
             names,
             doctor,
+            own_findings,
             backups,
             encryption,
             zones,
@@ -175,6 +179,11 @@ impl Site {
         })
     }
 
+    /// The figures of all members, which may be some hundred milliseconds old.
+    pub async fn seen(&self) -> Arc<[Seen]> {
+        self.0.seen().await
+    }
+
     /// Counts a sampled client call.
     pub fn sample(&self, sample: &Sample<'_>) {
         self.0.busy.add(sample);
@@ -211,6 +220,7 @@ impl Inner {
             backup: (self.backups.own_answer)(),
             encryption: Some((self.encryption)()),
             placement: Some((self.zones.own_report)()),
+            findings: (self.own_findings)(),
             ..Facts::now(&self.summary, self.history.sync_seconds(), self.up())
         }
     }
@@ -248,9 +258,12 @@ impl Inner {
         Some(match route {
             Route::UiCluster => {
                 let seen = self.seen().await;
-                // The page needs only the merged events, and polls this endpoint every second.
+                // The page needs only the merged events and findings, and polls this endpoint every second.
                 let mut members = seen.to_vec();
-                members.iter_mut().flat_map(|one| &mut one.facts).for_each(|facts| facts.events.clear());
+                for facts in members.iter_mut().flat_map(|one| &mut one.facts) {
+                    facts.events.clear();
+                    facts.findings.clear();
+                }
                 // The browser's clock may differ from the clock that timestamps the events.
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 data(&json!({
@@ -260,6 +273,7 @@ impl Inner {
                     "unix_ms": now.as_millis() as u64,
                     "members": members,
                     "events": merge(seen.iter().flat_map(Seen::events)),
+                    "findings": (self.doctor)(&seen),
                     "zones": (self.zones.of_cluster)(&seen),
                     "backups": self.backups.page.is_some(),
                     "backup": (self.backups.answer)(&seen),

@@ -89,6 +89,8 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::Events
         | Route::Backup
         | Route::Encryption
+        | Route::Findings
+        | Route::Authorities
         | Route::PeerPort
         | Route::Placement
         | Route::UiFiles

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -157,6 +158,8 @@ func useCertManager(r *release) {
 	rules, err := json.Marshal(at(all["PrometheusRule/store-mainstay"], "spec"))
 	must(r.t, err)
 	names := regexp.MustCompile(`(?:etcd|mainstay)_\w+`).FindAllString(string(rules), -1)
+	// This one has no series in a healthy cluster.
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "mainstay_finding" })
 	r.Await("the metrics of the alerts, and a current backup", func() error {
 		metrics := r.get("http://" + r.host(1) + ":2381/metrics")
 		for _, name := range append(names, `mainstay_backup_state{state="current"} 1`) {

@@ -1,16 +1,17 @@
 //! `doctor`: finds current and upcoming problems, from the API and the metrics pages.
 
 mod certificates;
+pub(super) mod endpoints;
 mod peer_ports;
 mod quotas;
 
 use backup::{MemberAnswer, Summary, Verdict};
 use client::{Client, Endpoint, Reason};
-use doctor::{Finding, Metrics, Seen, Weight, states};
+use doctor::{Finding, Kind, Metrics, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use super::{backup::members as keepers, encryption::members as encrypted, status::look};
+use super::{backup::members as keepers, encryption::members as encrypted, findings, status::look};
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
@@ -64,10 +65,11 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
         match page {
             Ok(page) => doctor::from_metrics(&address, &page, &mut found),
             Err(reason) => found.push(Finding {
+                kind: Kind::Unchecked,
                 weight: Weight::Note,
                 what: format!("there are no metrics: {reason}"),
                 at: vec![address],
-                why: "disks and networks were not checked there",
+                why: "disks and networks were not checked there".into(),
                 next: "give `--metrics` the URLs of `--listen-metrics-urls`".into(),
             }),
         }
@@ -75,6 +77,9 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     let keys = encrypted::look(&context.settings()?, &seen).await;
     let reports = keys.iter().filter_map(|member| Some((member.name.clone(), member.report.clone().ok()?)));
     doctor::of_encryption(&reports.collect::<Vec<_>>(), &mut found);
+    found.extend(endpoints::look(&context.settings()?, &seen).await);
+    found
+        .extend(findings::beyond(&findings::kinds(&found), findings::ask(&context.settings()?, &seen).await));
     Ok((found, backup, keys))
 }
 
@@ -119,11 +124,11 @@ async fn hashes(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> D
     });
     if differs {
         let all: Vec<_> = answers.iter().map(|(name, _, hash)| format!("{name} {hash:08x}")).collect();
-        found.push(Finding {
+        found.push(Finding { kind: Kind::Corrupt,
             weight: Weight::Fail,
             what: format!("members hold different data at revision {revision}: {}", all.join(", ")),
             at: Vec::new(),
-            why: "the result of a read depends on which member answers",
+            why: "the result of a read depends on which member answers".into(),
             next: "remove the member whose hash differs from the others', and add it with an empty data directory"
                 .into(),
         });
@@ -146,21 +151,21 @@ fn access(context: &Context, has_users: Option<bool>, seen: &[Seen], found: &mut
     let mut endpoints = seen.iter().map(|one| &one.endpoint).filter(|endpoint| !endpoint.is_empty());
     let local = endpoints.all(|endpoint| endpoint.contains("//127.") || endpoint.contains("//localhost"));
     if plain && !local {
-        found.push(Finding {
+        found.push(Finding { kind: Kind::OpenAccess,
             weight: Weight::Warn,
             what: "clients are served without TLS".into(),
             at: Vec::new(),
-            why: "passwords and data can be read and changed on the network",
+            why: "passwords and data can be read and changed on the network".into(),
             next: "set `--certs-dir`, or `--cert-file`, `--key-file`, `--trusted-ca-file` and `--client-cert-auth`".into(),
         });
     }
     // A certificate identifies the client as well as a password does.
     if has_users == Some(false) && context.flags.get(flag::CERT).is_empty() && !local {
-        found.push(Finding {
+        found.push(Finding { kind: Kind::OpenAccess,
             weight: Weight::Warn,
             what: "clients need neither a certificate nor a password".into(),
             at: Vec::new(),
-            why: "every machine that reaches a member may read and write everything",
+            why: "every machine that reaches a member may read and write everything".into(),
             next:
                 "set `--client-cert-auth`; or run `mainstay etcdctl user add root`, then `mainstay etcdctl auth enable`"
                     .into(),
@@ -208,6 +213,7 @@ fn report(context: &Context, found: Vec<Finding>) -> Done {
             let weight = finding.weight.name();
             Row::new(
                 [
+                    ("id", json!(finding.kind)),
                     ("weight", json!(weight)),
                     ("what", json!(finding.title())),
                     ("why", json!(finding.why)),

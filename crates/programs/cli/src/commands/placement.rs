@@ -2,32 +2,18 @@
 
 use std::time::Duration;
 
-use client::{Endpoint, Settings, fetch};
-use doctor::{Layout, PlacementReport, Quorum, Seen, Zone, states};
+use client::Settings;
+use doctor::{Layout, PlacementReport, Quorum, Seen, Zone};
 use routes::Route;
 use serde_json::{Map, Value, json};
-use tokio::{task::JoinSet, time::timeout};
 
 use super::backup::span;
 use crate::output::shown;
 
-/// Timeout for a member's page. It is short because `status` must also work while members are down.
-const TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The reports of the members that serve one; etcd does not.
 pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Vec<PlacementReport> {
-    let mut asked = JoinSet::new();
-    for (one, _) in states(seen) {
-        let settings = settings.clone();
-        let address = one.endpoint.clone();
-        asked.spawn(async move {
-            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
-            let page =
-                timeout(TIMEOUT, fetch(&endpoint, &settings, Route::Placement.path())).await.ok()?.ok()?;
-            serde_json::from_str(&page).ok()
-        });
-    }
-    asked.join_all().await.into_iter().flatten().collect()
+    let reports = super::reports::ask(settings, seen, Route::Placement).await;
+    reports.into_iter().map(|(_, report)| report).collect()
 }
 
 /// The lines below the table of `status`; empty without zones and without a hold.

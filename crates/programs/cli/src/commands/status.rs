@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use backup::{Summary, Verdict};
 use client::{Client, Reason, Settings};
-use doctor::{Layout, Quorum, Seen, states};
+use doctor::{Finding, Kind, Layout, Quorum, Seen, states};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::{
     backup::{answer, span},
-    placement,
+    doctor::endpoints,
+    findings, placement,
 };
 use crate::{
     context::Context,
@@ -71,7 +72,7 @@ async fn ask(member: pb::Member, settings: Settings) -> Seen {
 enum State {
     /// All members work.
     Healthy,
-    /// Everything works, but members are missing or do not agree on the leader, or the backup has a problem.
+    /// Everything works, but a finding alerts, for example because a member is missing.
     Degraded,
     /// The database is full: only reads and deletes work.
     ReadOnly,
@@ -167,8 +168,16 @@ pub(crate) async fn status(context: Context) -> Done {
     let (seen, alarms) = look(&context).await?;
     let (mut state, mut line) = judge(&seen, &alarms);
     let settings = context.settings()?;
-    let (backup, events) =
-        tokio::join!(super::backup::members::ask(&settings, &seen), events::ask(&settings, &seen));
+    let (backup, events, found, separate) = tokio::join!(
+        super::backup::members::ask(&settings, &seen),
+        events::ask(&settings, &seen),
+        findings::ask(&settings, &seen),
+        endpoints::look(&settings, &seen)
+    );
+    let problems: Vec<Finding> = separate.into_iter().chain(problems(&seen, &alarms, found)).collect();
+    if !problems.is_empty() {
+        state = state.max(State::Degraded);
+    }
     if let Some(verdict) =
         backup.as_ref().map(|backup| backup.verdict).filter(|verdict| *verdict != Verdict::Current)
     {
@@ -196,6 +205,7 @@ pub(crate) async fn status(context: Context) -> Done {
         if !reasons.is_empty() {
             output::say(format!("{reasons}\n"))?;
         }
+        output::say(text_of(&problems, Screen::of_stdout()))?;
         output::say(placement::text(layout))?;
         if let Some(backup) = &backup {
             output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
@@ -208,6 +218,7 @@ pub(crate) async fn status(context: Context) -> Done {
     } else {
         for ((row, one), member) in rows.iter_mut().zip(&seen).zip(&keys) {
             row.fields.extend(placement::fields(layout, one));
+            row.fields.extend((!problems.is_empty()).then(|| ("findings".to_owned(), json!(problems))));
             row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));
             row.fields.extend(member.key().map(|key| ("encryption".to_owned(), json!(key))));
             row.fields.extend(backup.iter().map(|backup| ("backup".to_owned(), answer::document(backup))));
@@ -218,6 +229,25 @@ pub(crate) async fn status(context: Context) -> Done {
         State::Healthy | State::Degraded => Ok(()),
         State::ReadOnly | State::Unavailable => Err(Failed::quietly(UNHEALTHY)),
     }
+}
+
+/// The findings that alert: those that the answers of the members show, and those that the members have made.
+fn problems(seen: &[Seen], alarms: &[pb::AlarmMember], of_members: Vec<Finding>) -> Vec<Finding> {
+    let mut found = doctor::of_cluster(seen, alarms);
+    // Under load, a single round of answers can make a member seem behind.
+    found.retain(|finding| finding.kind != Kind::MemberBehind);
+    found.extend(findings::beyond(&findings::kinds(&found), of_members));
+    found.retain(Finding::alerts);
+    doctor::ranked(found)
+}
+
+/// The lines about problems. The backup has lines of its own.
+fn text_of(problems: &[Finding], screen: Screen) -> String {
+    let lines = |finding: &Finding| {
+        let head = format!("{}: ", finding.kind.id());
+        format!("\n{}\n{}\n", screen.hang(&head, &finding.title()), screen.hang("  do: ", &finding.next))
+    };
+    problems.iter().filter(|finding| finding.kind != Kind::Backup).map(lines).collect()
 }
 
 fn backup_line(backup: &Summary) -> String {

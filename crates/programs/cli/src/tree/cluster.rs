@@ -12,8 +12,8 @@ use crate::{
 pub(super) static STATUS: Command<Run> = Command {
     name: "status",
     short: "Show the state of the cluster and of each member",
-    long: "Show the state of the cluster and of each member. The cluster is healthy, degraded (it works with fewer members \
-           than it should have), read-only (a database is full) or unavailable. The exit code is 3 for the last two.",
+    long: "Show the state of the cluster and of each member. The cluster is healthy, degraded (it works, but has \
+           a problem that is listed with its cure), read-only (a database is full) or unavailable. The exit code is 3 for the last two.",
     group: CLUSTER,
     positional: Positional::Never,
     action: run!(status::status),

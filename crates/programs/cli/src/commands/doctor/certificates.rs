@@ -1,6 +1,9 @@
-//! Finds member certificates that expire soon.
+//! Finds certificates that expire soon.
 
-use doctor::{Finding, Seen, Weight};
+use std::path::Path;
+
+use doctor::{Finding, Holder, Kind, Seen, Validity, Weight};
+use usertext::escape::shell_path;
 
 use crate::{
     commands::{
@@ -18,7 +21,17 @@ pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Findi
     // Members that are down are reported elsewhere.
     let ends = certificate::ends(seen, &settings).await;
     found.extend(ends.into_iter().filter_map(|(member, end)| judge(member, end - now())));
+    found.extend(settings.tls.cert.as_deref().and_then(of_own));
     Ok(())
+}
+
+/// The certificate of this command. Members see it too rarely to warn of its end.
+fn of_own(file: &Path) -> Option<Finding> {
+    let chain = tls::certificates(file).ok()?;
+    let fields = tls::der::Certificate::parse(chain.first()?)?;
+    let validity = Validity { not_before: fields.not_before()?, not_after: fields.not_after()? };
+    let next = format!("renew {}, for example with `mainstay cert renew`", shell_path(file));
+    validity.finding(Holder::Client, now(), next)
 }
 
 /// The finding, if any, for a certificate that expires in this many seconds.
@@ -28,11 +41,11 @@ fn judge(member: String, seconds: i64) -> Option<Finding> {
         days @ 0..SOON_DAYS => (Weight::Warn, format!("the certificate expires in {}", count(days, "day"))),
         _ => return None,
     };
-    Some(Finding {
+    Some(Finding { kind: Kind::MemberCertificate,
         weight,
         what,
         at: vec![member],
-        why: "clients refuse a member without a valid certificate",
+        why: "clients refuse a member without a valid certificate".into(),
         next: "renew it, for example with `mainstay cert renew`; the member reads its `--cert-file` without a restart"
             .into(),
     })

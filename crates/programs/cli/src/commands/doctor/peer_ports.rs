@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::{Client, Endpoint, Settings, Tls, fetch};
-use doctor::{Finding, PeerPort, Seen, Weight, states};
+use doctor::{Finding, Kind, PeerPort, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use routes::Route;
 use tokio::task::JoinSet;
@@ -36,11 +36,11 @@ pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding
     for (member, port) in ports {
         match port {
             Some(port) => found.extend(port.finding(member)),
-            None => found.push(Finding {
+            None => found.push(Finding { kind: Kind::Unchecked,
                 weight: Weight::Note,
                 what: "it is not known whether the peer port admits only members".into(),
                 at: vec![member],
-                why: PeerPort::RISK,
+                why: PeerPort::RISK.into(),
                 next: "check that `--peer-trusted-ca-file` signs no certificates of clients, or that `--peer-cert-allowed-cn` is set".into(),
             }),
         }

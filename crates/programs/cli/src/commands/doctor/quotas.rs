@@ -1,7 +1,7 @@
 //! Checks the limits of prefixes and users, and finds who fills the database.
 
 use client::{Client, Settings};
-use doctor::{Finding, Seen, Weight};
+use doctor::{Finding, Kind, Seen, Weight};
 use proto::etcdserverpb as pb;
 use quota::Holders;
 
@@ -27,10 +27,11 @@ pub(super) async fn look(
             }
             Ok(None) => lax.push(member.label),
             Err(failed) => silent.push(Finding {
+                kind: Kind::Unchecked,
                 weight: Weight::Note,
                 what: format!("the limits of prefixes and users were not checked: {}", failed.what),
                 at: vec![member.label],
-                why: "a limit may be nearly used up, or not be enforced",
+                why: "a limit may be nearly used up, or not be enforced".into(),
                 next: "run `mainstay quota list`".into(),
             }),
         }

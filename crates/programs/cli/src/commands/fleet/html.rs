@@ -127,6 +127,7 @@ mod tests {
 
     fn report(name: &str, healths: &[Health]) -> Report {
         let trouble = |&health| Trouble {
+            kind: doctor::Kind::Backup,
             health,
             what: name.into(),
             error: None,

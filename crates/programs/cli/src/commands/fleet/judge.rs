@@ -7,13 +7,13 @@ use std::{
 
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
-use doctor::{Quorum, Seen, states};
+use doctor::{Finding, Kind, Quorum, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
 use super::{Report, Target, backups::Found, certificate::SOON_DAYS, file::Cluster, look::Look};
 use crate::{
-    commands::cert::DAY,
+    commands::{cert::DAY, findings},
     output::{count, size},
 };
 
@@ -44,6 +44,7 @@ impl Health {
 /// A problem of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Trouble {
+    pub(super) kind: Kind,
     pub(super) health: Health,
     pub(super) what: String,
     /// The error of a backup, which may name its location. The page has no login, and leaves it out.
@@ -55,12 +56,17 @@ pub(super) struct Trouble {
 }
 
 impl Trouble {
-    fn red(what: impl Into<String>, next: impl Into<String>) -> Trouble {
-        Trouble { health: Health::Red, what: what.into(), error: None, since: None, next: next.into() }
+    fn red(kind: Kind, what: impl Into<String>, next: impl Into<String>) -> Trouble {
+        Trouble { kind, health: Health::Red, what: what.into(), error: None, since: None, next: next.into() }
     }
 
-    fn amber(what: impl Into<String>, next: impl Into<String>) -> Trouble {
-        Trouble { health: Health::Amber, ..Trouble::red(what, next) }
+    fn amber(kind: Kind, what: impl Into<String>, next: impl Into<String>) -> Trouble {
+        Trouble { health: Health::Amber, ..Trouble::red(kind, what, next) }
+    }
+
+    fn of(finding: &Finding) -> Trouble {
+        let health = if finding.weight == Weight::Fail { Health::Red } else { Health::Amber };
+        Trouble { health, ..Trouble::red(finding.kind, finding.title(), &finding.next) }
     }
 
     /// The problem with its error.
@@ -69,7 +75,7 @@ impl Trouble {
     }
 
     pub(super) fn json(&self) -> Value {
-        json!({ "health": self.health.name(), "what": self.text(), "since": self.since, "do": self.next })
+        json!({ "id": self.kind, "health": self.health.name(), "what": self.text(), "since": self.since, "do": self.next })
     }
 }
 
@@ -79,10 +85,11 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
     let mut troubles = Vec::new();
     let state = match &look.members {
         Err(why) => {
-            troubles.push(Trouble::red(
-                format!("no member answers: {why}"),
-                "start its members, or check its endpoints and certificates in the file of clusters",
-            ));
+            let next = match why.contains("certificate has expired") || why.contains("CertificateExpired") {
+                true => "renew its certificates, for example with `mainstay cert renew`",
+                false => "start its members, or check its endpoints and certificates in the file of clusters",
+            };
+            troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {why}"), next));
             "state unknown".to_owned()
         }
         Ok(seen) => {
@@ -97,6 +104,9 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
     if let Some(Found::Snapshots(newest)) = &look.backup {
         snapshots(cluster, newest, now, &mut troubles);
     }
+    let own: Vec<Kind> = troubles.iter().map(|trouble| trouble.kind).collect();
+    let others = findings::beyond(&own, look.findings.clone());
+    troubles.extend(others.iter().filter(|finding| finding.alerts()).map(Trouble::of));
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
     Report { name: cluster.name.clone(), state, troubles, targets: targets(cluster, look), backup }
 }
@@ -109,7 +119,7 @@ fn summary(seen: &[Seen]) -> String {
 fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     let quorum = Quorum::of(seen);
     if quorum.is_lost() {
-        troubles.push(Trouble::red(quorum.problem(), quorum.remedy()));
+        troubles.push(Trouble::red(Kind::NoQuorum, quorum.problem(), quorum.remedy()));
         return;
     }
     let down: Vec<String> =
@@ -122,7 +132,7 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
         spare => format!("the cluster can lose {}", count(spare as i64, "more member")),
     };
     let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
-    troubles.push(Trouble::amber(
+    troubles.push(Trouble::amber(Kind::MemberDown,
         format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
         "read its log and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
     ));
@@ -130,9 +140,12 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
 
 fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     for (one, status) in states(seen) {
-        troubles.extend(doctor::of_lag(one, seen).map(|lag| Trouble::amber(lag.what, lag.next)));
+        troubles.extend(
+            doctor::of_lag(one, seen).map(|lag| Trouble::amber(Kind::MemberBehind, lag.what, lag.next)),
+        );
         if UNSAFE.contains(&status.version.as_str()) {
             troubles.push(Trouble::red(
+                Kind::UnsafeRelease,
                 format!("{} runs {}, which can corrupt data when it crashes", one.title(), status.version),
                 "upgrade it to the newest release of 3.5, one member after the other",
             ));
@@ -143,12 +156,14 @@ fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
 fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>) {
     if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Corrupt) {
         troubles.push(Trouble::red(
+            Kind::Corrupt,
             "the members have different data",
             "run `mainstay doctor` with the endpoints of this cluster",
         ));
     }
     if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace) {
         troubles.push(Trouble::red(
+            Kind::DatabaseFull,
             "the database is full: writes are refused",
             "run `mainstay compact` with the endpoints of this cluster",
         ));
@@ -158,6 +173,7 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>)
         let quota = status.db_size_quota;
         if quota > 0 && status.db_size > quota / 10 * 8 {
             troubles.push(Trouble::amber(
+                Kind::DatabaseFilling,
                 format!(
                     "the database of {} uses {} of its quota of {}",
                     one.label(),
@@ -177,11 +193,16 @@ fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
         let next = "renew the certificate in its `--cert-file`; the member reads it without a restart";
         if days < 0 {
             troubles.push(
-                Trouble::red(format!("the certificate of {member} has expired"), next).since(*end, now),
+                Trouble::red(
+                    Kind::MemberCertificate,
+                    format!("the certificate of {member} has expired"),
+                    next,
+                )
+                .since(*end, now),
             );
         } else if days < SOON_DAYS {
             let what = format!("the certificate of {member} expires in {}", count(days, "day"));
-            troubles.push(Trouble::amber(what, next));
+            troubles.push(Trouble::amber(Kind::MemberCertificate, what, next));
         }
     }
 }
@@ -208,10 +229,10 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
         | Verdict::Incomplete
         | Verdict::Empty
         | Verdict::Foreign => {
-            troubles.push(Trouble { error, ..Trouble::red(&worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::red(Kind::Backup, &worst.headline, &worst.next) });
         }
         Verdict::DrillFailed | Verdict::Unreadable | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
-            troubles.push(Trouble { error, ..Trouble::amber(&worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::amber(Kind::Backup, &worst.headline, &worst.next) });
         }
     }
     Some(worst)
@@ -228,14 +249,15 @@ fn snapshots(
                         `mainstay backup --help` shows how to keep a backup of every change";
     match newest {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            troubles.push(Trouble::amber(format!("its backups cannot be read: {error}"), NEXT));
+            troubles.push(Trouble::amber(Kind::Backup, format!("its backups cannot be read: {error}"), NEXT));
         }
-        Ok(None) | Err(_) => troubles.push(Trouble::red("there is no backup", NEXT)),
+        Ok(None) | Err(_) => troubles.push(Trouble::red(Kind::Backup, "there is no backup", NEXT)),
         Ok(Some(at)) => {
             let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
             let age = Duration::from_secs(u64::try_from(now - at).unwrap_or(0));
             if age > cluster.backup_age_max {
-                troubles.push(Trouble::amber("the newest backup is too old", NEXT).since(at, now));
+                troubles
+                    .push(Trouble::amber(Kind::Backup, "the newest backup is too old", NEXT).since(at, now));
             }
         }
     }
@@ -301,6 +323,7 @@ mod tests {
             certificates: vec![],
             backup: None,
             kept: None,
+            findings: Vec::new(),
         };
         change(&mut look, &mut members);
         look.members = Ok(members);
@@ -351,6 +374,24 @@ mod tests {
         only(kept(Verdict::Empty), Red, "nothing can be restored");
         let lost = judged(|_, all| all.iter_mut().skip(1).for_each(|one| one.status = Err("gone".into())));
         only(lost, Red, "no quorum: 1 of 3");
+    }
+
+    #[test]
+    fn what_members_find_counts_if_it_alerts() {
+        let found = |kind: Kind| {
+            let what = kind.id().to_owned();
+            let finding = Finding {
+                kind,
+                weight: Weight::Fail,
+                what,
+                at: vec![],
+                why: String::new(),
+                next: String::new(),
+            };
+            judged(|look, _| look.findings.push(finding))
+        };
+        only(found(Kind::EncryptionKey), Health::Red, "encryption-key");
+        assert!(found(Kind::Voters).is_empty());
     }
 
     #[test]

@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 
 use super::{backups::Found, certificate, file::Cluster};
 use crate::{
-    commands::{backup::members as keepers, status::members},
+    commands::{backup::members as keepers, findings, status::members},
     fail::Failed,
 };
 
@@ -21,6 +21,8 @@ pub(super) struct Look {
     pub(super) backup: Option<Found>,
     /// The members' report on the backup that they keep.
     pub(super) kept: Option<backup::Summary>,
+    /// What the members have found by themselves.
+    pub(super) findings: Vec<doctor::Finding>,
 }
 
 pub(super) async fn look(cluster: &Cluster) -> Look {
@@ -42,5 +44,6 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
         None => None,
     };
     let kept = keepers::ask(settings, members.as_deref().unwrap_or_default()).await;
-    Look { members, alarms, certificates, backup, kept }
+    let findings = findings::ask(settings, members.as_deref().unwrap_or_default()).await;
+    Look { members, alarms, certificates, backup, kept, findings }
 }

@@ -1,0 +1,117 @@
+//! Follows findings from check to check, for the log and the metrics.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write,
+    time::{Duration, Instant},
+};
+
+use doctor::{Finding, Kind, Urgency, Weight};
+use telemetry::log;
+
+/// A finding that stays is logged again after this time.
+const REMINDER: Duration = Duration::from_secs(24 * 3600);
+/// Checks that are older than this prove nothing.
+const AGE_MAX: Duration = Duration::from_secs(120);
+
+/// Identifies a finding. Its text changes with figures and times.
+type Key = (Kind, Weight, Vec<String>);
+
+pub(super) struct Announced {
+    checked: Instant,
+    /// All kinds that the last check has found.
+    kinds: BTreeSet<Kind>,
+    /// The findings that alert, with the time of their last line in the log.
+    alerting: BTreeMap<Key, Instant>,
+}
+
+impl Announced {
+    pub(super) fn new(now: Instant) -> Announced {
+        Announced { checked: now, kinds: BTreeSet::new(), alerting: BTreeMap::new() }
+    }
+
+    /// Leaves out the findings that must last to count, unless the last check has found them too.
+    pub(super) fn confirmed(&self, mut found: Vec<Finding>, now: Instant) -> Vec<Finding> {
+        found.retain(|finding| self.is_confirmed(finding));
+        found.extend(self.is_stalled(now).then(|| Finding {
+            kind: Kind::ChecksStalled,
+            weight: Weight::Warn,
+            what: "a member has not finished its checks for two minutes".into(),
+            at: Vec::new(),
+            why: "other problems may go unnoticed".into(),
+            next: "check that its certificates can be read, and restart it".into(),
+        }));
+        found
+    }
+
+    fn is_confirmed(&self, finding: &Finding) -> bool {
+        finding.kind.urgency() != Urgency::AlertsIfLasting || self.kinds.contains(&finding.kind)
+    }
+
+    fn is_stalled(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.checked) > AGE_MAX
+    }
+
+    /// Takes the result of a check, and logs what has changed.
+    pub(super) fn update(&mut self, found: Vec<Finding>, now: Instant) {
+        let found = doctor::ranked(found);
+        let mut alerting = BTreeMap::new();
+        for finding in found.iter().filter(|finding| finding.alerts() && self.is_confirmed(finding)) {
+            let key = (finding.kind, finding.weight, finding.at.clone());
+            let logged = self.alerting.get(&key).copied().filter(|logged| now - *logged < REMINDER);
+            if logged.is_none() {
+                log!(Warn, "found a problem", "finding" => finding.kind.id(), "severity" => finding.weight.name(),
+                    "what" => finding.title(), "advice" => finding.next.clone());
+            }
+            alerting.insert(key, logged.unwrap_or(now));
+        }
+        let kinds_of = |all: &BTreeMap<Key, Instant>| all.keys().map(|key| key.0).collect::<BTreeSet<Kind>>();
+        for kind in kinds_of(&self.alerting).difference(&kinds_of(&alerting)) {
+            log!(Info, "a problem is gone", "finding" => kind.id());
+        }
+        *self =
+            Announced { checked: now, kinds: found.iter().map(|finding| finding.kind).collect(), alerting };
+    }
+
+    /// A series for each kind and severity that alerts, and none otherwise.
+    pub(super) fn series(&self, now: Instant) -> String {
+        let mut all: BTreeSet<(Kind, Weight)> = self.alerting.keys().map(|key| (key.0, key.1)).collect();
+        all.extend(self.is_stalled(now).then_some((Kind::ChecksStalled, Weight::Warn)));
+        let mut text = String::new();
+        if !all.is_empty() {
+            text += "# HELP mainstay_finding A problem of the cluster; `mainstay doctor` has its cure.\n# TYPE mainstay_finding gauge\n";
+        }
+        for (kind, weight) in all {
+            // Writing to a string cannot fail.
+            let _ =
+                writeln!(text, "mainstay_finding{{id=\"{}\",severity=\"{}\"}} 1", kind.id(), weight.name());
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finding(kind: Kind) -> Finding {
+        let what = kind.id().to_owned();
+        Finding { kind, weight: Weight::Warn, what, at: Vec::new(), why: String::new(), next: String::new() }
+    }
+
+    #[test]
+    fn what_alerts_is_exported_while_it_lasts_and_silence_is_a_finding() {
+        let now = Instant::now();
+        let mut announced = Announced::new(now);
+        let mut check = |kinds: &[Kind], scraped: Instant| {
+            announced.update(kinds.iter().copied().map(finding).collect(), now);
+            let series = announced.series(scraped);
+            series.lines().filter_map(|line| line.split('"').nth(1)).collect::<Vec<_>>().join(" ")
+        };
+        let all = [Kind::MemberDown, Kind::Backup, Kind::Voters, Kind::DiskSlow];
+        assert_eq!(check(&all, now), "backup");
+        assert_eq!(check(&all, now), "member-down backup");
+        assert_eq!(check(&[], now), "");
+        assert_eq!(check(&[], now + 2 * AGE_MAX), "checks-stalled");
+    }
+}

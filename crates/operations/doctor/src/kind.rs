@@ -1,0 +1,147 @@
+//! The table of all kinds of findings. After a change, `UPDATE_DOCS=1 cargo test -p doctor` writes it to
+//! `docs/findings.md`.
+
+use serde::{Deserialize, Serialize};
+
+/// How the operator hears of a warning or a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// It is logged and exported, and the cluster is not called healthy.
+    Alerts,
+    /// The same once two checks in a row have found it, because it is also part of every restart and election.
+    AlertsIfLasting,
+    /// The same only as a failure. Many clusters live with the warning.
+    AlertsIfFailure,
+    /// It may be what the operator wants, so only `doctor` and the page Checks show it.
+    Advises,
+    /// Members cannot see it, or must not publish it.
+    FoundByCommands,
+}
+
+macro_rules! table {
+    ($($name:ident $id:literal $urgency:ident $about:literal;)+) => {
+        /// What a finding is about. Its id never changes.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum Kind {
+            $(#[doc = $about] #[serde(rename = $id)] $name,)+
+            /// A kind that only a later release knows.
+            #[serde(rename = "other", other)]
+            Other,
+        }
+
+        impl Kind {
+            /// All kinds with their descriptions, in the order of the manual.
+            pub const ALL: &[(Kind, &str)] = &[$((Kind::$name, $about)),+];
+
+            /// The name in metrics, logs and JSON.
+            pub fn id(self) -> &'static str {
+                match self {
+                    $(Kind::$name => $id,)+
+                    Kind::Other => "other",
+                }
+            }
+
+            /// See [`Urgency`].
+            pub fn urgency(self) -> Urgency {
+                match self {
+                    $(Kind::$name => Urgency::$urgency,)+
+                    Kind::Other => Urgency::Alerts,
+                }
+            }
+        }
+    };
+}
+
+table! {
+    NoQuorum "no-quorum" AlertsIfLasting "too few members answer, or they have no leader";
+    MemberDown "member-down" AlertsIfLasting "a member does not answer, or was never started";
+    LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
+    MemberBehind "member-behind" AlertsIfLasting "a member is more than 5,000 entries behind";
+    WrongPeerUrl "wrong-peer-url" Alerts "the cluster lists a member at other peer URLs than it advertises";
+    Corrupt "corrupt" Alerts "members hold different data";
+    DatabaseFull "database-full" Alerts "a database has reached its quota, and writes are refused";
+    DatabaseFilling "database-filling" Alerts "a database is at 80 % of its quota";
+    LimitNear "limit-near" Alerts "a prefix or a user is at 80 % of its limit";
+    LimitUnenforced "limit-unenforced" Alerts "a member does not know limits, or a limit cannot be read";
+    DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
+    DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
+    Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
+    Backup "backup" Alerts "the backup cannot be restored up to now";
+    BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
+    MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";
+    EncryptionKey "encryption-key" Alerts "the source of a member's key fails, has another key, or a rotation has failed";
+    MemberCertificate "member-certificate" Alerts "a member's certificate ends soon, or has ended";
+    AuthorityCertificate "authority-certificate" Alerts "the same for an authority";
+    ClientCertificate "client-certificate" Alerts "the same for a client that was connected in the last hour";
+    TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
+    PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
+    LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
+    Panic "panic" Alerts "a call or a task has ended on a bug";
+    ChecksStalled "checks-stalled" Alerts "a member has not finished its checks for two minutes";
+    Voters "voters" Advises "there is one voting member, or an even number";
+    Zones "zones" Advises "a zone has half of the voting members or more, or a member has no zone";
+    MixedVersions "mixed-versions" Advises "members report different versions";
+    LeaderChanges "leader-changes" Advises "the leader has changed more than ten times since a member's start";
+    OldRevisions "old-revisions" Advises "more than a million revisions are not compacted";
+    FreeSpace "free-space" Advises "more than half of a large database file is free";
+    SpaceHolders "space-holders" FoundByCommands "the prefixes that fill a database";
+    SeparateClusters "separate-clusters" FoundByCommands "the endpoints belong to different clusters";
+    LocalAddress "local-address" FoundByCommands "a member advertises an address that only its own machine reaches";
+    OpenAccess "open-access" FoundByCommands "clients are served without TLS, or without a login";
+    UnsafeRelease "unsafe-release" FoundByCommands "a member runs a release of etcd that can corrupt data (only `fleet`)";
+    Unchecked "unchecked" FoundByCommands "something could not be checked";
+}
+
+impl Kind {
+    /// Whether a finding of this kind says all that one of `other` would.
+    pub fn covers(self, other: Kind) -> bool {
+        self == other
+            || matches!(
+                (self, other),
+                (Kind::DatabaseFull, Kind::DatabaseFilling) | (Kind::NoQuorum, Kind::MemberDown)
+            )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{env, fs, path::Path};
+
+    use super::*;
+
+    const BEGIN: &str = "<!-- written by UPDATE_DOCS=1 cargo test -p doctor -->\n";
+    const END: &str = "<!-- end -->\n";
+
+    fn table() -> String {
+        let mut table = "| id | what | alerts |\n|---|---|---|\n".to_owned();
+        for (kind, about) in Kind::ALL {
+            let alerts = match kind.urgency() {
+                Urgency::Alerts => "yes",
+                Urgency::AlertsIfLasting => "if two checks in a row find it",
+                Urgency::AlertsIfFailure => "as a failure",
+                Urgency::Advises => "no",
+                Urgency::FoundByCommands => "no: only commands find it",
+            };
+            table += &format!("| `{}` | {about} | {alerts} |\n", kind.id());
+        }
+        table
+    }
+
+    #[test]
+    fn the_manual_is_current() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/findings.md");
+        let page = fs::read_to_string(&path).unwrap();
+        let (before, rest) = page.split_once(BEGIN).unwrap();
+        let (written, after) = rest.split_once(END).unwrap();
+        if env::var_os("UPDATE_DOCS").is_some() {
+            return fs::write(&path, [before, BEGIN, &table(), END, after].concat()).unwrap();
+        }
+        assert!(written == table(), "docs/findings.md is outdated: run UPDATE_DOCS=1 cargo test -p doctor");
+    }
+
+    #[test]
+    fn a_kind_of_a_later_release_alerts() {
+        let kind: Kind = serde_json::from_str(r#""not-yet-known""#).unwrap();
+        assert_eq!((kind, kind.urgency()), (Kind::Other, Urgency::Alerts));
+    }
+}

@@ -1,0 +1,51 @@
+//! Finds endpoints that belong to different clusters, which no member can notice.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use client::{Client, Endpoint, Settings};
+use doctor::{Finding, Kind, Seen, Weight, states};
+use proto::etcdserverpb as pb;
+use tokio::task::JoinSet;
+
+use crate::output::shown;
+
+/// Timeout for an endpoint that the cluster does not list.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Compares the clusters of the members that have answered, and of the other endpoints.
+pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
+    let authority = |address: &str| Endpoint::parse(address, settings.secure).ok().map(|it| it.authority);
+    let is_unlisted = |only: &Settings| {
+        settings.endpoints.len() > 1
+            && seen.iter().all(|one| authority(&one.endpoint) != authority(&only.endpoints.concat()))
+    };
+    let brief = Settings { dial_timeout: TIMEOUT, request_timeout: Some(TIMEOUT), ..settings.clone() };
+    let mut asked = JoinSet::new();
+    for only in brief.each().filter(is_unlisted) {
+        asked.spawn(async move {
+            let status = Client::open(&only).await.ok()?.status(pb::StatusRequest {}).await.ok()?;
+            Some((status.header?.cluster_id, only.endpoints.concat()))
+        });
+    }
+    let mut answers: Vec<(u64, String)> = asked.join_all().await.into_iter().flatten().collect();
+    let listed = states(seen)
+        .filter_map(|(one, status)| Some((status.header.as_ref()?.cluster_id, one.endpoint.clone())));
+    answers.extend(listed);
+    answers.sort();
+    let mut clusters: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    for (cluster, endpoint) in answers {
+        clusters.entry(cluster).or_default().push(shown(endpoint.as_bytes()));
+    }
+    let groups: Vec<String> = clusters
+        .iter()
+        .map(|(cluster, endpoints)| format!("{} to {cluster:x}", endpoints.join(", ")))
+        .collect();
+    (groups.len() > 1).then(|| Finding {
+        kind: Kind::SeparateClusters,
+        weight: Weight::Fail,
+        what: format!("the endpoints belong to {} different clusters: {}", groups.len(), groups.join("; ")),
+        at: Vec::new(),
+        why: "a client with these endpoints sees different data from call to call".into(),
+        next: "keep the cluster with the right data. Stop each other member, move its data directory away, and start it with `--join ADDRESS`".into(),
+    })
+}

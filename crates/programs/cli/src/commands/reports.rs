@@ -1,0 +1,34 @@
+//! Fetches a page with JSON from each member.
+
+use std::time::Duration;
+
+use client::{Endpoint, Settings, fetch};
+use doctor::{Seen, states};
+use routes::Route;
+use serde::de::DeserializeOwned;
+use tokio::{task::JoinSet, time::timeout};
+
+/// Timeout for a member's page. It is short because `status` must also work while members are down.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The ids and reports of the members that serve the page, in the order of their ids. etcd serves none.
+pub(super) async fn ask<T: DeserializeOwned + Send + 'static>(
+    settings: &Settings,
+    seen: &[Seen],
+    route: Route,
+) -> Vec<(u64, T)> {
+    let mut asked = JoinSet::new();
+    for (one, _) in states(seen) {
+        let settings = settings.clone();
+        let address = one.endpoint.clone();
+        let id = one.id;
+        asked.spawn(async move {
+            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
+            let page = timeout(TIMEOUT, fetch(&endpoint, &settings, route.path())).await.ok()?.ok()?;
+            Some((id, serde_json::from_str(&page).ok()?))
+        });
+    }
+    let mut reports: Vec<(u64, T)> = asked.join_all().await.into_iter().flatten().collect();
+    reports.sort_by_key(|(id, _)| *id);
+    reports
+}
