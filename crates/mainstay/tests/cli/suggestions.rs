@@ -28,6 +28,8 @@ const NO_COMMANDS: &[&str] = &[
     "mainstay server{name}",
     "mainstay g\"",
     "mainstay encryption {command}` was interrupted",
+    // The name of a certificate authority.
+    "mainstay {}\", backup::clock",
     // Labels in encrypted files.
     "mainstay blocks",
     "mainstay check\"",

@@ -4,6 +4,7 @@ use cmdline::typed::{Bool, Int, List, Period, Repeated, Size, Text};
 
 pub(crate) const ACCEPT_LOSS: Bool = Bool("accept-loss");
 pub(crate) const ADD: Bool = Bool("add");
+pub(crate) const ANONYMOUS: Bool = Bool("anonymous");
 /// Also for `mainstay apiserver`.
 pub const AT: Text = Text("at");
 pub(crate) const BYTES: Text = Text("bytes");

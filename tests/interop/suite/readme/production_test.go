@@ -40,6 +40,9 @@ systemctl() {
   (set -a; . etc/default/mainstay; exec mainstay server $MAINSTAY_ARGS >> log 2>&1 < /dev/null) &
   echo $! > pid
 }
+refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
+# A member that rejects a certificate closes the connection, and the reset can overtake its alert.
+rejected() { refused "$1\|or rejected ours" mainstay --certs-dir old "${@:2}" get a --timeout 1s; }
 export -f chown systemctl
 trap 'tail -n 15 */log' EXIT
 `
@@ -47,7 +50,6 @@ trap 'tail -n 15 */log' EXIT
 // refusals is a script that runs after the page's commands. In the script, a fourth machine tries to
 // join with certificates that must be rejected.
 const refusals = `
-refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
 test "$(mainstay get shop/open --endpoints 10.0.0.3)" = yes
 until [ "$(mainstay member list | grep -c voter)" = 3 ]; do sleep 0.2; done
 test -z "$(grep -rl shop/open 10.0.0.?/var "$backups")"
@@ -84,7 +86,45 @@ refused 'annot assign requested address' ssh root@10.0.0.4 $joins --name db5 --l
 test "$(mainstay member list -o name | wc -l)" = 3
 `
 
-// TestProduction runs the commands of the production page, and then commands that must be refused.
+// withRefusals adds to the commands of the page on certificates those that must be refused between them.
+func withRefusals(t *testing.T, commands string) string {
+	for _, step := range [][2]string{
+		{"mainstay cert revoke ann\ncopy\n", `mainstay cert renew ann
+cp -r certs old
+mainstay cert revoke ann
+copy
+rejected CertificateRevoked --user ann
+until grep -q 'certificate: Revoked' 10.0.0.1/log; do sleep 0.1; done
+cp old/earlier/ann/*.crt old/ann.crt
+rejected CertificateRevoked --user ann
+refused ann.crt mainstay cert renew ann
+refused 'no rotation has begun' mainstay cert rotate-ca issue
+`},
+		{"mainstay cert rotate-ca trust\n", `mainstay cert rotate-ca trust
+mainstay cert rotate-ca trust
+scp certs/ca.crt root@10.0.0.1:etc/mainstay/certs
+refused 'not trusted at db2, db3' mainstay cert rotate-ca issue
+refused 'has not signed' mainstay cert rotate-ca finish
+`},
+		{"mainstay cert rotate-ca issue\ncopy\n", `mainstay cert rotate-ca issue
+mainstay cert rotate-ca issue
+refused 'still in use at db1, db2, db3' mainstay cert rotate-ca finish
+refused 'finish' mainstay cert revoke shop
+copy
+refused 'a client has used its old' mainstay cert rotate-ca finish
+`},
+		{"mainstay cert rotate-ca finish\ncopy\n", `mainstay cert rotate-ca finish
+copy
+cp certs/ca.crt old
+rejected 'does not trust'
+`},
+	} {
+		commands = replace(t, commands, "\n"+step[0], "\n"+step[1])
+	}
+	return commands
+}
+
+// TestProduction runs the commands of the pages on production and on certificates, and then commands that must be refused.
 func TestProduction(t *testing.T) {
 	t.Parallel()
 	target := harness.MustTarget(t)
@@ -97,7 +137,8 @@ func TestProduction(t *testing.T) {
 	}
 	backups := t.TempDir()
 	paths := strings.NewReplacer("/etc/", "etc/", "/var/lib/", "var/lib/", "/mnt/backups", backups)
-	commands := paths.Replace(strings.Join(blocks(page(t, "production")), ""))
+	later := withRefusals(t, strings.Join(blocks(page(t, "certificates")), ""))
+	commands := paths.Replace(strings.Join(blocks(page(t, "production")), "") + later)
 	script := "set -eu\nbackups=" + backups + machines + "set -x\n" + commands + refusals + "kill -9 0\n"
 	shell := command(t, target, t.TempDir(), script)
 	out, err := os.ReadFile(run(t, shell))

@@ -4,7 +4,9 @@ mod authority;
 pub(super) mod facts;
 mod folder;
 mod pkcs12;
+pub(crate) mod revoke;
 mod roles;
+pub(crate) mod rotate;
 
 use std::{
     path::{Path, PathBuf},
@@ -146,10 +148,19 @@ pub(crate) async fn user(context: Context) -> Done {
     }
     let roles: Vec<String> =
         context.flags.get(flag::ROLE).iter().filter(|role| !role.is_empty()).cloned().collect();
+    let is_anonymous = context.flags.get(flag::ANONYMOUS);
+    if is_anonymous && !roles.is_empty() {
+        return Err(Failed::misused(
+            "a certificate with --anonymous names no user, so it cannot have a --role",
+        )
+        .next("`mainstay etcdctl user add NAME` adds a user with a password"));
+    }
     // The cluster is checked before any file is written, because the certificate gets all roles of its user.
     let grant =
         if roles.is_empty() { None } else { Some(roles::Grant::check(&context, &name, roles).await?) };
-    let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts: Vec::new() })?;
+    let subject =
+        Subject { name: if is_anonymous { String::new() } else { name.clone() }, hosts: Vec::new() };
+    let (folder, pair, facts) = issue(&context, &name, &subject)?;
     if let Some(grant) = grant {
         grant.apply().await.map_err(|failed| {
             let what =
@@ -275,6 +286,9 @@ pub(crate) async fn renew(context: Context) -> Done {
         } else {
             authority.sign_again(&old, &folder.key(&pair.key)?, ends)?
         };
+        if name != AUTHORITY {
+            revoke::keep_earlier(&folder, &name, &old)?;
+        }
         folder.replace(&pair.certificate, &certificate.pem())?;
         warn_of_old_export(&context, &name);
         rows.push(row(&pair.certificate, &read_back(certificate.der())?));

@@ -16,7 +16,7 @@ pub(super) static CERT: Command<Run> = Command {
            authority (CA): anyone who can read its ca.key can sign certificates for any name.",
     example: "  mainstay cert init\n  mainstay cert member db1 db1.example 10.0.0.1\n  mainstay cert user ann --role reader\n  mainstay cert renew",
     group: TOOLS,
-    commands: &[&INIT, &MEMBER, &USER, &EXPORT, &RENEW, &SHOW],
+    commands: &[&INIT, &MEMBER, &USER, &EXPORT, &RENEW, &REVOKE, &ROTATE_CA, &SHOW],
     instead: &[
         ("ca", "mainstay cert init"),
         ("client", "mainstay cert user NAME"),
@@ -65,6 +65,8 @@ static USER: Command<Run> = Command {
         DIR,
         DAYS,
         OVERWRITE,
+        flag::ANONYMOUS
+            .help("name no user in it: for JSON clients and proxies, which log in with a password"),
         flag::PKCS12.help("also write NAME.p12 for a browser, and print its random password"),
         flag::ROLE.help("comma-separated roles for the user"),
     ],
@@ -98,6 +100,54 @@ static RENEW: Command<Run> = Command {
     ],
     positional: Positional::Any,
     action: run!(cert::renew),
+    ..Command::NEW
+};
+
+static REVOKE: Command<Run> = Command {
+    name: "revoke",
+    usage: "NAME...",
+    short: "Revoke certificates: write ca.crl, which members with --certs-dir read",
+    long: "Revoke the certificates with these names, and those that they have replaced in renewals. This writes ca.crl, which \
+           takes effect for new connections once it is in the --certs-dir of a member. The files move to the folder `revoked`.",
+    flags: &[DIR],
+    positional: Positional::AtLeast(1),
+    action: run!(cert::revoke::revoke),
+    ..Command::NEW
+};
+
+static ROTATE_CA: Command<Run> = Command {
+    name: "rotate-ca",
+    short: "Replace the authority in three steps, without a restart",
+    long: "Replace the authority in three steps, without a restart: trust, issue, finish. Each says which files to copy. The \
+           second and the third ask the members at --endpoints, and refuse until all of them have the files of the step before.",
+    commands: &[&TRUST, &ISSUE, &FINISH],
+    ..Command::NEW
+};
+
+static TRUST: Command<Run> = Command {
+    name: "trust",
+    short: "Step 1: make the new authority, and add it to ca.crt",
+    flags: &[DIR],
+    positional: Positional::Never,
+    action: run!(cert::rotate::trust),
+    ..Command::NEW
+};
+
+static ISSUE: Command<Run> = Command {
+    name: "issue",
+    short: "Step 2: sign all certificates with the new authority; keep keys and names",
+    flags: &[DIR, DAYS],
+    positional: Positional::Never,
+    action: run!(cert::rotate::issue),
+    ..Command::NEW
+};
+
+static FINISH: Command<Run> = Command {
+    name: "finish",
+    short: "Step 3: remove the old authority from ca.crt, and delete its key",
+    flags: &[DIR, flag::YES.help("go on although clients have lately used their old certificates")],
+    positional: Positional::Never,
+    action: run!(cert::rotate::finish),
     ..Command::NEW
 };
 

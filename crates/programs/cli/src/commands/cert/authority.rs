@@ -4,15 +4,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::certs_dir::{AUTHORITY, MEMBERS};
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, CustomExtension, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, SerialNumber,
+    BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams, CustomExtension,
+    DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    RevokedCertParams, SerialNumber,
 };
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::ServerName;
 use tls::der::{ALTERNATIVE_NAMES, EXTENDED_KEY_USAGE, extension};
 
 use super::{
-    facts::{issuer_bytes, key_id, subject, subject_bytes},
+    facts::{issuer_bytes, key_id, serial, subject, subject_bytes},
     folder::Folder,
 };
 use crate::fail::{Done, Failed};
@@ -20,10 +21,13 @@ use crate::fail::{Done, Failed};
 /// Certificates are valid from this long before their creation, because clocks differ.
 const BACKDATED: Duration = Duration::from_secs(300);
 
+/// The organization in a certificate that names no user.
+const ANONYMOUS: &str = "mainstay:anonymous";
+
 /// The subject of a certificate.
 #[derive(Clone, Debug)]
 pub(super) struct Subject {
-    /// The common name, which etcd takes as the user name.
+    /// The common name, which etcd takes as the user name; empty for none.
     pub(super) name: String,
     /// Host names and addresses of a member; empty for a user.
     pub(super) hosts: Vec<String>,
@@ -147,7 +151,11 @@ impl Authority {
         if !subject.hosts.is_empty() {
             name.push(DnType::OrganizationName, MEMBERS);
         }
-        name.push(DnType::CommonName, subject.name.as_str());
+        match subject.name.as_str() {
+            // A subject must not be empty.
+            "" => name.push(DnType::OrganizationName, ANONYMOUS),
+            common_name => name.push(DnType::CommonName, common_name),
+        }
         self.sign_as(name, &subject.hosts, key, ends, None)
     }
 
@@ -194,6 +202,30 @@ impl Authority {
             false => Err(Failed::new("the authority's name has an encoding that cannot be reproduced")
                 .next("sign with the tool that made it")),
         }
+    }
+
+    /// The list that revokes these certificates, in PEM. It is valid for as long as the authority.
+    ///
+    /// # Errors
+    /// When the authority has expired.
+    pub(super) fn revocations(&self, certificates: &[Vec<u8>]) -> Done<String> {
+        let now = SystemTime::now() - BACKDATED;
+        let revoked = |serial| RevokedCertParams {
+            serial_number: SerialNumber::from_slice(serial),
+            revocation_time: now.into(),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: now.into(),
+            next_update: self.params.not_after,
+            // Each list must have a higher number than the one before.
+            crl_number: backup::clock().0.into(),
+            issuing_distribution_point: None,
+            revoked_certs: certificates.iter().filter_map(|one| serial(one)).map(revoked).collect(),
+            key_identifier_method: self.params.key_identifier_method.clone(),
+        };
+        list.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(failed)
     }
 
     /// Renews the authority. Its name and key do not change, so all certificates that it has signed stay

@@ -64,6 +64,18 @@ pub(super) fn issuer_bytes(certificate: &[u8]) -> Option<&[u8]> {
     Some(Certificate::parse(certificate)?.issuer)
 }
 
+/// The serial number, as it is encoded (RFC 5280, 4.1).
+pub(super) fn serial(certificate: &[u8]) -> Option<&[u8]> {
+    const INTEGER: u8 = 0x02;
+    let (_, signed_and_signature, _) = element(certificate)?;
+    let (_, fields, _) = element(signed_and_signature)?;
+    match element(fields)? {
+        (INTEGER, serial, _) => Some(serial),
+        // The version comes first, unless it is 1.
+        (_, _, rest) => Some(element(rest)?.1),
+    }
+}
+
 /// The subject key identifier of a certificate (RFC 5280, 4.2.1.2), if it has one.
 pub(super) fn key_id(certificate: &[u8]) -> Option<&[u8]> {
     Some(element(Certificate::parse(certificate)?.extension(SUBJECT_KEY_ID)?)?.1)

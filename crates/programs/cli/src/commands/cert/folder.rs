@@ -9,10 +9,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use config::certs_dir::AUTHORITY;
 use rcgen::KeyPair;
 use rustls_pki_types::PrivateKeyDer;
 
-use super::facts::Facts;
+use super::facts::{Facts, serial};
 use crate::fail::{Done, Failed};
 
 /// The mode of keys, which only their owner may read.
@@ -50,6 +51,11 @@ impl Folder {
 
     pub(super) fn dir(&self) -> &Path {
         &self.0
+    }
+
+    /// A folder in this one, which may not exist yet.
+    pub(super) fn below(&self, name: &str) -> Folder {
+        Folder(self.0.join(name))
     }
 
     /// The paths of the files with this name.
@@ -90,13 +96,37 @@ impl Folder {
         }
     }
 
-    /// The first certificate in a file.
+    /// The paths of all certificates; empty if the folder does not exist.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub(super) fn files(&self) -> Done<Vec<PathBuf>> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(at(&self.0))?,
+        };
+        let paths = entries.map(|entry| entry.map(|entry| entry.path()));
+        let mut paths: Vec<PathBuf> = paths.collect::<Result<_, _>>().map_err(at(&self.0))?;
+        paths.retain(|path| path.extension().is_some_and(|extension| extension == "crt"));
+        paths.sort();
+        Ok(paths)
+    }
+
+    /// All certificates in a file.
     ///
     /// # Errors
     /// Describes what the file contains instead.
-    pub(super) fn certificate(&self, path: &Path) -> Done<Vec<u8>> {
+    pub(super) fn certificates(&self, path: &Path) -> Done<Vec<Vec<u8>>> {
         let all = tls::certificates(path).map_err(|error| Failed::new(error.to_string()))?;
-        all.first().map(|first| first.to_vec()).ok_or_else(|| Failed::new("no certificate found"))
+        Ok(all.iter().map(|certificate| certificate.to_vec()).collect())
+    }
+
+    /// The first certificate in a file.
+    ///
+    /// # Errors
+    /// As [`Folder::certificates`].
+    pub(super) fn certificate(&self, path: &Path) -> Done<Vec<u8>> {
+        self.certificates(path)?.into_iter().next().ok_or_else(|| Failed::new("no certificate found"))
     }
 
     /// Reads the certificate in a file.
@@ -168,6 +198,57 @@ impl Folder {
         let old = tls::certificates(path).map_err(|error| Failed::new(error.to_string()))?;
         let others: String = old.iter().skip(1).map(|other| pem(other)).collect();
         put(path, format!("{certificate}{others}"), PUBLIC)
+    }
+}
+
+/// The changes that revocations and rotations make. Each fails with the name of the file.
+impl Folder {
+    /// Writes a certificate under its serial number, and returns the path.
+    pub(super) fn keep(&self, certificate: &[u8]) -> Done<PathBuf> {
+        let serial = serial(certificate).ok_or_else(|| Failed::new("a certificate has no serial number"))?;
+        let path = self.certificate_of(&serial.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+        fs::create_dir_all(&self.0).map_err(at(&self.0))?;
+        put(&path, pem(certificate), PUBLIC).map(|()| path)
+    }
+
+    /// Writes `ca.crt`. The authority that signs must be the first.
+    pub(super) fn write_authorities(&self, certificates: &[Vec<u8>]) -> Done {
+        put(
+            &self.certificate_of(AUTHORITY),
+            certificates.iter().map(|one| pem(one)).collect::<String>(),
+            PUBLIC,
+        )
+    }
+
+    /// Writes `ca.crl`, and returns its path.
+    pub(super) fn write_revocations(&self, list: &str) -> Done<PathBuf> {
+        let path = self.certificate_of(AUTHORITY).with_extension("crl");
+        put(&path, list, PUBLIC).map(|()| path)
+    }
+
+    pub(super) fn copy_key(&self, name: &str, to: &Folder, new_name: &str) -> Done {
+        let key = self.pair(name)?.key;
+        put(&to.pair(new_name)?.key, fs::read(&key).map_err(at(&key))?, SECRET)
+    }
+
+    /// The key comes first, as in [`Folder::write`].
+    pub(super) fn copy_pair(&self, name: &str, to: &Folder, new_name: &str) -> Done {
+        self.copy_key(name, to, new_name)?;
+        put(&to.certificate_of(new_name), pem(&self.certificate(&self.certificate_of(name))?), PUBLIC)
+    }
+
+    /// Moves a key, if it is here.
+    pub(super) fn move_key(&self, name: &str, to: &Folder) -> Done {
+        let key = self.pair(name)?.key;
+        if key.exists() { fs::rename(&key, to.pair(name)?.key).map_err(at(&key)) } else { Ok(()) }
+    }
+
+    /// Removes a file or a folder, if it exists.
+    pub(super) fn remove(&self, path: &Path) -> Done {
+        match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(path)(error)),
+            _ => Ok(()),
+        }
     }
 }
 
