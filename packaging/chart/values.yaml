@@ -10,9 +10,13 @@ existingCluster: false
 # `helm upgrade` first checks that each member may be stopped. Set this for an upgrade that repairs a member that is down.
 skipStopCheck: false
 
+# Replaces RELEASE-mainstay in all names. Set at the installation.
+fullnameOverride: ""
+
 image:
   repository: mainstay
   tag: ""            # the version of the chart when empty
+  digest: ""         # sha256:...
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -51,6 +55,7 @@ backup:
   schedule: ""       # every 12h when empty
   keep: ""           # last=5,daily=7,weekly=4 when empty
   compress: false
+  instanceCredentials: false   # use the identity of the node or of the workload, as on GKE; also for `restore`
 
 # The installation starts with the data of a backup. Upgrades ignore this.
 restore:
@@ -96,7 +101,21 @@ envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
+extraContainers: []
+
+# The service for clients.
+service:
+  type: ""           # ClusterIP when empty
+  annotations: {}
+
 serviceAccountName: ""   # for a bucket that trusts a service account
+# Makes that account, by default with the name RELEASE-mainstay.
+serviceAccount:
+  create: false
+  annotations: {}
+priorityClassName: ""
+# Replaces the user and the groups, which are 65532. On OpenShift, {runAsNonRoot: true} leaves them to the cluster.
+podSecurityContext: {}
 podAnnotations: {}
 podLabels: {}
 resources: {}

@@ -4,7 +4,7 @@ Names and addresses. Values that an older chart lacked are read as (.Values.grou
 */}}
 
 {{- define "mainstay.name" -}}
-{{- printf "%s-mainstay" .Release.Name | trunc 50 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default (printf "%s-mainstay" .Release.Name) | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 
 {{- define "mainstay.selector" -}}

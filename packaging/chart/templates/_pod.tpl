@@ -4,21 +4,24 @@
 # Variables of services whose names begin with "etcd" would be taken for settings.
 enableServiceLinks: false
 automountServiceAccountToken: false
-{{- with .Values.serviceAccountName }}
+{{- with include "mainstay.serviceAccount" . }}
 serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
 {{- end }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- $own := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" }}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- /* OpenShift assigns the ids itself, so a context of the user's replaces ours. */}}
+{{- range $field, $value := .Values.podSecurityContext | default $own }}
+{{- $_ := set $context $field $value }}
+{{- end }}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
+  {{- toYaml $context | nindent 2 }}
 {{- with .Values.nodeSelector }}
 nodeSelector:
   {{- toYaml . | nindent 2 }}
@@ -29,8 +32,13 @@ tolerations:
 {{- end }}
 {{- end -}}
 
+{{/* The name of the pods' service account; empty for the default. */}}
+{{- define "mainstay.serviceAccount" -}}
+{{ .Values.serviceAccountName | default (ternary (include "mainstay.name" .) "" (eq true ((.Values.serviceAccount).create | default false))) }}
+{{- end -}}
+
 {{- define "mainstay.container" -}}
-image: "{{ .Values.image.repository }}:{{ include "mainstay.text" (.Values.image.tag | default .Chart.AppVersion) }}"
+image: "{{ .Values.image.repository }}:{{ include "mainstay.text" (.Values.image.tag | default .Chart.AppVersion) }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- with .Values.resources }}
 resources:
@@ -70,7 +78,8 @@ resources:
     storage: {{ include "mainstay.text" .Values.storage.size | quote }}
 {{- end -}}
 
-{{/* A job up to its containers. Takes the root context, a name, the hooks that run it, and `retries`. */}}
+{{/* A job up to its containers. Takes the root context, a name, the hooks that run it, and `retries`. Without hooks, it
+runs once, and Argo CD waits for it before it makes the members. */}}
 {{- define "mainstay.job" -}}
 apiVersion: batch/v1
 kind: Job
@@ -79,8 +88,12 @@ metadata:
   labels:
     {{- include "mainstay.labels" .root | nindent 4 }}
   annotations:
+    {{- if .hooks }}
     helm.sh/hook: {{ .hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- else }}
+    argocd.argoproj.io/sync-wave: "-1"
+    {{- end }}
 spec:
   backoffLimit: {{ .retries }}
   {{- with .seconds }}

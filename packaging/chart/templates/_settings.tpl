@@ -40,7 +40,7 @@ ETCD_ENCRYPTION_KEY_FILE: /etc/encryption/key
 
 {{- if (.Values.backup).to }}
 ETCD_BACKUP_TO: {{ quote .Values.backup.to }}
-{{- range $name, $key := dict "ENCRYPT_TO" "encryptTo" "SCHEDULE" "schedule" "KEEP" "keep" "COMPRESS" "compress" }}
+{{- range $name, $key := dict "ENCRYPT_TO" "encryptTo" "SCHEDULE" "schedule" "KEEP" "keep" "COMPRESS" "compress" "INSTANCE_CREDENTIALS" "instanceCredentials" }}
 {{- with get $.Values.backup $key }}
 ETCD_BACKUP_{{ $name }}: {{ quote . }}
 {{- end }}

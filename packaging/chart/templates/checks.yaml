@@ -19,6 +19,15 @@
 {{- if and (not (.Values.backup).to) (.Values.backup).encryptTo }}
 {{- fail "backup.encryptTo is set, but nothing is backed up without backup.to" }}
 {{- end }}
+{{- $recipients := (.Values.backup).encryptTo | default "" }}
+{{- if contains "AGE-SECRET-KEY" (upper $recipients) }}
+{{- fail "backup.encryptTo has a private key. It needs the public key, age1..., which `mainstay backup new-key` prints" }}
+{{- end }}
+{{- range regexSplit "[,\\s]+" $recipients -1 }}
+{{- if and (hasPrefix "age1" .) (not (regexMatch "^age1[02-9ac-hj-np-z]{58,}$" .)) }}
+{{- fail "backup.encryptTo is not a whole public key: use the one that `mainstay backup new-key` prints" }}
+{{- end }}
+{{- end }}
 {{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).keySecret (.Values.restore).secret) }}
 {{- fail "restore.from is missing: without it, the cluster would start empty" }}
 {{- end }}
@@ -34,6 +43,12 @@
 {{- end }}
 
 {{- if .Release.IsUpgrade }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- if and (eq (get $labels "app.kubernetes.io/name") "mainstay") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (ne .metadata.name $name) }}
+{{- fail (printf "fullnameOverride: this release is called %s. With another name it would delete its members, and get empty volumes" .metadata.name) }}
+{{- end }}
+{{- end }}
 {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "containers" list }}
 {{- range .env }}
 {{- if and (eq .name "ETCD_LISTEN_PEER_URLS") (not (hasKey ($.Values.env | default dict) .name)) (not (hasPrefix (printf "%s://" (include "mainstay.peerScheme" $)) .value)) }}

@@ -4,7 +4,14 @@ metadata:
   name: {{ include "mainstay.name" . }}
   labels:
     {{- include "mainstay.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
   selector:
     {{- include "mainstay.selector" . | nindent 4 }}
   ports:

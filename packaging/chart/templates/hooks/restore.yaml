@@ -3,6 +3,7 @@
 {{- $restore := .Values.restore }}
 {{- $first := printf "%s-0" (include "mainstay.name" .) }}
 {{- $key := (.Values.encryption).keySecret }}
+{{- $isLive := include "mainstay.isLive" . }}
 {{- range until 7 }}
 {{- $claim := printf "data-%s-%d" (include "mainstay.name" $) . }}
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
@@ -16,14 +17,20 @@ metadata:
   labels:
     {{- include "mainstay.selector" . | nindent 4 }}
   annotations:
+    {{- if $isLive }}
     helm.sh/hook: pre-install
     helm.sh/hook-weight: "-1"
     # The default would delete a claim that exists.
     helm.sh/hook-delete-policy: hook-failed
+    {{- else }}
+    # Argo CD runs hooks at every sync, and would delete a member's claim when the job fails on its data.
+    argocd.argoproj.io/sync-wave: "-1"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    {{- end }}
 spec:
   {{- include "mainstay.claim" . | nindent 2 }}
 ---
-{{ include "mainstay.job" (dict "root" . "name" "restore" "hooks" "pre-install" "retries" 0) }}
+{{ include "mainstay.job" (dict "root" . "name" "restore" "hooks" (empty $isLive | ternary "" "pre-install") "retries" 0) }}
       containers:
         - name: restore
           {{- include "mainstay.container" . | nindent 10 }}
@@ -34,6 +41,9 @@ spec:
             - --initial-cluster={{ $first }}={{ include "mainstay.peerScheme" . }}://{{ $first }}.{{ include "mainstay.domain" . }}:2380
             {{- with $restore.at }}
             - {{ printf "--at=%s" . | quote }}
+            {{- end }}
+            {{- if or (.Values.backup).instanceCredentials (eq (toString (get (.Values.env | default dict) "ETCD_BACKUP_INSTANCE_CREDENTIALS")) "true") }}
+            - --instance-credentials
             {{- end }}
             {{- if $restore.keySecret }}
             - --key-file=/etc/backup/key

@@ -20,6 +20,8 @@ auth: {enabled: true}
 encryption: {keySecret: volume-key}
 backup: {to: "s3://backups/store", secret: bucket}
 ui: true
+serviceAccount: {create: true}
+quotas: [{prefix: unused/, bytes: 1Mi}]
 autoMaintenance: {enabled: true}
 networkPolicy: {enabled: true, clients: [{ipBlock: {cidr: ` + node.Address + `/32}}]}
 env: {ETCD_QUOTA_BACKEND_BYTES: 8589934592}
@@ -76,7 +78,23 @@ func life(r *release) {
 		r.t.Errorf("scaling has restarted the first pod: %s, then %s", before, after)
 	}
 
+	r.refuses("fullnameOverride", "upgrade", "fullnameOverride: other", "--reuse-values")
+
 	r.Tag(node.Image, "node.test/mainstay:next")
+	// Kubernetes would now restart the last pod without waiting for the first, which cannot start.
+	r.kubectl("set", "image", "pod/"+pod(0), "etcd=node.test/missing")
+	r.kubectl("wait", "pod/"+pod(0), "--for=condition=Ready=false", "--timeout="+node.Timeout.String())
+	revision := func() string {
+		return r.kubectl("get", "statefulset/store-mainstay", "--output=jsonpath={.status.updateRevision}")
+	}
+	unchanged := revision()
+	r.refuses("stop-check", "upgrade", "image: {repository: node.test/mainstay, tag: next}", "--reuse-values")
+	if revision() != unchanged {
+		r.t.Error("an upgrade has begun although a member is down")
+	}
+	r.kubectl("delete", "pod", pod(0))
+	w.check(3)
+	before = firstPod()
 	r.upgrade("image: {repository: node.test/mainstay, tag: next}")
 	w.check(3)
 	if firstPod() == before {

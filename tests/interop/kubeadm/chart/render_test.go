@@ -153,7 +153,12 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"backup: {encryptTo: age1}":       "backup.to",
 		"restore: {at: 1h ago}":           "restore.from",
 
-		"autoMaintenance: {retention: 1d}":                                      "retention",
+		"backup: {schedule: every day}":                                         "schedule",
+		"backup: {keep: 30d}":                                                   "keep",
+		"backup: {to: 's3://a/b', encryptTo: age1...}":                          "whole public key",
+		"backup: {to: 's3://a/b', encryptTo: AGE-SECRET-KEY-1A}":                "private key",
+		"image: {digest: abc}":                                                  "digest",
+		"autoMaintenance: {retention: a day}":                                   "retention",
 		"tls: {generate: true, peerSecret: own}":                                "tls.generate",
 		"tls: {certManager: {issuerRef: {kind: Issuer}}}":                       "issuerRef.name",
 		"{existingCluster: true, tls: {generate: true}}":                        "existingCluster",
@@ -191,6 +196,38 @@ func TestVariables(t *testing.T) {
 	}
 	if count := strings.Count(fmt.Sprint(env), "ETCD_DATA_DIR"); count != 1 {
 		t.Errorf("a variable is given %d times", count)
+	}
+}
+
+func TestValuesOfPlatformTeams(t *testing.T) {
+	digest := "sha256:" + strings.Repeat("a", 64)
+	all := render(t, `{fullnameOverride: db, image: {tag: v, digest: '`+digest+`'}, priorityClassName: high,
+  podSecurityContext: {runAsNonRoot: true}, service: {type: NodePort, annotations: {a: b}}, extraContainers: [{name: side, image: s}],
+  serviceAccount: {create: true, annotations: {role: r}}, restore: {from: 'gs://a/b'},
+  backup: {to: 'gs://a/b', instanceCredentials: true, keep: 'last=2, points=1d'}}`)
+	const pod = "spec.template.spec."
+	for _, c := range [][3]string{
+		{"StatefulSet/db", container + ".image", "mainstay:v@" + digest},
+		{"StatefulSet/db", container + ".env.ETCD_BACKUP_INSTANCE_CREDENTIALS.value", "true"},
+		{"StatefulSet/db", pod + "containers.side.image", "s"},
+		{"StatefulSet/db", pod + "priorityClassName", "high"},
+		{"StatefulSet/db", pod + "securityContext", "map[runAsNonRoot:true seccompProfile:map[type:RuntimeDefault]]"},
+		{"Service/db", "spec.type", "NodePort"},
+		{"Service/db", "metadata.annotations.a", "b"},
+		{"ServiceAccount/db", "metadata.annotations.role", "r"},
+		{"Job/db-restore", pod + "serviceAccountName", "db"},
+	} {
+		if found := fmt.Sprint(at(all[c[0]], c[1])); found != c[2] {
+			t.Errorf("%s of %s is %s", c[1], c[0], found)
+		}
+	}
+	if !strings.Contains(fmt.Sprint(all["Job/db-restore"]), "--instance-credentials") {
+		t.Error("the restore does not use the identity of the workload")
+	}
+	for _, name := range []string{"Job/db-restore", "PersistentVolumeClaim/data-db-0"} {
+		if text := fmt.Sprint(all[name]); all[name] == nil || strings.Contains(text, "helm.sh/hook") {
+			t.Errorf("a tool that only renders would delete %s, or repeat it: %s", name, text)
+		}
 	}
 }
 
