@@ -34,10 +34,14 @@ impl Standing {
         round_trips.is_some_and(|(own, theirs)| theirs.saturating_sub(own) > own / 4 + ROUND_TRIP_MARGIN)
     }
 
+    /// Whether it is known to be more than [`Standing::NEAR_MAX`] from its quorum.
+    pub(crate) fn is_far(self) -> bool {
+        self.quorum_round_trip.is_some_and(|round_trip| round_trip > Standing::NEAR_MAX)
+    }
+
     /// Whether it is so much better than a working `leader` that a hand-over is worth the interruption.
     pub fn displaces(self, leader: Standing) -> bool {
-        let is_far = leader.quorum_round_trip.is_some_and(|round_trip| round_trip > Standing::NEAR_MAX);
-        self.is_fit && self.outranks(leader) && (self.priority > leader.priority || is_far)
+        self.is_fit && self.outranks(leader) && (self.priority > leader.priority || leader.is_far())
     }
 }
 

@@ -14,6 +14,7 @@ use crate::api::{
     events::{Cause, Observation},
     port::ReplyTo,
 };
+use crate::standing::Standing;
 
 /// How long the old leader stays after a transfer, in heartbeat intervals. A member that does not know the
 /// new leader yet still sends its proposals here, and they would be lost.
@@ -164,8 +165,12 @@ impl Transfers {
         let others: Vec<MemberId> =
             voters.into_iter().filter(|id| *id != local.member_id && contact.is_connected(*id)).collect();
         let ranks = Ranks::among(&others, contact);
+        // A member that has just started has not measured its distance yet, and may be nearer than one that is known to be far.
+        let is_far = |id: MemberId| contact.peers.standing(id).is_some_and(Standing::is_far);
         // Among equals, the member that has been connected longest is chosen, as in etcd.
-        let order = |id: &MemberId| (!is_ready(*id), ranks.of(*id), contact.peers.active_since(*id), *id);
+        let order = |id: &MemberId| {
+            (!is_ready(*id), ranks.of(*id), is_far(*id), contact.peers.active_since(*id), *id)
+        };
         let Some(target) = others.into_iter().min_by_key(order) else {
             log_failure(local, &Error::Unhealthy);
             return true;

@@ -178,6 +178,20 @@ fn a_leader_that_stops_chooses_the_best_follower_that_is_up_to_date() {
 }
 
 #[test]
+fn a_leader_that_stops_prefers_an_unknown_distance_to_a_long_one() {
+    for old in 0..2 {
+        let mut trio = Trio::new(old, 1);
+        trio.rank(trio.old, 0, 60);
+        let unmeasured = Standing { priority: 0, quorum_round_trip: None, is_fit: true };
+        trio.known.lock().unwrap().standings.insert(MemberId(trio.other), unmeasured);
+        trio.take_over("stopping");
+        assert_eq!(trio.until(MessageKind::TimeoutNow, 100, 600, 0), None);
+        trio.world.member.stop();
+        assert_eq!(trio.hand_over(1), Some((trio.other, 0)));
+    }
+}
+
+#[test]
 fn a_far_winner_hands_over_as_soon_as_a_near_member_has_caught_up() {
     let mut trio = Trio::new(0, 60);
     trio.rank(trio.other, 0, 1);
