@@ -3,7 +3,6 @@
 package past
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/rand"
 	"crypto/rsa"
@@ -13,7 +12,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -23,6 +21,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // timeout is the limit for each wait. The machine may be very busy.
@@ -66,9 +66,7 @@ func number(name string, usual int) int {
 }
 
 func freeAddress() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer listener.Close()
-	return listener.Addr().String()
+	return fmt.Sprint("127.0.0.1:", must(starter.FreePorts(1))[0])
 }
 
 // cluster is a member with a backup, and what runs on it. All files are in dir, which is also the working directory.
@@ -114,7 +112,7 @@ func (c *cluster) caughtUp() {
 }
 
 // startAPI starts an API server, "kube-apiserver" or "mainstay", and writes "config" for it.
-func (c *cluster) startAPI(program string) *process {
+func (c *cluster) startAPI(program string) *starter.Process {
 	key := must(rsa.GenerateKey(rand.Reader, 2048))
 	c.write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	c.write("tokens.csv", token+",admin,admin,system:masters\n")
@@ -199,48 +197,16 @@ func (c *cluster) fails(text, program string, args ...string) {
 	}
 }
 
-// process is a running server.
-type process struct {
-	cmd    *exec.Cmd
-	stdout *bufio.Reader
-	log    string
-}
-
-func (c *cluster) start(program string, args ...string) *process {
-	log := must(os.CreateTemp(c.dir, program+"-*.log"))
-	defer log.Close()
-	p := &process{cmd: c.command(program, args...), log: log.Name()}
-	p.cmd.Stderr = log
-	p.stdout = bufio.NewReader(must(p.cmd.StdoutPipe()))
-	must(0, p.cmd.Start())
-	c.t.Cleanup(func() {
-		if c.t.Failed() && p.cmd.ProcessState == nil {
-			c.t.Logf("%s %s: %s", program, args[0], p.said())
-		}
-		p.end(syscall.SIGKILL)
-	})
-	return p
-}
-
-func (p *process) end(signal syscall.Signal) {
-	if p.cmd.ProcessState == nil {
-		_ = p.cmd.Process.Signal(signal)
-		_ = p.cmd.Wait()
-	}
-}
-
-// said returns the end of the log.
-func (p *process) said() string {
-	log, _ := os.ReadFile(p.log)
-	return string(log[max(0, len(log)-2000):])
+func (c *cluster) start(program string, args ...string) *starter.Process {
+	return starter.Run(c.t, c.command(program, args...))
 }
 
 // past starts a server for an earlier moment, and writes "past" for it.
-func (c *cluster) past(flags ...string) *process {
+func (c *cluster) past(flags ...string) *starter.Process {
 	c.t.Helper()
 	p := c.start("mainstay", append([]string{"apiserver", "--write-kubeconfig=past"}, flags...)...)
-	if line, _ := p.stdout.ReadString('\n'); !strings.Contains(line, "read-only at https://127.0.0.1:") {
-		c.t.Fatalf("%v: %q", flags, line)
+	if _, err := p.AwaitLog(c.t.Context(), timeout, `read-only at https://127\.0\.0\.1:`); err != nil {
+		c.t.Fatalf("%v: %v", flags, err)
 	}
 	return p
 }

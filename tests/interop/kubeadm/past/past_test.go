@@ -78,7 +78,7 @@ func TestPast(t *testing.T) {
 	c.must("mainstay", "etcdctl", "snapshot", "save", "snapshot.db")
 	calls := c.nameAddresses()
 	c.caughtUp()
-	server.end(syscall.SIGKILL)
+	server.End(syscall.SIGKILL)
 
 	keys := []string{"--from=backup", "--key-file=backup.key", "--encryption-provider-config=encryption.yaml"}
 	for moment, at := range times {
@@ -86,13 +86,13 @@ func TestPast(t *testing.T) {
 		if err := firstDifference(list("past"), records[moment]); err != nil {
 			t.Fatalf("moment %d, %s: %v", moment, at, err)
 		}
-		past.end(syscall.SIGTERM)
+		past.End(syscall.SIGTERM)
 	}
 	past := c.past("--from=snapshot.db", keys[2])
 	if err := firstDifference(list("past"), records[moments-1]); err != nil {
 		t.Fatalf("the snapshot: %v", err)
 	}
-	past.end(syscall.SIGTERM)
+	past.End(syscall.SIGTERM)
 	c.fails("it begins at", "mainstay", append([]string{"apiserver", "--write-kubeconfig=past", "--at=2020-01-01T00:00:00Z"}, keys...)...)
 	c.fails("--etcd-prefix", "mainstay", append([]string{"apiserver", "--write-kubeconfig=past", "--etcd-prefix=/other"}, keys...)...)
 
@@ -117,7 +117,7 @@ func TestPast(t *testing.T) {
 	if answer := must(c.client.Get(c.api + "/version")); answer.Body.Close() != nil || answer.StatusCode != 401 {
 		t.Errorf("without credentials: %s", answer.Status)
 	}
-	past.end(syscall.SIGTERM)
+	past.End(syscall.SIGTERM)
 	if calls.Load() != before {
 		t.Error("it has called an address in the objects")
 	}
@@ -205,7 +205,7 @@ func TestCost(t *testing.T) {
 	server := c.past("--from=backup")
 	c.must("kubectl", "--kubeconfig=past", "-n", "n0", "get", "configmap", "m7")
 	past := time.Since(begun)
-	server.end(syscall.SIGTERM)
+	server.End(syscall.SIGTERM)
 	history := c.run("mainstay", "history", "/registry/configmaps/n0/m7", "--from=backup", "--keys-only")
 	if restored.err != nil || !strings.HasPrefix(history.stdout, "created") {
 		t.Fatal(restored, history)
@@ -213,7 +213,7 @@ func TestCost(t *testing.T) {
 	cpu := func(state *os.ProcessState) time.Duration { return state.UserTime() + state.SystemTime() }
 	memory := history.state.SysUsage().(*syscall.Rusage).Maxrss >> 10
 	t.Logf("restore: %v, %v of CPU; first kubectl get: %v, %v of the server's CPU; history: %v of CPU, %d MiB",
-		restore, cpu(restored.state), past, cpu(server.cmd.ProcessState), cpu(history.state), memory)
+		restore, cpu(restored.state), past, cpu(server.Cmd.ProcessState), cpu(history.state), memory)
 	if past > restore*3/2 || memory > 200 {
 		t.Error("the first get may take 1.5 times a restore, and history 200 MiB")
 	}

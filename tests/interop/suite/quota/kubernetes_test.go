@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -113,32 +113,22 @@ func configMap(name string, version int) string {
 
 func startControlPlane(t *testing.T, program string, store *harness.Server, dir, user string) controlPlane {
 	cert := func(name string) string { return filepath.Join(dir, "certs", name) }
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	ports, err := starter.FreePorts(1)
 	must(t, err)
-	port := listener.Addr().(*net.TCPAddr).Port
-	must(t, listener.Close())
+	port := ports[0]
 	signing, err := harness.NewTLS(t.TempDir(), "tokens")
 	must(t, err)
 	tokens := filepath.Join(dir, "tokens")
 	must(t, os.WriteFile(tokens, []byte("secret,admin,1,system:masters\n"), 0o600))
 	url := fmt.Sprint("https://127.0.0.1:", port)
-	cmd := exec.CommandContext(t.Context(), program, "--etcd-servers=https://"+store.Addr, "--etcd-prefix=/"+user+"/registry",
+	cmd := exec.Command(program, "--etcd-servers=https://"+store.Addr, "--etcd-prefix=/"+user+"/registry",
 		"--etcd-cafile="+cert("ca.crt"), "--etcd-certfile="+cert(user+".crt"), "--etcd-keyfile="+cert(user+".key"),
 		"--etcd-compaction-interval=0", fmt.Sprint("--secure-port=", port), "--bind-address=127.0.0.1",
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--tls-cert-file="+cert("store.crt"), "--tls-private-key-file="+cert("store.key"), "--token-auth-file="+tokens,
 		"--service-account-issuer="+url, "--service-account-key-file="+signing.CertFile,
 		"--service-account-signing-key-file="+signing.KeyFile)
-	var log strings.Builder
-	cmd.Stderr = &log
-	must(t, cmd.Start())
-	t.Cleanup(func() {
-		// The end of the test has killed it.
-		_ = cmd.Wait()
-		if text := log.String(); t.Failed() {
-			t.Logf("kube-apiserver of %s:\n%s", user, text[max(0, len(text)-3000):])
-		}
-	})
+	starter.Run(t, cmd)
 	authority, err := os.ReadFile(cert("ca.crt"))
 	must(t, err)
 	roots := x509.NewCertPool()
