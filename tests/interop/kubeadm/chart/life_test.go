@@ -216,7 +216,7 @@ func applyRendered(r *release) {
 	r.newKey("encryption", "volume-key")
 	apply("replicas=3,existingCluster=true,encryption.keySecret=volume-key")
 	for _, ordinal := range []int{2, 1, 0} {
-		r.awaitLog(ordinal, "mainstay encryption enable", 1)
+		r.awaitLog(ordinal, "is not encrypted, but a key was given", 1)
 		r.loseVolume(ordinal)
 	}
 	w.check(3)
