@@ -210,6 +210,9 @@ func TestCost(t *testing.T) {
 	if restored.err != nil || !strings.HasPrefix(history.stdout, "created") {
 		t.Fatal(restored, history)
 	}
+	if restore > 10*time.Second && !strings.Contains(restored.stderr, "restoring, ") {
+		t.Errorf("a restore of %v has shown no progress: %s", restore, restored.stderr)
+	}
 	cpu := func(state *os.ProcessState) time.Duration { return state.UserTime() + state.SystemTime() }
 	memory := history.state.SysUsage().(*syscall.Rusage).Maxrss >> 10
 	t.Logf("restore: %v, %v of CPU; first kubectl get: %v, %v of the server's CPU; history: %v of CPU, %d MiB",

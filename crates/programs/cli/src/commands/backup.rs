@@ -307,7 +307,7 @@ pub(crate) async fn restore(context: Context) -> Done {
         .encrypted(encryption::key(&context)?.as_ref())?,
     };
     let begun = std::time::Instant::now();
-    let restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
+    let restored = past::with_progress("restoring", |print| backup::restore(&restore, print))?;
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [

@@ -3,6 +3,8 @@
 use std::{
     cell::Cell,
     path::Path,
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -24,6 +26,8 @@ use crate::{
 
 /// Without a terminal, progress is a line at this interval.
 const LINE_EVERY: Duration = Duration::from_secs(5);
+/// The interval between two updates for work that does not report its progress.
+const TICK: Duration = Duration::from_secs(1);
 
 /// The backup or the snapshot file in `--from`; `None` without that flag.
 pub(in crate::commands) fn source(context: &Context) -> Done<Option<Source>> {
@@ -91,6 +95,25 @@ impl Drop for Reading {
     fn drop(&mut self) {
         self.wipe();
     }
+}
+
+/// Runs work that blocks, and shows `doing` with the time so far. The work gets a function that prints permanent lines.
+pub(super) fn with_progress<T>(doing: &str, work: impl FnOnce(&dyn Fn(&str)) -> T) -> T {
+    let (sender, lines) = mpsc::channel::<String>();
+    thread::scope(move |scope| {
+        scope.spawn(move || {
+            let reading = Reading::new();
+            loop {
+                match lines.recv_timeout(TICK) {
+                    Ok(line) => reading.printer.line(&line),
+                    Err(RecvTimeoutError::Timeout) => reading.show(doing),
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
+            }
+        });
+        // The closure owns the sender, so the thread ends with the work.
+        work(&move |line| drop(sender.send(line.to_owned())))
+    })
 }
 
 /// The keys that a command reads.
