@@ -10,7 +10,8 @@
 //! `contract/deviations.tsv`:
 //! - RSA keys below 2048 bits, signatures by P-224 keys, and SHA-512 signatures by P-256 or P-384 keys;
 //! - more than 6 intermediate certificates, or one whose name and key also occur below it;
-//! - below the trusted certificate: X.509 version 1, a start before 1970, a path length above 255, an empty list
+//! - an intermediate certificate of X.509 version 1;
+//! - below the trusted certificate: a start before 1970, a path length above 255, an empty list
 //!   of purposes, or a critical policy extension;
 //! - name constraints that apply to malformed host names, to IPv4-mapped addresses, or to names other than hosts
 //!   and addresses.
@@ -37,6 +38,7 @@ use crate::{
     der::{self, Certificate},
     pem,
     provider::ALGORITHMS,
+    version_1,
 };
 
 /// `keyCertSign`, in the first byte of the key usage (RFC 5280, 4.2.1.3).
@@ -132,14 +134,15 @@ impl Trust {
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), rustls::Error> {
-        if let Some(what) = unusable(certificate) {
+        let upgraded = version_1::upgraded(certificate);
+        if let Some(what) = unusable(upgraded.as_ref().unwrap_or(certificate)) {
             return Err(refusal(what));
         }
         let leaf = syntax::parse(certificate).map_err(|fault| refusal(format!("the certificate {fault}")))?;
         for other in others {
             syntax::parse(other).map_err(|fault| refusal(format!("a certificate of its chain {fault}")))?;
         }
-        let copy = without_ca_flag(certificate, &leaf);
+        let copy = upgraded.unwrap_or_else(|| without_ca_flag(certificate, &leaf));
         let end = EndEntityCert::try_from(&copy).map_err(rejection)?;
         if self.certificates.iter().any(|trusted| trusted == certificate) {
             check_critical_extensions(&leaf)?;
@@ -304,7 +307,7 @@ fn without_ca_flag(certificate: &[u8], leaf: &Certificate<'_>) -> CertificateDer
     certificate.iter().map(|byte| if is_flag(byte) { 0 } else { *byte }).collect::<Vec<u8>>().into()
 }
 
-/// A signature algorithm that, given the copy made by [`without_ca_flag`], checks the signature of the original leaf.
+/// A signature algorithm that, given the copy made by [`without_ca_flag`] or [`version_1::upgraded`], checks the signature of the original leaf.
 /// The copy is not an authority, so it cannot be mistaken for another certificate of the chain.
 #[derive(Debug)]
 struct OfOriginal<'a> {
@@ -391,7 +394,7 @@ fn purpose_of(id: Vec<usize>) -> ExtendedKeyPurpose {
 
 /// Decodes everything that the checks above read from a certificate.
 pub(crate) fn decode(bytes: &[u8]) {
-    let _ = syntax::parse(bytes);
+    let _ = (syntax::parse(bytes), version_1::upgraded(bytes));
     let Some(certificate) = Certificate::parse(bytes) else { return };
     let _ = (may_sign(&certificate), path_length(&certificate), without_ca_flag(bytes, &certificate));
     let _ = (certificate.not_before(), certificate.not_after(), check_critical_extensions(&certificate));

@@ -19,7 +19,10 @@ mod names;
 mod pem;
 mod provider;
 mod server;
+#[doc(hidden)]
+pub mod validity;
 mod verifier;
+mod version_1;
 
 pub use by_name::NamedCertificate;
 pub use chain::unusable;

@@ -45,7 +45,7 @@ func deviationOf(chain []*x509.Certificate) string {
 		}
 		usages, _ := extension(c, 37)
 		switch {
-		case c.Version == 1:
+		case c.Version == 1 && i > 0:
 			return "version 1"
 		case c.NotBefore.Year() < 1970:
 			return "before 1970"
