@@ -24,6 +24,9 @@ func CPUTime(pid int) (time.Duration, error) {
 // Resident returns the resident memory of a process in bytes.
 func Resident(pid int) (int, error) { return memory(pid, "VmRSS:") }
 
+// Anonymous returns the part of [Resident] that no file backs.
+func Anonymous(pid int) (int, error) { return memory(pid, "RssAnon:") }
+
 // Peak returns the maximum of [Resident] since the start, or since [ResetPeak].
 func Peak(pid int) (int, error) { return memory(pid, "VmHWM:") }
 
