@@ -10,19 +10,28 @@ mod cluster;
 mod own;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
-use doctor::Finding;
+use doctor::{Awaited, Finding, Kind};
 use http::{Method, StatusCode};
+use node::Caller;
+use proto::etcdserverpb::MemberListRequest;
 use routes::{Mount, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Routes};
-use ui::{Seen, Site};
+use ui::{Seen, Site, StartupSite};
 
-pub(crate) use self::{certificates::Certificates, cluster::backup_answer, own::Own};
-use crate::placement::page;
+pub(crate) use self::{announced::Announced, certificates::Certificates, cluster::backup_answer, own::Own};
+use crate::{
+    placement::page,
+    startup_pages::{Reasons, StartupPages},
+};
 
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -33,7 +42,11 @@ pub(crate) struct Findings {
     pub(crate) certificates: Certificates,
     /// The result of the last examination of this member.
     own: Mutex<Vec<Finding>>,
-    announced: Mutex<announced::Announced>,
+    /// The names of the members by their ids, at the last examination.
+    names: Mutex<BTreeMap<String, String>>,
+    /// Whether the member still waits for its first quorum, after the usual time of a start.
+    is_waiting: AtomicBool,
+    announced: Mutex<Announced>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -42,8 +55,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Findings {
     pub(crate) fn new(summary: Arc<node::Summary>, certificates: Certificates) -> Arc<Findings> {
-        let announced = Mutex::new(announced::Announced::new(Instant::now()));
-        Arc::new(Findings { summary, certificates, own: Mutex::default(), announced })
+        let announced = Mutex::new(Announced::new(Instant::now()));
+        Arc::new(Findings {
+            summary,
+            certificates,
+            own: Mutex::default(),
+            names: Mutex::default(),
+            is_waiting: AtomicBool::new(false),
+            announced,
+        })
     }
 
     /// Checks until the member stops.
@@ -51,7 +71,8 @@ impl Findings {
         // Members that start together have no quorum and no backup at first, so the first check leaves out the cluster.
         let mut found = self.examine(&mut own, &port).await;
         loop {
-            lock(&self.announced).update(found, Instant::now());
+            let named = self.named(found);
+            lock(&self.announced).update(named, Instant::now());
             tokio::time::sleep(INTERVAL).await;
             self.examine(&mut own, &port).await;
             found = self.of_cluster(&site.seen().await);
@@ -59,7 +80,12 @@ impl Findings {
     }
 
     async fn examine(&self, own: &mut Own, port: &node::Port) -> Vec<Finding> {
-        let mut found = own.examine(&self.summary, port).await;
+        let list = port.member_list(Caller::internal(), MemberListRequest { linearizable: false }).await;
+        let members = list.map(|list| list.members).unwrap_or_default();
+        let started = members.iter().filter(|member| !member.name.is_empty());
+        *lock(&self.names) =
+            started.map(|member| (format!("{:x}", member.id), member.name.clone())).collect();
+        let mut found = own.examine(&self.summary, &members);
         found.extend(self.certificates.examine());
         for finding in &mut found {
             finding.at = vec![self.summary.member_id.to_string()];
@@ -70,7 +96,48 @@ impl Findings {
 
     /// See [`ui::Facts::findings`].
     pub(crate) fn own(&self) -> Vec<Value> {
-        lock(&self.own).iter().map(|finding| json!(finding)).collect()
+        let waiting = self
+            .is_waiting
+            .load(Relaxed)
+            .then(|| Finding { at: vec![self.summary.member_id.to_string()], ..Awaited::Quorum.finding() });
+        waiting.iter().chain(&*lock(&self.own)).map(|finding| json!(finding)).collect()
+    }
+
+    fn named(&self, found: Vec<Finding>) -> Vec<Finding> {
+        let names = lock(&self.names);
+        let label = |word: &str| names.get(word).map_or(word, String::as_str).to_owned();
+        found.into_iter().map(|finding| finding.named(label)).collect()
+    }
+
+    /// The pages that say why the member waits. It counts as waiting until [`Findings::end_wait`].
+    pub(crate) fn startup_pages(
+        self: &Arc<Self>,
+        site: Site,
+        names: ui::Names,
+        has_ui: bool,
+    ) -> StartupPages {
+        self.is_waiting.store(true, Relaxed);
+        let for_reasons = Arc::clone(self);
+        let reasons: Reasons = Arc::new(move || {
+            let findings = Arc::clone(&for_reasons);
+            let site = site.clone();
+            Box::pin(async move {
+                let mut found = findings.of_cluster(&site.seen().await);
+                found.sort_by_key(|finding| finding.kind != Kind::NotServing);
+                findings.named(found)
+            })
+        });
+        let for_series = Arc::clone(self);
+        StartupPages {
+            reasons,
+            series: Arc::new(move || for_series.series()),
+            site: StartupSite::new(names),
+            has_ui,
+        }
+    }
+
+    pub(crate) fn end_wait(&self) {
+        self.is_waiting.store(false, Relaxed);
     }
 
     /// All findings about these members, which are named by their ids.

@@ -18,7 +18,7 @@ use crate::{
     setup::{Embedded, Setup},
     starting,
     stop::Stop,
-    storage::Storage,
+    storage::{Storage, waiting::KeyWait},
 };
 
 /// Maximum number of restarts within a process because of a damaged database.
@@ -70,11 +70,10 @@ impl Prepared {
     /// Fails if the member does not start or cannot continue.
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         let Prepared { mut settings, command_line, mut plan, backup, mut held, embedded } = self;
-        let Some(storage) = Storage::open(&plan.node, &settings, |pause| stop.comes_within(pause))? else {
-            return Ok(true);
-        };
-        let setup =
-            Setup { command_line, storage, backup: backup.as_ref().map(backups::Plan::known), embedded };
+        let Some(storage) = open_storage(&plan, &settings, stop)? else { return Ok(true) };
+        let known = backup.as_ref().map(backups::Plan::known);
+        let ignored = settings.ignored.clone();
+        let setup = Setup { command_line, storage, backup: known, ignored, embedded };
         let mut repairs = 0;
         let mut lost = None;
         loop {
@@ -122,6 +121,15 @@ impl Prepared {
             plan = plan::plan_again(&mut settings)?;
         }
     }
+}
+
+/// `None` if a stop was requested while the member waited for its key.
+fn open_storage(plan: &Plan, settings: &Settings, stop: &Stop) -> Result<Option<Storage>> {
+    let wait = KeyWait::new(plan);
+    Storage::open(&plan.node, settings, |pause| {
+        wait.go_on();
+        stop.comes_within(pause)
+    })
 }
 
 /// The threads that work for a running member.

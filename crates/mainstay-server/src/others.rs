@@ -32,7 +32,7 @@ impl From<client::Error> for Trouble {
         match error.reason() {
             Some(Reason::NoUser | Reason::UserNotFound | Reason::PermissionDenied) => {
                 Trouble::Forever(anyhow!(
-                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; otherwise an operator has to add the member"
+                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; otherwise an operator has to add the member. If a member of this name was removed, `mainstay del mainstay/removed/NAME` lets it join again"
                 ))
             }
             _ => Trouble::Now(error.to_string()),

@@ -1,6 +1,7 @@
 //! A running member with its servers.
 
 use std::{
+    cell::OnceCell,
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
@@ -20,9 +21,9 @@ use crate::{
     peers::{self, ToLeader},
     placement,
     plan::{self, Plan},
-    replace,
+    removed, replace,
     setup::{Embedded, Setup},
-    site,
+    site, startup_pages,
     stop::{Stop, WATCH_INTERVAL},
     storage::{
         Storage,
@@ -72,7 +73,8 @@ impl Running {
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
         let command_line = config::command_line();
         let storage = Storage::clear();
-        let setup = Setup { command_line, storage, backup: None, embedded: Embedded::default() };
+        let setup =
+            Setup { command_line, storage, backup: None, ignored: Vec::new(), embedded: Embedded::default() };
         Running::from_plan(plan, &setup, stop)
     }
 
@@ -104,7 +106,7 @@ impl Running {
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =
             Exposure::new(&network.listen, peers.as_ref().and_then(|plan| plan.certificate.clone()));
-        let examination = findings::Own::new(Arc::clone(&exposure), config.advertise_peer_urls.clone());
+        let examination = findings::Own::new(Arc::clone(&exposure), &config, &setup.ignored);
         let (member, peer_server, questions) = match peers {
             None => (node::start(config, Arc::clone(&storage.disk))?, None, None),
             Some(plan) => {
@@ -127,7 +129,7 @@ impl Running {
         let site = site::start(
             &findings,
             questions.clone(),
-            names,
+            names.clone(),
             Arc::clone(&counters),
             setup,
             encryption.clone(),
@@ -160,6 +162,10 @@ impl Running {
             let _ = member.stop();
             return Err(error);
         }
+        if let Some(questions) = questions.clone().filter(|_| network.listen.members.is_some()) {
+            let removed = network.listen.removed.clone();
+            housekeeping.spawn(async move |port| removed::follow(removed, questions, port).await)?;
+        }
         // Before the member waits for its quorum, so that the log and the metrics say what it lacks.
         let checking = Arc::clone(&findings);
         let figures = site.clone();
@@ -187,6 +193,7 @@ impl Running {
         let begun = Instant::now();
         let mut deadline = PUBLISH_TIMEOUT;
         let lookout = questions.clone().map(|questions| Lookout::new(handle.clone(), questions));
+        let startup_pages = OnceCell::new();
         loop {
             let is_published = member.wait_published(WATCH_INTERVAL);
             if let Some(lost) = lookout.as_ref().and_then(|lookout| lookout.check(Phase::Starting)) {
@@ -210,11 +217,17 @@ impl Running {
                 metrics.into_iter().chain([peers]).for_each(|server| server.shutdown(Duration::ZERO));
                 return stopped.map(|()| None).map_err(anyhow::Error::msg);
             }
+            if begun.elapsed() >= startup_pages::DELAY {
+                let pages = || findings.startup_pages(site.clone(), names.clone(), network.ui);
+                startup_pages.get_or_init(|| pages().serve(&sockets));
+            }
             if begun.elapsed() >= deadline {
                 log!(Warn, "the member has not published itself yet", "took" => format!("{:?}", begun.elapsed()));
                 deadline += PUBLISH_TIMEOUT;
             }
         }
+        drop(startup_pages);
+        findings.end_wait();
         let mut config = server_config();
         config.audit = audit.clone();
         config.tracer = tracer;

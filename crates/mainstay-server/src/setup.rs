@@ -10,6 +10,7 @@ pub(crate) struct Setup {
     pub(crate) storage: Storage,
     /// The state of the backup, if the member keeps one.
     pub(crate) backup: Option<Arc<Known>>,
+    pub(crate) ignored: Vec<config::Ignored>,
     pub(crate) embedded: Embedded,
 }
 

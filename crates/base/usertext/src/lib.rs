@@ -3,6 +3,7 @@
 
 pub mod encoding;
 pub mod escape;
+pub mod html;
 pub mod spelling;
 
 use std::{

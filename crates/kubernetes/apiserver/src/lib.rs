@@ -19,6 +19,7 @@ mod cluster;
 mod discovery;
 mod encryption;
 mod engine;
+mod expiry;
 mod flow_control;
 mod followed;
 mod handler;

@@ -406,6 +406,7 @@ fn begin(
             let url = format!("https://{}", engine.address);
             tokio::select! {
                 () = identity::renew(&engine.settings, &url, secrets.created) => {}
+                () = crate::expiry::announce(&engine.settings) => {}
                 // An error means that the server was dropped.
                 _ = stopped => {}
                 () = background::run(&engine) => {}

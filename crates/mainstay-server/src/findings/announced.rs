@@ -17,7 +17,7 @@ const AGE_MAX: Duration = Duration::from_secs(120);
 /// Identifies a finding. Its text changes with figures and times.
 type Key = (Kind, Weight, Vec<String>);
 
-pub(super) struct Announced {
+pub(crate) struct Announced {
     checked: Instant,
     /// All kinds that the last check has found.
     kinds: BTreeSet<Kind>,
@@ -26,7 +26,7 @@ pub(super) struct Announced {
 }
 
 impl Announced {
-    pub(super) fn new(now: Instant) -> Announced {
+    pub(crate) fn new(now: Instant) -> Announced {
         Announced { checked: now, kinds: BTreeSet::new(), alerting: BTreeMap::new() }
     }
 
@@ -53,7 +53,7 @@ impl Announced {
     }
 
     /// Takes the result of a check, and logs what has changed.
-    pub(super) fn update(&mut self, found: Vec<Finding>, now: Instant) {
+    pub(crate) fn update(&mut self, found: Vec<Finding>, now: Instant) {
         let found = doctor::ranked(found);
         let mut alerting = BTreeMap::new();
         for finding in found.iter().filter(|finding| finding.alerts() && self.is_confirmed(finding)) {
@@ -74,7 +74,7 @@ impl Announced {
     }
 
     /// A series for each kind and severity that alerts, and none otherwise.
-    pub(super) fn series(&self, now: Instant) -> String {
+    pub(crate) fn series(&self, now: Instant) -> String {
         let mut all: BTreeSet<(Kind, Weight)> = self.alerting.keys().map(|key| (key.0, key.1)).collect();
         all.extend(self.is_stalled(now).then_some((Kind::ChecksStalled, Weight::Warn)));
         let mut text = String::new();

@@ -8,10 +8,10 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use doctor::{Authorities, Finding, Holder, Kind, Validity, Weight, authority_id};
+use doctor::{Authorities, Finding, Holder, Kind, Weight, authority_id};
 use serve::{ClientCertificate, ClientCertificates, Listen, Tls, TlsSide, Traffic};
 use telemetry::log;
-use tls::der::Certificate;
+use tls::{der::Certificate, validity::Validity};
 use usertext::escape::{shell_path, shell_word};
 
 use super::lock;
@@ -49,14 +49,10 @@ fn read(file: &Path) -> Vec<Parsed> {
             name: tls::der::common_name(der).unwrap_or_default(),
             subject: authority_id(fields.subject),
             issuer: authority_id(fields.issuer),
-            validity: Validity { not_before: fields.not_before()?, not_after: fields.not_after()? },
+            validity: Validity::of(der)?,
         })
     };
     tls::certificates(file).unwrap_or_default().iter().filter_map(|der| parse(der)).collect()
-}
-
-fn validity(client: &ClientCertificate) -> Validity {
-    Validity { not_before: client.not_before, not_after: client.not_after }
 }
 
 impl Certificates {
@@ -89,7 +85,7 @@ impl Certificates {
         let mut judge = |holder: Holder, validity: Validity, next: String| {
             let end = ends.entry(holder).or_insert(validity.not_after);
             *end = validity.not_after.min(*end);
-            found.extend(validity.finding(holder, now, next));
+            found.extend(holder.finding(validity, now, next));
         };
         for (_, tls) in &self.ports {
             let chain = read(&tls.cert);
@@ -105,12 +101,15 @@ impl Certificates {
             }
         }
         // A short-lived certificate may end first without being due.
-        let worst = clients.iter().map(validity).min_by_key(|one| (!one.is_due(now), one.not_after));
+        let worst =
+            clients.iter().map(|client| client.validity).min_by_key(|one| (!one.is_due(now), one.not_after));
         if let Some(worst) = worst {
-            let next = "the member's log names the client. Renew its certificate, for example with `mainstay cert renew`, and let it connect with the new file";
+            let next = "the member's log names the client. Renew its certificate, for example with `mainstay cert renew`, and let it connect to these members with the new file";
             judge(Holder::Client, worst, next.into());
         }
-        ends.extend(clients.iter().map(|client| client.not_after).min().map(|end| (Holder::Client, end)));
+        ends.extend(
+            clients.iter().map(|client| client.validity.not_after).min().map(|end| (Holder::Client, end)),
+        );
         *lock(&self.ends) = ends;
         self.log_clients(&clients, now);
         found.extend(self.ports.iter().find_map(|(side, tls)| self.of_files(*side, tls)));
@@ -155,10 +154,10 @@ impl Certificates {
     fn log_clients(&self, clients: &[ClientCertificate], now: i64) {
         let mut logged = lock(&self.logged);
         let before = std::mem::take(&mut *logged);
-        for client in clients.iter().filter(|client| validity(client).is_due(now)) {
+        for client in clients.iter().filter(|client| client.validity.is_due(now)) {
             let last = before.get(&client.name).copied().filter(|last| last.elapsed() < REMINDER);
             if last.is_none() {
-                let end = backup::Time(u64::try_from(client.not_after).unwrap_or(0) * 1000);
+                let end = backup::Time(u64::try_from(client.validity.not_after).unwrap_or(0) * 1000);
                 log!(Warn, "the certificate of a client must be renewed",
                     "common-name" => client.name.clone(), "not-after" => end.to_string());
             }
@@ -200,6 +199,10 @@ impl Certificates {
             trusted: self.ports.iter().map(trusted_at).reduce(common).unwrap_or_default(),
             own_issuers: self.ports.iter().map(issuer).collect(),
             client_issuers,
+            member_name: self
+                .members
+                .and(self.ports.first())
+                .and_then(|(_, tls)| Some(read(&tls.cert).first()?.name.clone())),
         }
     }
 }

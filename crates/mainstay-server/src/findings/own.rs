@@ -1,19 +1,24 @@
-//! Examines a member's disk, descriptors, peer port and addresses.
+//! Examines a member's disk, descriptors, peer port, addresses and settings.
 
 use std::{
+    fs,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use doctor::{Finding, Kind, Metrics, Weight};
-use node::{Caller, Port, Summary};
+use node::Summary;
 use proto::etcdserverpb as pb;
-use usertext::escape::shell_word;
+use usertext::escape::{shell_path, shell_word};
+use vfs::{Disk, RealDisk};
 
 use crate::peer_port::Exposure;
 
 /// A disk is judged by the last one or two of these periods, so that its finding ends after it has recovered.
 const DISK_PERIOD: Duration = Duration::from_secs(300);
+/// Room for the next two segments of the log.
+const LOG_BYTES: u64 = 128 << 20;
 /// What a member advertises if no flag says otherwise. Many members are restarted without the flag.
 const DEFAULT_URL: &str = "http://localhost:2380";
 
@@ -21,6 +26,9 @@ const DEFAULT_URL: &str = "http://localhost:2380";
 pub(crate) struct Own {
     exposure: Arc<Exposure>,
     advertised_peer_urls: Vec<String>,
+    snap_dir: PathBuf,
+    wal_dir: PathBuf,
+    ignored: Vec<config::Ignored>,
     /// The histograms of the disk at the start of the previous period; `None` in the first period.
     previous: Option<Metrics>,
     current: Metrics,
@@ -28,20 +36,31 @@ pub(crate) struct Own {
 }
 
 impl Own {
-    pub(crate) fn new(exposure: Arc<Exposure>, advertised_peer_urls: Vec<String>) -> Own {
-        let current = Metrics::default();
-        Own { exposure, advertised_peer_urls, previous: None, current, current_since: Instant::now() }
+    pub(crate) fn new(exposure: Arc<Exposure>, config: &node::Config, ignored: &[config::Ignored]) -> Own {
+        Own {
+            exposure,
+            advertised_peer_urls: config.advertise_peer_urls.clone(),
+            snap_dir: config.snap_dir(),
+            wal_dir: config.wal_dir(),
+            ignored: ignored.to_vec(),
+            previous: None,
+            current: Metrics::default(),
+            current_since: Instant::now(),
+        }
     }
 
     /// The findings, without the affected member.
-    pub(super) async fn examine(&mut self, summary: &Summary, port: &Port) -> Vec<Finding> {
+    pub(super) fn examine(&mut self, summary: &Summary, members: &[pb::Member]) -> Vec<Finding> {
         let mut found = Vec::new();
         doctor::from_metrics("", &self.recent_metrics(), &mut found);
         if summary.auth_enabled() {
             found.extend(self.exposure.admits().finding(String::new()));
         }
-        let list = port.member_list(Caller::internal(), pb::MemberListRequest { linearizable: false }).await;
-        let members = list.map(|list| list.members).unwrap_or_default();
+        // A defragmentation, and a snapshot from the leader, need a second copy of the database.
+        let database_bytes = fs::metadata(self.snap_dir.join("db")).map_or(0, |file| file.len());
+        let of_database = of_free_space(&self.snap_dir, database_bytes + LOG_BYTES);
+        found.extend(of_database.or_else(|| of_free_space(&self.wal_dir, LOG_BYTES)));
+        found.extend(self.ignored.iter().map(of_ignored));
         let listed = members.iter().find(|member| member.id == summary.member_id.0);
         found.extend(listed.and_then(|listed| of_peer_urls(listed, &self.advertised_peer_urls)));
         found
@@ -55,6 +74,29 @@ impl Own {
             self.current_since = Instant::now();
         }
         metrics.since(self.previous.as_ref().unwrap_or(&of_disks))
+    }
+}
+
+fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
+    let free = RealDisk.free_bytes(dir).ok().filter(|free| *free < needed)?;
+    Some(Finding {
+        kind: Kind::DiskFilling,
+        weight: Weight::Warn,
+        what: format!("the disk has {} MiB free, and should have {}", free >> 20, needed >> 20),
+        at: Vec::new(),
+        why: "on a full disk writes are refused, and the database cannot be defragmented".into(),
+        next: format!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
+    })
+}
+
+fn of_ignored(ignored: &config::Ignored) -> Finding {
+    Finding {
+        kind: Kind::SettingIgnored,
+        weight: Weight::Warn,
+        what: ignored.what.clone(),
+        at: Vec::new(),
+        why: "the member runs without the protection that the setting should give".into(),
+        next: ignored.next.clone(),
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     borrow::Cow,
     fs, io,
     os::unix::fs::MetadataExt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::{Duration, Instant},
 };
 
@@ -15,13 +15,16 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::timeout,
 };
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, server::TlsStream};
 
 mod credential;
 pub(crate) mod origin;
+mod standing;
 
 pub use credential::Credential;
 use origin::OriginError;
+pub use standing::RemovedMembers;
+pub(crate) use standing::Standing;
 
 use crate::client_certificates::ClientCertificate;
 
@@ -43,6 +46,10 @@ pub(crate) enum HandshakeError {
     Name,
     #[error("tls: the certificate is not a member certificate: it lacks the organization {0}")]
     NoMember(&'static str),
+    #[error("tls: the member {0:?} was removed; docs/certificates.md says how it can return")]
+    Removed(String),
+    #[error("tls: the client does not speak HTTP/1.1, and the server is still starting")]
+    NotYet,
     #[error("{0}")]
     Origin(#[from] OriginError),
 }
@@ -54,7 +61,7 @@ impl From<io::Error> for HandshakeError {
 }
 
 /// The client's identity according to the handshake.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Identity {
     /// The common name in the verified certificate, if the server authenticates users by certificate.
     pub(crate) common_name: Option<String>,
@@ -66,6 +73,8 @@ pub(crate) struct Identity {
     pub(crate) is_member: bool,
     /// A certificate that has not been verified yet.
     pub(crate) credential: Option<Credential>,
+    /// Present if the certificate is checked while the connection is open.
+    pub(crate) standing: Option<Box<Standing>>,
 }
 
 /// Accepts TLS connections with the current certificate files.
@@ -75,11 +84,13 @@ pub(crate) struct Acceptor {
     extras: Extras,
     /// See [`crate::Listen::members`].
     members: Option<&'static str>,
+    removed: RemovedMembers,
+    created: Instant,
     current: Mutex<Current>,
 }
 
 struct Current {
-    /// Has verifiers only if certificates are verified after the handshake.
+    /// Has verifiers only if certificates are verified after the handshake, or again.
     loaded: DeferredTls,
     /// The error from loading changed files. It is kept until it has been reported.
     error: Option<TlsError>,
@@ -98,12 +109,13 @@ impl Acceptor {
         extras: Extras,
         side: TlsSide,
         members: Option<&'static str>,
+        removed: RemovedMembers,
     ) -> Result<Acceptor, TlsError> {
         let in_force = with_revocations(&tls, members);
         let seen = stamps(&in_force, &extras);
-        let loaded = load(&in_force, &extras, side)?;
+        let loaded = load(&in_force, &extras, side, members.is_some())?;
         let current = Mutex::new(Current { loaded, error: None, seen, retry: None, checked: 0 });
-        Ok(Acceptor { side, tls, extras, members, current })
+        Ok(Acceptor { side, tls, extras, members, removed, created: Instant::now(), current })
     }
 
     /// The configuration for the next handshake, and the error if changed files are invalid.
@@ -132,7 +144,7 @@ impl Acceptor {
         if has_changed || current.retry.is_some_and(|time| time <= Instant::now()) {
             current.seen = seen;
             current.retry = None;
-            match load(&in_force, &self.extras, self.side) {
+            match load(&in_force, &self.extras, self.side, self.members.is_some()) {
                 Ok(loaded) => current.loaded = loaded,
                 Err(error) => {
                     current.retry = Some(Instant::now() + RELOAD_PAUSE);
@@ -147,16 +159,20 @@ impl Acceptor {
     }
 
     /// Runs the handshake with `remote` within a timeout. The second value is an error from reloading changed
-    /// files, for the log.
+    /// files, for the log. With `pages_only`, clients of gRPC get no answer.
     pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         self: &Arc<Self>,
         stream: S,
         remote: &str,
         time_limit: Duration,
+        pages_only: bool,
     ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
         let (config, reload_error) = self.current();
         let handshake = async {
-            let stream = TlsAcceptor::from(config).accept(stream).await?;
+            let stream = match pages_only {
+                true => accept_http1(&config, stream).await?,
+                false => TlsAcceptor::from(config).accept(stream).await?,
+            };
             self.identify(stream, remote).await
         };
         let result = timeout(time_limit, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
@@ -187,9 +203,38 @@ impl Acceptor {
             if self.side == TlsSide::Peer && !identity.is_member {
                 return Err(HandshakeError::NoMember(members));
             }
+            let name = identity.certificate.as_ref().and_then(|names| names.common_name.clone());
+            let mut member = name.filter(|_| identity.is_member);
+            if let Some(name) = member.take_if(|name| self.removed.contains(name)) {
+                if self.side == TlsSide::Peer {
+                    return Err(HandshakeError::Removed(name));
+                }
+                identity.is_member = false;
+            }
+            // The first check verifies again, because the files may have changed during the handshake.
+            identity.standing = stream.get_ref().1.peer_certificates().map(|chain| {
+                let acceptor = Arc::clone(self);
+                Box::new(Standing { acceptor, chain: chain.to_vec(), member, verifier: Weak::new() })
+            });
         }
         Ok((stream, identity))
     }
+}
+
+/// A client of gRPC takes a completed handshake as a sign that the server works, and would send its calls here.
+async fn accept_http1<S: AsyncRead + AsyncWrite + Unpin>(
+    config: &ServerConfig,
+    stream: S,
+) -> Result<TlsStream<S>, HandshakeError> {
+    const HTTP1: &[u8] = b"http/1.1";
+    let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
+    if start.client_hello().alpn().is_some_and(|mut offered| !offered.any(|name| name == HTTP1)) {
+        tokio::time::sleep(HANDSHAKE_TIMEOUT / 2).await;
+        return Err(HandshakeError::NotYet);
+    }
+    let mut config = config.clone();
+    config.alpn_protocols = vec![HTTP1.to_vec()];
+    Ok(start.into_stream(Arc::new(config)).await?)
 }
 
 /// The settings with the revocation list that belongs to the directory of a member's certificates, if it has one now.
@@ -205,12 +250,18 @@ pub fn with_revocations<'a>(tls: &'a ServerTls, members: Option<&str>) -> Cow<'a
 
 /// Where a certificate is one of several ways to authenticate, a bad certificate must not fail the handshake. It is
 /// kept as a [`Credential`] and verified later.
-fn load(tls: &ServerTls, extras: &Extras, side: TlsSide) -> Result<DeferredTls, TlsError> {
+fn load(
+    tls: &ServerTls,
+    extras: &Extras,
+    side: TlsSide,
+    verifies_again: bool,
+) -> Result<DeferredTls, TlsError> {
     if tls.cert_optional {
-        tls.deferred(side, extras)
-    } else {
-        Ok(DeferredTls { config: tls.config(side)?, users: None, proxies: None })
+        return tls.deferred(side, extras);
     }
+    let config = tls.config(side)?;
+    let users = if verifies_again { tls.deferred(side, extras)?.users } else { None };
+    Ok(DeferredTls { config, users, proxies: None })
 }
 
 /// Identifies a version of a file. The modification time and the length are not enough: keys of the same type
@@ -254,7 +305,9 @@ mod tests {
         let cert = CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
         fs::write(&tls.cert, cert.pem()).unwrap();
         fs::write(&tls.key, key.serialize_pem()).unwrap();
-        let acceptor = Acceptor::new(tls.clone(), Extras::default(), TlsSide::Client, None).unwrap();
+        let acceptor =
+            Acceptor::new(tls.clone(), Extras::default(), TlsSide::Client, None, RemovedMembers::default())
+                .unwrap();
         let (first, _) = acceptor.current();
 
         fs::write(&tls.key, "half").unwrap();

@@ -6,6 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tls::validity::Validity;
+
 /// How long a client is remembered after its last connection has ended.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3600);
 /// Further names are not remembered.
@@ -18,10 +20,8 @@ pub struct ClientCertificate {
     pub name: String,
     /// The encoded name of its issuer.
     pub issuer: Vec<u8>,
-    /// The start of its validity, in seconds since 1970.
-    pub not_before: i64,
-    /// The end of its validity.
-    pub not_after: i64,
+    /// When it is valid.
+    pub validity: Validity,
 }
 
 impl ClientCertificate {
@@ -30,8 +30,7 @@ impl ClientCertificate {
         Some(ClientCertificate {
             name: tls::der::common_name(der).unwrap_or_default(),
             issuer: parsed.issuer.to_vec(),
-            not_before: parsed.not_before()?,
-            not_after: parsed.not_after()?,
+            validity: Validity::of(der)?,
         })
     }
 }
@@ -58,7 +57,7 @@ impl ClientCertificates {
         }
         let new = || Remembered { certificate: certificate.clone(), connections: Arc::default(), seen: now };
         let known = all.entry(certificate.name.clone()).or_insert_with(new);
-        if certificate.not_before >= known.certificate.not_before {
+        if certificate.validity.not_before >= known.certificate.validity.not_before {
             known.certificate = certificate;
         }
         known.seen = now;
@@ -87,8 +86,7 @@ mod tests {
         let issued_at = |not_before| ClientCertificate {
             name: "shop".into(),
             issuer: Vec::new(),
-            not_before,
-            not_after: not_before + 100,
+            validity: Validity { not_before, not_after: not_before + 100 },
         };
         let all = ClientCertificates::default();
         let start = Instant::now();

@@ -18,6 +18,8 @@ pub struct Listen {
     /// The organization that marks the certificates of members. If set, other certificates are refused
     /// at the listeners for members, and `ca.crl` beside a trusted `ca.crt` is a revocation list.
     pub members: Option<&'static str>,
+    /// The members whose certificates are refused at the listeners for members, and are those of users elsewhere.
+    pub removed: crate::RemovedMembers,
     /// `SO_REUSEPORT` on TCP listeners (`--socket-reuse-port`).
     pub reuse_port: bool,
 }

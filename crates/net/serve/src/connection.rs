@@ -1,12 +1,18 @@
 //! Serves one connection: detects its protocol, then answers its requests.
 
-use std::{cell::Cell, future::poll_fn, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    future::{pending, poll_fn},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::BytesMut;
 use http2::PREFACE;
 use tokio::{
     io::AsyncReadExt,
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::{
@@ -47,13 +53,15 @@ pub(crate) struct Incoming {
     pub(crate) tls: Option<Arc<Acceptor>>,
     /// Whether the listener also serves clients without TLS. The first byte tells them apart.
     pub(crate) mixed: bool,
+    /// See [`crate::Sockets::for_pages`].
+    pub(crate) pages_only: bool,
     /// Set once a request has been authenticated.
     pub(crate) has_login: Rc<Cell<bool>>,
 }
 
 /// Serves a connection until it ends.
 pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Incoming) {
-    let Incoming { socket, remote, traffic, tls, mixed, has_login } = incoming;
+    let Incoming { socket, remote, traffic, tls, mixed, pages_only, has_login } = incoming;
     let tls = match tls {
         Some(tls) if mixed => {
             match until_stop(&thread, timeout(FIRST_BYTES_TIMEOUT, socket.begins_tls())).await {
@@ -66,7 +74,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
     };
     let secure = tls.is_some();
     let local = socket.local_address();
-    let (socket, identity) = match handshake(&thread, socket, &remote, tls).await {
+    let (socket, identity) = match handshake(&thread, socket, &remote, tls, pages_only).await {
         Ok(done) => done,
         Err(error) => {
             return (thread.common.notify)(Notice::Rejected { traffic, remote, error });
@@ -76,7 +84,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         // Members always read, so a connection whose data stays unacknowledged is dead.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let Identity { common_name, certificate, validity, is_member, credential } = identity;
+    let Identity { common_name, certificate, validity, is_member, credential, standing } = identity;
     let _connected = validity.filter(|_| !is_member).and_then(|validity| {
         thread.common.client_certificates.connected(*validity, Instant::now().into_std())
     });
@@ -92,12 +100,33 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         must_reconnect: false.into(),
         has_login,
     });
+    let remote = Rc::clone(&peer.remote);
+    let lost = async {
+        match standing {
+            Some(standing) => standing.lost().await,
+            None => pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = answer(Rc::clone(&thread), app, peer, socket, pages_only) => {}
+        why = lost => {
+            (thread.common.notify)(Notice::Rejected { traffic, remote: remote.to_string(), error: why.into() });
+        }
+    }
+}
+
+async fn answer<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, socket: Socket, pages_only: bool) {
     let Some(Some((stream, is_http2))) = until_stop(&thread, sniff(socket, FIRST_BYTES_TIMEOUT)).await else {
         return;
     };
-    match (is_http2, traffic) {
+    match (is_http2, peer.traffic) {
+        // Without the server's settings, a client of gRPC does not count the connection as ready.
+        (true, _) if pages_only => {
+            until_stop(&thread, sleep(HANDSHAKE_TIMEOUT / 2)).await;
+        }
         // Web pages use HTTP/2 only where ALPN can select it.
-        (true, Traffic::Http | Traffic::Metrics) if !secure => {}
+        (true, Traffic::Http | Traffic::Metrics) if !peer.secure => {}
         (true, Traffic::Peer) | (false, Traffic::Grpc) => {}
         (true, _) => serve_http2(thread, app, peer, stream.into_socket()).await,
         (false, _) => http1::serve(thread, app, peer, stream).await,
@@ -119,6 +148,7 @@ async fn handshake(
     socket: Socket,
     remote: &str,
     tls: Option<Arc<Acceptor>>,
+    pages_only: bool,
 ) -> Result<(Socket, Identity), String> {
     let Some(acceptor) = tls else {
         return Ok((socket, Identity::default()));
@@ -130,7 +160,7 @@ async fn handshake(
     thread.handshake_permit().await;
     macro_rules! accept {
         ($stream:expr, $secured:ident) => {{
-            let (result, reload_error) = acceptor.accept($stream, remote, time_limit).await;
+            let (result, reload_error) = acceptor.accept($stream, remote, time_limit, pages_only).await;
             if let Some(error) = reload_error {
                 (thread.common.notify)(Notice::TlsReloadFailed { error: error.to_string() });
             }

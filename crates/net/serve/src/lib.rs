@@ -78,7 +78,7 @@ pub mod websocket;
 mod wire;
 
 pub use acceptor::origin::{OriginError, check as check_origin};
-pub use acceptor::{Credential, with_revocations};
+pub use acceptor::{Credential, RemovedMembers, with_revocations};
 pub use app::{Answer, App, Gone, RequestBody, Streamed, Upgrade, whole};
 pub use byte_pacer::BytePacer;
 pub use client_certificates::{ClientCertificate, ClientCertificates};

@@ -217,6 +217,8 @@ pub(crate) struct Purpose {
     pub(crate) tls: Option<Arc<Acceptor>>,
     /// Whether clients without TLS are served on the same socket.
     pub(crate) mixed: bool,
+    /// See [`crate::Sockets::for_pages`].
+    pub(crate) pages_only: bool,
 }
 
 /// Accepts connections and assigns each to the thread that has the fewest connections.

@@ -68,6 +68,7 @@ impl<A: App> Local<A> {
             traffic,
             tls: None,
             mixed: false,
+            pages_only: false,
             has_login: Rc::default(),
         };
         connection::serve(Rc::clone(&self.thread), Rc::clone(&self.app), incoming)

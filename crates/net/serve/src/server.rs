@@ -312,9 +312,10 @@ async fn serve_one<A: App>(
     };
     // A socket that cannot be registered is closed.
     if let Ok(socket) = socket {
-        let Purpose { traffic, tls, mixed } = purpose;
+        let Purpose { traffic, tls, mixed, pages_only } = purpose;
         let has_login = Rc::default();
-        let incoming = Incoming { socket, remote, traffic, tls, mixed, has_login: Rc::clone(&has_login) };
+        let incoming =
+            Incoming { socket, remote, traffic, tls, mixed, pages_only, has_login: Rc::clone(&has_login) };
         let timeout = thread.limits().anonymous_timeout;
         tokio::select! {
             biased;

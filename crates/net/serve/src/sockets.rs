@@ -63,6 +63,17 @@ impl Sockets {
             addresses: self.addresses.clone(),
         })
     }
+
+    /// Like [`Sockets::try_clone`], for a server that speaks only HTTP/1.1. Clients of gRPC get no answer, as if nobody
+    /// accepted their connections, so that they keep to other servers.
+    ///
+    /// # Errors
+    /// Fails if no file descriptor is left.
+    pub fn for_pages(&self) -> io::Result<Sockets> {
+        let mut sockets = self.try_clone()?;
+        sockets.purposes.iter_mut().for_each(|purpose| purpose.pages_only = true);
+        Ok(sockets)
+    }
 }
 
 /// Opens listeners. Listeners with the same address and purpose share a socket, even if only one of them uses
@@ -121,7 +132,7 @@ pub fn reserve(listen: &Listen) -> Result<Reserved, OpenError> {
         opened.push(index);
         sockets.listening.push(socket);
         sockets.addresses.push(bound);
-        sockets.purposes.push(Purpose { traffic: listener.traffic, tls, mixed: false });
+        sockets.purposes.push(Purpose { traffic: listener.traffic, tls, mixed: false, pages_only: false });
     }
     Ok(Reserved(sockets))
 }
@@ -134,8 +145,9 @@ fn acceptor(listen: &Listen, of: TlsSide) -> Result<Option<Arc<Acceptor>>, OpenE
     let Some(tls) = tls.as_ref().filter(|_| is_needed) else {
         return Ok(None);
     };
-    let acceptor = Acceptor::new(tls.clone(), listen.client_extras.clone(), of, listen.members)
-        .map_err(|error| OpenError::Tls { side: of, error })?;
+    let acceptor =
+        Acceptor::new(tls.clone(), listen.client_extras.clone(), of, listen.members, listen.removed.clone())
+            .map_err(|error| OpenError::Tls { side: of, error })?;
     Ok(Some(Arc::new(acceptor)))
 }
 

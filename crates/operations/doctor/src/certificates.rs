@@ -1,24 +1,12 @@
 //! When certificates end, and which authorities a member relies on.
 
 use serde::{Deserialize, Serialize};
+use tls::validity::Validity;
 
 use crate::{Finding, Kind, Weight};
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
-/// How long before its end a certificate becomes a finding.
-const NOTICE_MAX: i64 = 30 * DAY;
-/// Short-lived certificates become one only in this last part of their life. Programs that renew them, such as
-/// cert-manager, usually do so when a third is left.
-const NOTICE_PART: i64 = 4;
-
-/// The period in which a certificate is valid, in seconds since 1970.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names in X.509")]
-pub struct Validity {
-    pub not_before: i64,
-    pub not_after: i64,
-}
 
 /// Whose certificate it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,17 +28,10 @@ impl Holder {
             Holder::Client => "client",
         }
     }
-}
-
-impl Validity {
-    /// Whether the certificate should have been renewed by `now`.
-    pub fn is_due(self, now: i64) -> bool {
-        self.not_after - now < NOTICE_MAX.min((self.not_after - self.not_before) / NOTICE_PART)
-    }
 
     /// The finding for a certificate that is due, without the affected member. `next` says how to renew it.
-    pub fn finding(self, holder: Holder, now: i64, next: String) -> Option<Finding> {
-        let (kind, subject, why) = match holder {
+    pub fn finding(self, validity: Validity, now: i64, next: String) -> Option<Finding> {
+        let (kind, subject, why) = match self {
             Holder::Member => (
                 Kind::MemberCertificate,
                 "the certificate",
@@ -67,16 +48,16 @@ impl Validity {
                 "that client cannot connect after its end",
             ),
         };
-        let left = self.not_after - now;
+        let left = validity.not_after - now;
         let what = match left {
-            _ if !self.is_due(now) => return None,
+            _ if !validity.is_due(now) => return None,
             ..0 => format!("{subject} has expired"),
             0..HOUR => format!("{subject} expires within an hour"),
             _ if left < 2 * DAY => format!("{subject} expires within {} hours", left / HOUR + 1),
             _ => format!("{subject} expires in {} days", left / DAY),
         };
         // A client that is left behind does not make the cluster fail.
-        let weight = if left < 0 && holder != Holder::Client { Weight::Fail } else { Weight::Warn };
+        let weight = if left < 0 && self != Holder::Client { Weight::Fail } else { Weight::Warn };
         Some(Finding { kind, weight, what, at: Vec::new(), why: why.into(), next })
     }
 }
@@ -90,11 +71,14 @@ pub struct Authorities {
     pub own_issuers: Vec<String>,
     /// Those that have signed the newest certificate of each recent client.
     pub client_issuers: Vec<String>,
+    /// With `--certs-dir`: the common name in its own certificate.
+    #[serde(default)]
+    pub member_name: Option<String>,
 }
 
 /// Identifies an authority by the encoded name in its certificate, which is the issuer in those that it signs.
 pub fn authority_id(name: &[u8]) -> String {
-    name.iter().map(|byte| format!("{byte:02x}")).collect()
+    golang::hex(name)
 }
 
 #[cfg(test)]
@@ -103,9 +87,9 @@ mod tests {
 
     #[test]
     fn a_certificate_is_due_in_its_last_month_or_quarter() {
-        let found = |holder, life: i64, left: i64| {
+        let found = |holder: Holder, life: i64, left: i64| {
             let finding =
-                Validity { not_before: left - life, not_after: left }.finding(holder, 0, String::new());
+                holder.finding(Validity { not_before: left - life, not_after: left }, 0, String::new());
             finding.map_or_else(String::new, |finding| format!("{:?} {}", finding.weight, finding.what))
         };
         for (holder, life, left, expected) in [

@@ -92,7 +92,7 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
             0 => "one more failure stops the cluster",
             _ => "the cluster tolerates fewer failures while it is down",
         };
-        let mut next = "read its log and start it again".to_owned();
+        let mut next = "check its machine and its network, read its log, and start it again".to_owned();
         // Members can only be removed and replaced by a quorum.
         if !quorum.is_lost() {
             next.push_str(&format!(
@@ -186,10 +186,7 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
             _ => (
                 Kind::Corrupt,
                 "this member has different data than the others; requests are refused while the alarm lasts",
-                format!(
-                    "run `mainstay member remove {:x}`, then let it join with an empty data directory",
-                    alarm.member_id
-                ),
+                "stop it, move its data directory away, and start it with `--replace-lost-member`".to_owned(),
             ),
         };
         let name = seen.iter().find(|one| one.id == alarm.member_id);

@@ -27,7 +27,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 Weight::Warn,
                 "the store is encrypted, but its backup is not",
                 "the backup has every key and value in plaintext",
-                "run `mainstay backup new-key FILE`, and set `--backup-encrypt-to` to its output; then remove the older backups",
+                "set `--backup-encrypt-to` to the public key of the other members, or to the output of `mainstay backup new-key FILE`, and restart the member; then remove the backups in plaintext",
             );
         }
         let Some(key) = &report.key else {
@@ -59,7 +59,7 @@ pub fn explain(problem: Problem) -> (&'static str, &'static str) {
     match problem {
         Problem::Unavailable => (
             "the source of the encryption key does not answer",
-            "the member's log has the reason; do not restart it before that is fixed",
+            "put the key back, or make its source work; the member's log has the error. Do not restart it before",
         ),
         Problem::WrongKey => (
             "the source of the encryption key no longer has the key in use",

@@ -48,6 +48,17 @@ impl Finding {
         if self.at.is_empty() { self.what.clone() } else { format!("{} ({})", self.what, self.at.join(", ")) }
     }
 
+    /// Replaces the ids of members with what `label` returns for them; it gets the other words too. The advice keeps the
+    /// ids: unlike names, they are unique and safe in a shell.
+    #[must_use]
+    pub fn named(self, label: impl Fn(&str) -> String) -> Finding {
+        Finding {
+            what: self.what.split(' ').map(&label).collect::<Vec<_>>().join(" "),
+            at: self.at.iter().map(|id| label(id)).collect(),
+            ..self
+        }
+    }
+
     /// Whether a cluster with this finding must not be called healthy.
     pub fn alerts(&self) -> bool {
         match self.kind.urgency() {

@@ -54,6 +54,7 @@ macro_rules! table {
 
 table! {
     NoQuorum "no-quorum" AlertsIfLasting "too few members answer, or they have no leader";
+    NotServing "not-serving" AlertsIfLasting "a member has started, and waits for a quorum or for its encryption key";
     MemberDown "member-down" AlertsIfLasting "a member does not answer, or was never started";
     LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
     MemberBehind "member-behind" AlertsIfLasting "a member is more than 5,000 entries behind";
@@ -63,6 +64,7 @@ table! {
     DatabaseFilling "database-filling" Alerts "a database is at 80 % of its quota";
     LimitNear "limit-near" Alerts "a prefix or a user is at 80 % of its limit";
     LimitUnenforced "limit-unenforced" Alerts "a member does not know limits, or a limit cannot be read";
+    DiskFilling "disk-filling" Alerts "a disk has less free space than the database's size and 128 MiB";
     DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
     DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
     Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
@@ -73,7 +75,9 @@ table! {
     MemberCertificate "member-certificate" Alerts "a member's certificate ends soon, or has ended";
     AuthorityCertificate "authority-certificate" Alerts "the same for an authority";
     ClientCertificate "client-certificate" Alerts "the same for a client that was connected in the last hour";
+    ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver.md#generated-certificates) was given; only its own metrics and log show this";
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
+    SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
     Panic "panic" Alerts "a call or a task has ended on a bug";

@@ -12,8 +12,9 @@ mod peer_port;
 mod placement;
 mod quotas;
 mod seen;
+mod start;
 
-pub use certificates::{Authorities, Holder, Validity, authority_id};
+pub use certificates::{Authorities, Holder, authority_id};
 pub use cluster::{of_backup, of_cluster, of_lag};
 pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
@@ -24,3 +25,4 @@ pub use peer_port::PeerPort;
 pub use placement::{Layout, Placement, PlacementReport, Zone};
 pub use quotas::{is_filling, of_holders, of_quotas, of_unenforced_quotas};
 pub use seen::{Quorum, Seen, states};
+pub use start::Awaited;

@@ -35,7 +35,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
             what: format!("{used} of {max} file descriptors are in use"),
             at: vec![place.to_owned()],
             why: "at the limit no connection is accepted".into(),
-            next: "raise the limit (`LimitNOFILE` in systemd)".into(),
+            next: "raise the limit (`LimitNOFILE` in systemd), and restart the member".into(),
         });
     }
     if page.value("mainstay_panics_total").is_some_and(|panics| panics > 0.0) {

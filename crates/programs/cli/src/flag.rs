@@ -48,6 +48,7 @@ pub const INSTANCE_CREDENTIALS: Bool = Bool("instance-credentials");
 pub(crate) const INTERVAL: Period = Period("interval");
 pub(crate) const IN_FLIGHT: Int = Int("in-flight");
 pub(crate) const KEEP: Text = Text("keep");
+pub(crate) const KEEP_CERTIFICATE: Bool = Bool("keep-certificate");
 pub(crate) const KEEP_COUNT: Int = Int("keep");
 pub(crate) const KEEP_REVISIONS: Bool = Bool("keep-revisions");
 pub(crate) const KEY: Text = Text("key");

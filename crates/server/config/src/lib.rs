@@ -19,6 +19,7 @@ mod file;
 mod flag;
 mod gates;
 mod help;
+mod ignored;
 mod load;
 mod notice;
 mod settings;
@@ -33,6 +34,7 @@ pub use file::read_document;
 pub use flag::{Flag, Kind};
 pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};
+pub use ignored::Ignored;
 pub use load::{Command, LoadError, Sources, default_host, load, source_address};
 pub use notice::{Notice, Severity};
 pub use settings::{

@@ -12,6 +12,7 @@ use crate::{
     argv::{self, Stop},
     env::{self, EnvError},
     file::{self, FileError},
+    ignored,
     notice::Notice,
     settings::{self, Context, Failure, Log, Problem, Settings},
     values::Values,
@@ -102,7 +103,9 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
             Refusal::Plain(text) => LoadError::Plain(text),
             Refusal::Problem(problem) => rejected(problem.into(), std::mem::take(&mut notices), &running),
         })?;
-    finish(values, from_file.then_some(path), sources, notices, running)
+    let mut settings = finish(values, from_file.then_some(path), sources, notices, running)?;
+    settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);
+    Ok(Command::Start(Box::new(settings)))
 }
 
 enum Refusal {
@@ -130,7 +133,7 @@ fn finish(
     sources: &Sources<'_>,
     mut notices: Vec<Notice>,
     running: [Notice; 1],
-) -> Result<Command, LoadError> {
+) -> Result<Settings, LoadError> {
     let mut early_notices = Vec::new();
     if let Some(path) = file {
         let message = "loaded server configuration, other configuration command line flags and environment variables \
@@ -146,7 +149,7 @@ fn finish(
         notices.push(Notice::warn("flag has no effect; docs/flags.md says why").with("flag-name", name));
     }
     settings.notices = notices;
-    Ok(Command::Start(Box::new(settings)))
+    Ok(settings)
 }
 
 /// The log lines of etcd for an invalid configuration.

@@ -72,6 +72,8 @@ pub struct Settings {
     pub gates: Gates,
     /// Messages to log in this order when the log is available.
     pub notices: Vec<Notice>,
+    /// Settings for encryption, TLS and backups that have no effect.
+    pub ignored: Vec<crate::Ignored>,
     /// The values of all flags.
     pub(crate) values: Values,
 }

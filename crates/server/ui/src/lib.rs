@@ -29,6 +29,7 @@ mod guard;
 mod history;
 mod site;
 mod sketch;
+mod startup;
 
 pub use busy::{MethodTotals, Sample};
 pub use cluster::{Asked, Others, Seen};
@@ -36,3 +37,4 @@ pub use events::Event;
 pub use facts::{Alarm, Facts};
 pub use guard::Names;
 pub use site::{Backups, Doctor, Methods, Site, Sources, Zones};
+pub use startup::StartupSite;

@@ -70,6 +70,7 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     let offer = match words[..] {
         ["metrics"] => {
             let mut page = engine.cluster.metrics.page(&engine.cluster, &engine.store);
+            crate::expiry::write(&engine.settings, &mut page);
             if engine.settings.data_dir.is_some() {
                 crate::metrics::Metrics::write_own_store(&mut page);
             }

@@ -19,7 +19,7 @@ const CERT_DIR: &str = "/var/run/kubernetes";
 /// How long before their end the certificates are renewed.
 const RENEWAL_LEAD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How often the calendar is checked. A timer alone would miss the time that a machine is suspended.
-const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The directory for keys and certificates.
 pub(super) fn directory(settings: &Settings) -> PathBuf {

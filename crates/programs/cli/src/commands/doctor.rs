@@ -22,7 +22,10 @@ use crate::{
 
 /// Runs all checks and prints the findings.
 pub(crate) async fn run(context: Context) -> Done {
-    let (found, backup, keys) = examine(&context).await?;
+    let (found, backup, keys) = match examine(&context).await {
+        Err(failed) if failed.unanswered => (waiting(&context, failed).await?, None, Vec::new()),
+        examined => examined?,
+    };
     if context.format == Format::Plain {
         output::say(encrypted::lines(&keys))?;
     }
@@ -32,6 +35,12 @@ pub(crate) async fn run(context: Context) -> Done {
         output::say(super::backup::answer::text(&backup, &backup.headline))?;
     }
     report(&context, found)
+}
+
+/// The findings of members that do not serve yet, or `failed` if there are none.
+async fn waiting(context: &Context, failed: Failed) -> Done<Vec<Finding>> {
+    let found = findings::of_waiting(&context.settings()?).await;
+    if found.is_empty() { Err(failed) } else { Ok(found) }
 }
 
 /// Runs all checks and returns the findings as JSON.
@@ -78,8 +87,17 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     let reports = keys.iter().filter_map(|member| Some((member.name.clone(), member.report.clone().ok()?)));
     doctor::of_encryption(&reports.collect::<Vec<_>>(), &mut found);
     found.extend(endpoints::look(&context.settings()?, &seen).await);
-    found
-        .extend(findings::beyond(&findings::kinds(&found), findings::ask(&context.settings()?, &seen).await));
+    let of_members = findings::ask(&context.settings()?, &seen).await;
+    // The advice of members names their files.
+    let named: Vec<&String> =
+        of_members.iter().filter(|one| one.kind == Kind::MemberCertificate).flat_map(|one| &one.at).collect();
+    found.retain(|own| {
+        own.kind != Kind::MemberCertificate || !own.at.iter().all(|name| named.contains(&name))
+    });
+    let mut own_kinds = findings::kinds(&found);
+    // Members see other certificates than this command does.
+    own_kinds.retain(|kind| !matches!(kind, Kind::MemberCertificate | Kind::ClientCertificate));
+    found.extend(findings::beyond(&own_kinds, of_members));
     Ok((found, backup, keys))
 }
 
@@ -129,7 +147,7 @@ async fn hashes(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> D
             what: format!("members hold different data at revision {revision}: {}", all.join(", ")),
             at: Vec::new(),
             why: "the result of a read depends on which member answers".into(),
-            next: "remove the member whose hash differs from the others', and add it with an empty data directory"
+            next: "stop the member whose hash differs from the others', move its data directory away, and start it with `--replace-lost-member`"
                 .into(),
         });
     }

@@ -3,6 +3,7 @@
 pub(crate) mod gate;
 pub(crate) mod lead;
 mod pages;
+mod retire;
 
 use std::net::IpAddr;
 
@@ -182,8 +183,13 @@ pub(crate) async fn remove(context: Context) -> Done {
         left.saturating_sub(1) / 2
     );
     output::confirm(context.flags.get(flag::YES), &plan)?;
+    let retires =
+        !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
     client.member_remove(pb::MemberRemoveRequest { id: member.id }).await?;
-    let plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
+    let mut plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
+    if retires {
+        plain += &retire::advice(&member.name);
+    }
     output::one(context.format, row(&member), plain)
 }
 

@@ -17,11 +17,28 @@ pub(super) async fn ask<T: DeserializeOwned + Send + 'static>(
     seen: &[Seen],
     route: Route,
 ) -> Vec<(u64, T)> {
+    let addresses = states(seen).map(|(one, _)| (one.id, one.endpoint.clone()));
+    ask_at(settings, addresses, route).await
+}
+
+/// The reports of the endpoints that serve the page, whether or not they answer calls.
+pub(super) async fn ask_endpoints<T: DeserializeOwned + Send + 'static>(
+    settings: &Settings,
+    route: Route,
+) -> Vec<T> {
+    let reports = ask_at(settings, (0..).zip(settings.endpoints.iter().cloned()), route).await;
+    reports.into_iter().map(|(_, report)| report).collect()
+}
+
+/// Each address has a number, which its report gets, and by which the reports are sorted.
+pub(super) async fn ask_at<T: DeserializeOwned + Send + 'static>(
+    settings: &Settings,
+    addresses: impl Iterator<Item = (u64, String)>,
+    route: Route,
+) -> Vec<(u64, T)> {
     let mut asked = JoinSet::new();
-    for (one, _) in states(seen) {
+    for (id, address) in addresses {
         let settings = settings.clone();
-        let address = one.endpoint.clone();
-        let id = one.id;
         asked.spawn(async move {
             let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
             let page = timeout(TIMEOUT, fetch(&endpoint, &settings, route.path())).await.ok()?.ok()?;

@@ -99,14 +99,19 @@ impl State {
     }
 }
 
-/// The error to report if no member answered a command because the quorum is lost.
+/// The error to report if no member answered a command because the quorum is lost, or because none serves yet.
 pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
     /// This is short, because the command has already waited.
     const TIME: Duration = Duration::from_secs(1);
     let settings = context.settings().ok()?;
     // A login would need a quorum.
     let brief = Settings { login: None, dial_timeout: TIME, request_timeout: Some(TIME), ..settings };
-    let seen = members(&Client::open(&brief).await.ok()?).await.ok()?;
+    let asked = async { members(&Client::open(&brief).await.ok()?).await.ok() };
+    let (seen, waiting) = tokio::join!(asked, findings::of_waiting(&brief));
+    let Some(seen) = seen else {
+        let reason = waiting.first()?;
+        return Some(Failed::new(format!("{}: {}", reason.kind.id(), reason.title())).next(&reason.next));
+    };
     let quorum = Quorum::of(&seen);
     quorum.is_lost().then(|| Failed::new(quorum.problem()).next(quorum.remedy()))
 }

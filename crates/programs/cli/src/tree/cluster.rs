@@ -81,7 +81,11 @@ static REMOVE: Command<Run> = Command {
     name: "remove",
     usage: "MEMBER",
     short: "Remove a member by its id or name",
-    flags: &[YES, flag::IF_EXISTS.help("succeed if a quorum confirms there is no such member")],
+    flags: &[
+        YES,
+        flag::IF_EXISTS.help("succeed if a quorum confirms there is no such member"),
+        flag::KEEP_CERTIFICATE.help("let its certificate remain a member's, so that it can join again"),
+    ],
     positional: Positional::Exactly(1),
     action: run!(member::remove),
     ..Command::NEW

@@ -113,6 +113,7 @@ pub(crate) fn build(
         log,
         compaction,
         notices: Vec::new(),
+        ignored: Vec::new(),
         values,
     })
 }

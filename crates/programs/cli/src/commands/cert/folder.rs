@@ -206,7 +206,7 @@ impl Folder {
     /// Writes a certificate under its serial number, and returns the path.
     pub(super) fn keep(&self, certificate: &[u8]) -> Done<PathBuf> {
         let serial = serial(certificate).ok_or_else(|| Failed::new("a certificate has no serial number"))?;
-        let path = self.certificate_of(&serial.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+        let path = self.certificate_of(&golang::hex(serial));
         fs::create_dir_all(&self.0).map_err(at(&self.0))?;
         put(&path, pem(certificate), PUBLIC).map(|()| path)
     }

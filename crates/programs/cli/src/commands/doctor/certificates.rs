@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use doctor::{Finding, Holder, Kind, Seen, Validity, Weight};
+use doctor::{Finding, Holder, Kind, Seen, Weight};
+use tls::validity::Validity;
 use usertext::escape::shell_path;
 
 use crate::{
@@ -28,10 +29,9 @@ pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Findi
 /// The certificate of this command. Members see it too rarely to warn of its end.
 fn of_own(file: &Path) -> Option<Finding> {
     let chain = tls::certificates(file).ok()?;
-    let fields = tls::der::Certificate::parse(chain.first()?)?;
-    let validity = Validity { not_before: fields.not_before()?, not_after: fields.not_after()? };
+    let validity = Validity::of(chain.first()?)?;
     let next = format!("renew {}, for example with `mainstay cert renew`", shell_path(file));
-    validity.finding(Holder::Client, now(), next)
+    Holder::Client.finding(validity, now(), next)
 }
 
 /// The finding, if any, for a certificate that expires in this many seconds.

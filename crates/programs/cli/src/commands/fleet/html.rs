@@ -4,6 +4,8 @@ use std::{cmp::Reverse, time::Duration};
 
 use backup::Time;
 
+use usertext::html::{escaped, sentence};
+
 use super::{
     Report,
     judge::{Health, Trouble},
@@ -84,41 +86,6 @@ fn card(report: &Report) -> String {
         escaped(&report.state),
         if troubles.is_empty() { troubles } else { format!("<dl>{troubles}</dl>") }
     )
-}
-
-/// Capitalizes a message, and renders text in backticks as code.
-fn sentence(text: &str) -> String {
-    let mut text = text.to_owned();
-    if let Some(first) = text.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    let mut html = String::new();
-    let mut rest = text.as_str();
-    while let Some((before, after)) = rest.split_once('`')
-        && let Some((code, after)) = after.split_once('`')
-    {
-        html.push_str(&format!("{}<code class=\"inline\">{}</code>", escaped(before), escaped(code)));
-        rest = after;
-    }
-    html + &escaped(rest)
-}
-
-fn escaped(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut out, c| {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            // These are invisible, or change the direction of the text around them.
-            c if usertext::escape::is_control(c) || matches!(c, '\u{200b}'..='\u{200d}') => {
-                out.extend(c.escape_unicode());
-            }
-            c => out.push(c),
-        }
-        out
-    })
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
     troubles.push(Trouble::amber(Kind::MemberDown,
         format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
-        "read its log and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
+        "check its machine and its network, read its log, and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
     ));
 }
 

@@ -44,6 +44,9 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
         None => None,
     };
     let kept = keepers::ask(settings, members.as_deref().unwrap_or_default()).await;
-    let findings = findings::ask(settings, members.as_deref().unwrap_or_default()).await;
+    let findings = match &members {
+        Ok(seen) => findings::ask(settings, seen).await,
+        Err(_) => findings::of_waiting(settings).await,
+    };
     Look { members, alarms, certificates, backup, kept, findings }
 }

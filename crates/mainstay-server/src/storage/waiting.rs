@@ -1,0 +1,68 @@
+//! Announces that a member waits for its encryption key.
+
+use std::{
+    cell::OnceCell,
+    sync::{Arc, Mutex, PoisonError},
+    time::Instant,
+};
+
+use doctor::{Awaited, Finding};
+use serve::{Listen, Server, Traffic};
+use ui::StartupSite;
+
+use crate::{
+    findings::Announced,
+    plan::Plan,
+    site,
+    startup_pages::{DELAY, StartupPages},
+};
+
+/// Serves the pages of a start until it is dropped.
+pub(crate) struct KeyWait<'a> {
+    plan: &'a Plan,
+    begun: Instant,
+    announced: Arc<Mutex<Announced>>,
+    server: OnceCell<Option<Server>>,
+}
+
+impl KeyWait<'_> {
+    pub(crate) fn new(plan: &Plan) -> KeyWait<'_> {
+        let begun = Instant::now();
+        KeyWait {
+            plan,
+            begun,
+            announced: Arc::new(Mutex::new(Announced::new(begun))),
+            server: OnceCell::new(),
+        }
+    }
+
+    /// Call this after each attempt that has failed.
+    pub(crate) fn go_on(&self) {
+        if self.begun.elapsed() < DELAY {
+            return;
+        }
+        let finding = Finding { at: vec![self.plan.node.name.clone()], ..Awaited::Key.finding() };
+        self.announced
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .update(vec![finding.clone()], Instant::now());
+        self.server.get_or_init(|| self.serve(finding));
+    }
+
+    fn serve(&self, finding: Finding) -> Option<Server> {
+        let listen = &self.plan.network.listen;
+        let listeners = listen.listeners.iter().filter(|listener| listener.traffic != Traffic::Peer).cloned();
+        // The start itself reports listeners that cannot be opened.
+        let sockets = serve::open(&Listen { listeners: listeners.collect(), ..listen.clone() }).ok()?;
+        let announced = Arc::clone(&self.announced);
+        let pages = StartupPages {
+            reasons: Arc::new(move || Box::pin(std::future::ready(vec![finding.clone()]))),
+            series: Arc::new(move || {
+                announced.lock().unwrap_or_else(PoisonError::into_inner).series(Instant::now())
+            }),
+            site: StartupSite::new(site::names(&self.plan.node, listen)),
+            has_ui: self.plan.network.ui,
+        };
+        pages.serve(&sockets)
+    }
+}

@@ -1,0 +1,36 @@
+//! Why a member that has started does not serve.
+
+use crate::{Finding, Kind, Weight};
+
+/// What a member waits for before it serves clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Awaited {
+    /// The key for its data directory.
+    Key,
+    /// A leader that applies its first entry.
+    Quorum,
+}
+
+impl Awaited {
+    /// The finding, without the affected member.
+    pub fn finding(self) -> Finding {
+        let (what, next) = match self {
+            Awaited::Key => (
+                "the member waits for its encryption key",
+                "make the source of the key work; the member's log has its error. The member then goes on by itself",
+            ),
+            Awaited::Quorum => (
+                "the member has had no quorum since its start",
+                "start the members that are down, and check the network between their peer URLs. If most of them are lost for good, `mainstay recover plan` shows how to continue with the rest",
+            ),
+        };
+        Finding {
+            kind: Kind::NotServing,
+            weight: Weight::Fail,
+            what: what.into(),
+            at: Vec::new(),
+            why: "it answers no client until then, and a restart does not help".into(),
+            next: next.into(),
+        }
+    }
+}
