@@ -127,7 +127,7 @@ fn node(settings: &Settings) -> node::Config {
         quota_bytes: storage.quota_bytes,
         quota_reported: storage.quota_reported,
         backend_batch_interval: storage.backend_batch_interval,
-        backend_busy_interval: storage.backend_busy_interval,
+        backend_batch_age: storage.backend_batch_age.unwrap_or(node::Config::BATCH_AGE),
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
         work_limits: work_limits(memory),
@@ -135,6 +135,7 @@ fn node(settings: &Settings) -> node::Config {
         unflushed_bytes_max: queue_bytes_max(defaults.unflushed_bytes_max, memory, 4),
         watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),
         compaction_batch_limit: size(compaction.batch_limit),
+        compares_compactions: gates.enabled(Gate::CompactHashCheck),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
             config::AutoCompaction::Off => node::AutoCompaction::Off,

@@ -176,6 +176,12 @@ impl Machine {
             // Users are logged in without passwords.
             tokens: TokenKind::Signed,
             reserve_bytes: options.reserve_bytes,
+            // Some members commit often, so that more crashes hit a commit.
+            backend_batch_age: if machine_index % 3 == 0 {
+                Config::BATCH_AGE
+            } else {
+                Duration::from_millis(100)
+            },
             ..Config::new(&name, "/data")
         };
         Machine {

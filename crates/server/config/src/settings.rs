@@ -144,11 +144,10 @@ pub struct Storage {
     pub quota_bytes: Option<u64>,
     /// The quota that Status reports: the configured value, or 2 GiB if that is 0.
     pub quota_reported: i64,
-    /// Time from a write until the backend commits it.
+    /// Time from a write until the backend commits it, if space is short.
     pub backend_batch_interval: Duration,
-    /// The commit interval while writes keep arriving. Equal to `backend_batch_interval` if that is configured,
-    /// otherwise longer.
-    pub backend_busy_interval: Duration,
+    /// The same while there is room, if the interval is configured.
+    pub backend_batch_age: Option<Duration>,
     /// Number of operations that cause an immediate commit of the backend, never 0.
     pub backend_batch_limit: u64,
     /// Whether free pages are kept in an array instead of a map.

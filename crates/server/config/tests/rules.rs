@@ -260,11 +260,11 @@ fn rules_of_files() {
 }
 
 #[test]
-fn a_given_batch_interval_also_holds_under_load() {
-    for (flags, expected) in [(&[][..], [100, 500]), (&["--backend-batch-interval=100ms"], [100, 100])] {
+fn a_given_batch_interval_always_holds() {
+    let interval = Duration::from_millis(100);
+    for (flags, age) in [(&[][..], None), (&["--backend-batch-interval=100ms"], Some(interval))] {
         let storage = settings(flags).storage;
-        let found = [storage.backend_batch_interval, storage.backend_busy_interval];
-        assert_eq!(found, expected.map(Duration::from_millis));
+        assert_eq!((storage.backend_batch_interval, storage.backend_batch_age), (interval, age));
     }
 }
 

@@ -82,10 +82,10 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     /// The quota that `Status` reports: the flag as given, 2 GiB for 0.
     pub quota_reported: i64,
-    /// Time from the last write until the backend commits it.
+    /// Time from a write until the backend commits it, if the quota or the disk is nearly full.
     pub backend_batch_interval: Duration,
-    /// Time between two backend commits while writes keep arriving.
-    pub backend_busy_interval: Duration,
+    /// The same while there is room.
+    pub backend_batch_age: Duration,
     /// Number of operations that triggers an immediate backend commit.
     pub backend_batch_limit: usize,
     /// Largest proposal, in bytes of the encoded `InternalRaftRequest`.
@@ -101,6 +101,8 @@ pub struct Config {
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
     pub compaction_batch_limit: usize,
+    /// Whether members compare the hashes of compactions. Otherwise a large database is not read for its hash.
+    pub compares_compactions: bool,
     /// Pause between two steps of a compaction.
     pub compaction_sleep: Duration,
     /// Automatic compaction.
@@ -191,6 +193,10 @@ const TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(300);
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 
 impl Config {
+    /// The default of [`Config::backend_batch_age`]. With the wait for an append and the commit itself, the file is at
+    /// most five seconds old.
+    pub const BATCH_AGE: Duration = Duration::from_millis(4200);
+
     /// etcd's defaults for a member with this name and data directory.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {
         Config {
@@ -227,7 +233,7 @@ impl Config {
             quota_bytes: Some(QUOTA_BYTES_DEFAULT),
             quota_reported: QUOTA_BYTES_DEFAULT as i64,
             backend_batch_interval: Duration::from_millis(100),
-            backend_busy_interval: Duration::from_millis(500),
+            backend_batch_age: Config::BATCH_AGE,
             backend_batch_limit: 10_000,
             request_bytes_max: defaults::REQUEST_BYTES_MAX,
             log_queue_bytes_max: 256 << 20,
@@ -235,6 +241,7 @@ impl Config {
             watch_queue_bytes_max: watch::Limits::default().queued_bytes_max,
             work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
+            compares_compactions: false,
             compaction_sleep: Duration::from_millis(10),
             auto_compaction: AutoCompaction::Off,
             progress_notify_interval: Duration::from_secs(600),

@@ -132,7 +132,7 @@ fn a_physical_compaction_is_answered_on_an_idle_member() {
     let disk = SimDisk::new();
     // Commits immediately, so that the end of a compaction is durable before the next request.
     let config =
-        node::Config { backend_batch_interval: Duration::ZERO, ..crate::support::config(Path::new("/data")) };
+        node::Config { backend_batch_age: Duration::ZERO, ..crate::support::config(Path::new("/data")) };
     let member = start_with(config, Arc::new(disk));
     let port = member.handle().port();
     for round in 1..20 {
@@ -328,7 +328,7 @@ fn a_short_raft_log_loses_nothing() {
     let config = node::Config {
         snapshot_catchup_entries: 3,
         snapshot_count: 300,
-        backend_batch_interval: Duration::ZERO,
+        backend_batch_age: Duration::ZERO,
         ..crate::support::config(Path::new("/data"))
     };
     let member = start_with(config.clone(), Arc::new(disk.clone()));

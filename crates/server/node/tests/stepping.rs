@@ -90,6 +90,7 @@ fn config() -> Config {
         initial_cluster: "a=http://a:2380,b=http://b:2380,c=http://c:2380".into(),
         advertise_peer_urls: vec!["http://a:2380".into()],
         reserve_bytes: 0,
+        backend_batch_age: std::time::Duration::from_millis(100),
         ..Config::new("a", "/data")
     }
 }

@@ -308,7 +308,8 @@ fn storage(values: &Values, notices: &mut Vec<Notice>) -> Storage {
         quota_bytes: u64::try_from(quota).ok(),
         quota_reported: quota,
         backend_batch_interval: values.wait_or("backend-batch-interval", Duration::from_millis(100)),
-        backend_busy_interval: values.wait_or("backend-batch-interval", Duration::from_millis(500)),
+        backend_batch_age: Some(values.wait_or("backend-batch-interval", Duration::ZERO))
+            .filter(|age| !age.is_zero()),
         backend_batch_limit: batch_limit,
         freelist_array: values.text("backend-bbolt-freelist-type") == "array",
         memory_mlock: values.bool("memory-mlock"),

@@ -99,7 +99,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-interval",
         Kind::Duration,
         "0",
-        "Time between two backend commits; 0 for 100ms, or 500ms while writes keep arriving. Under load, a commit may be half an interval late.",
+        "Time from a write until the database file has it; 0 for 4.2s, or 100ms if space is short. A commit may be up to half of that, and 600ms, late. The log has each write at once.",
     ),
     Flag::new(
         "backend-batch-limit",

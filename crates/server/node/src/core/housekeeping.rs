@@ -78,7 +78,7 @@ impl Core {
         }
         self.large_reads.ranges.forget_idle(local.now);
         self.compaction.free(&mut self.large_reads.ranges, local.now);
-        self.journal.sync_side();
+        self.journal.sync_side(local.now, local.config.backend_batch_age.min(crate::Config::BATCH_AGE));
         meters::show_sums(&self.persist, &self.watches.hub);
         self.local.summary.set_slow_watchers(self.watches.slowest());
         self.limits.quotas.tidy(&|id| self.proposals.is_awaited(id));

@@ -30,7 +30,7 @@ pub(super) fn status(raft: &Raft, state: &State, persist: &Persist, local: &Loca
     }
     let cluster = state.cluster();
     let downgrade = cluster.downgrade();
-    let FileSize { total, in_use } = persist.size();
+    let FileSize { total, in_use } = persist.expected_size(state.counts().put_bytes);
     Reply::Status(Box::new(StatusResponse {
         header: Some(local.header(state)),
         version: local.config.release.text().to_string(),

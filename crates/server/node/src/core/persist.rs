@@ -3,8 +3,9 @@
 //! The following order makes a restart possible after a crash at any point: a hard state with the commit index is
 //! durable in the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot record in
 //! the WAL are written only after the backend contains at least their index.
-
-mod schedule;
+//!
+//! A commit takes three syncs and rewrites the top of each tree, however few rows it has. The log has already made the
+//! rows durable, so a batch is sealed only when it is full or old, or when a call needs the file.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -17,7 +18,6 @@ use types::{
     raft::SnapshotMeta,
 };
 
-use self::schedule::Schedule;
 use super::{
     Raft,
     after_flush::AfterFlush,
@@ -45,6 +45,8 @@ const BATCH_BYTES: u64 = 2 << 20;
 const BATCH_BYTES_PER_WRITE: u64 = 200;
 /// A generous estimate of how many bytes the file grows for each byte of a batch's keys and values.
 const GROWTH_PER_BYTE: u64 = 4;
+/// How long a sealed batch waits for an append, which saves a sync of the log.
+const APPEND_WAIT_MAX: Duration = Duration::from_millis(600);
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
@@ -71,7 +73,7 @@ pub(super) struct Persist {
     /// The batch that the backend thread is writing, and the running total of bytes put at the end of that batch.
     running: Option<(SnapshotBase, u64)>,
     /// When the next batch is sealed; `None` while nothing has changed.
-    schedule: Option<Schedule>,
+    due: Option<Moment>,
     /// Whether a call waits for a commit, so that the next batch must be sealed immediately.
     wanted: bool,
     /// The number of the last sealed batch.
@@ -135,7 +137,7 @@ impl Persist {
             base,
             waiting: None,
             running: None,
-            schedule: None,
+            due: None,
             wanted: false,
             last_batch: 0,
             after: VecDeque::new(),
@@ -170,6 +172,12 @@ impl Persist {
         self.size
     }
 
+    /// The size that the file will have at least, once it has all puts. `put` is the total of bytes put so far.
+    pub(super) fn expected_size(&self, put: u64) -> FileSize {
+        let in_use = self.size.in_use + self.unflushed_bytes(put);
+        FileSize { total: self.size.total.max(in_use), in_use }
+    }
+
     /// Bytes of puts that have not reached the backend yet. `put` is the total of bytes put so far.
     pub(super) fn unflushed_bytes(&self, put: u64) -> u64 {
         put - self.put_bytes
@@ -179,7 +187,7 @@ impl Persist {
     pub(super) fn next_seal(&self) -> Option<Moment> {
         let next = match &self.waiting {
             Some(batch) => batch.waits_until,
-            None => self.schedule.as_ref().map(Schedule::wake),
+            None => self.due,
         };
         // While the state is being replaced, nothing can be sealed, so a due batch must not wake the core.
         next.filter(|_| !self.installation.is_running())
@@ -275,11 +283,11 @@ impl Persist {
         }
         if state.is_mid_entry() {
             // The batch follows as soon as the whole entry is applied.
-            self.schedule = None;
+            self.due = None;
             return;
         }
         if !state.is_dirty() {
-            self.schedule = None;
+            self.due = None;
             self.wanted &= self.snapshots.is_forced();
             if !self.wanted {
                 return;
@@ -292,25 +300,16 @@ impl Persist {
         if full || self.wanted {
             return self.seal(state, journal, local.now, None);
         }
-        let schedule = self.schedule.get_or_insert_with(|| {
-            // Near the quota or a full disk, do not postpone the commit: the quota only counts what is
-            // committed, and a larger commit needs more free space at once.
-            let size = self.size.total.saturating_add(bytes_max.saturating_mul(GROWTH_PER_BYTE));
-            let has_room = self.gauge.level() == Level::Ample
-                && local.config.quota_bytes.is_none_or(|quota| size < quota);
-            let interval = local.config.backend_batch_interval;
-            Schedule::new(
-                local.now,
-                interval,
-                if has_room { local.config.backend_busy_interval } else { interval },
-            )
-        });
-        if let Some(at) = journal.last_entries_at() {
-            schedule.appended(at);
-        }
-        if schedule.due() <= local.now {
-            let waits_until = schedule.append_expected_until();
-            self.seal(state, journal, local.now, Some(waits_until));
+        // Near the quota or a full disk, do not postpone the commit: the quota only counts what is committed, and a
+        // larger commit needs more free space at once.
+        let size = self.size.total.saturating_add(bytes_max.saturating_mul(GROWTH_PER_BYTE));
+        let has_room =
+            self.gauge.level() == Level::Ample && local.config.quota_bytes.is_none_or(|quota| size < quota);
+        let age = if has_room { local.config.backend_batch_age } else { local.config.backend_batch_interval };
+        let due = self.due.map_or(local.now + age, |due| due.min(local.now + age));
+        self.due = Some(due);
+        if due <= local.now {
+            self.seal(state, journal, local.now, Some(due + APPEND_WAIT_MAX.min(age / 2)));
         }
     }
 
@@ -335,7 +334,7 @@ impl Persist {
 
     /// Seals a batch, and sends it if that is possible already.
     fn seal(&mut self, state: &mut State, journal: &mut Journal, now: Moment, waits_until: Option<Moment>) {
-        self.schedule = None;
+        self.due = None;
         self.wanted = false;
         let sealed = state.seal();
         self.last_batch = sealed.batch;
@@ -396,7 +395,7 @@ impl Persist {
         self.base = SnapshotBase { meta: snapshot.meta.clone(), membership: snapshot.data.clone() };
         self.waiting = None;
         self.running = None;
-        self.schedule = None;
+        self.due = None;
         self.wanted = false;
         self.snapshots = RaftSnapshots::new(index);
         self.snapshots_due.clear();

@@ -1,6 +1,6 @@
 //! The core's end of the write-ahead log.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use consensus::{AppendWork, Message};
 use types::{
@@ -28,8 +28,6 @@ pub(crate) struct Journal {
     durable_commit: u64,
     /// When each unfinished append was passed on, in order.
     appends: VecDeque<Moment>,
-    /// When entries were last passed on.
-    last_entries_at: Option<Moment>,
     /// The number of entries in unfinished appends, and their size in bytes.
     entries: u64,
     bytes: u64,
@@ -39,6 +37,8 @@ pub(crate) struct Journal {
     bytes_since_purge: u64,
     /// Whether the side file may have changed since it was last synced.
     side_has_changed: bool,
+    /// The side file is not synced again before this moment.
+    side_rests_until: Moment,
 }
 
 impl Journal {
@@ -49,12 +49,12 @@ impl Journal {
             is_held: false,
             durable_commit: hard_state.commit,
             appends: VecDeque::new(),
-            last_entries_at: None,
             entries: 0,
             bytes: 0,
             bytes_since_snapshot,
             bytes_since_purge: 0,
             side_has_changed: true,
+            side_rests_until: Moment(0),
         }
     }
 
@@ -70,9 +70,6 @@ impl Journal {
             // batch, because its acknowledgement only repeats what earlier appends of this term have acknowledged.
             self.is_held = true;
             return (!work.responses.is_empty()).then_some(work);
-        }
-        if !work.entries.is_empty() {
-            self.last_entries_at = Some(now);
         }
         let bytes = data_len(&work.entries);
         self.entries += work.entries.len() as u64;
@@ -122,11 +119,6 @@ impl Journal {
     /// When the oldest unfinished append was passed on.
     pub(crate) fn waits_since(&self) -> Option<Moment> {
         self.appends.front().copied()
-    }
-
-    /// When entries were last passed on.
-    pub(crate) fn last_entries_at(&self) -> Option<Moment> {
-        self.last_entries_at
     }
 
     /// Whether the state may get further ahead of this log. Applied entries and their rows stay in memory until
@@ -183,9 +175,10 @@ impl Journal {
         self.thread.send(LogJob::LeaveOldKeys { data_key, below, may_retire });
     }
 
-    /// Makes the side file durable.
-    pub(crate) fn sync_side(&mut self) {
-        if std::mem::take(&mut self.side_has_changed) {
+    /// Makes the side file durable, but not more often than once in `interval`.
+    pub(crate) fn sync_side(&mut self, now: Moment, interval: Duration) {
+        if now >= self.side_rests_until && std::mem::take(&mut self.side_has_changed) {
+            self.side_rests_until = now + interval;
             self.thread.send(LogJob::SyncSide);
         }
     }

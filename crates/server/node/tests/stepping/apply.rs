@@ -44,8 +44,7 @@ fn watchers_are_notified_before_a_compaction_of_the_same_turn() {
 fn previous_values_on_the_disk_are_left_to_the_reader_thread() {
     const KEYS: usize = 20;
     // The simulated disk reports only every third page as uncached. Small batches spread the rows over such pages.
-    let backend_busy_interval = config().backend_batch_interval;
-    let uncached = Config { backend_cache_bytes: 0, backend_busy_interval, ..config() };
+    let uncached = Config { backend_cache_bytes: 0, ..config() };
     let mut world = World::with(uncached, FakePeers::default(), SimDisk::new());
     world.lead();
     let port = world.member.handle().port();

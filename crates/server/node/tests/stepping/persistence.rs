@@ -107,44 +107,47 @@ fn large_values_are_committed_before_the_interval_ends() {
     }
 }
 
-/// Makes a put every 20 ms, and returns the times of the commits in the first 1.2 s. The core only gets the turns that
-/// it asks for.
-fn commit_times(config: Config, puts: u64) -> Vec<u64> {
+/// Makes a put every 500 ms, and returns the times of the commits in the first ten seconds. The core only gets the turns
+/// that it asks for.
+fn commit_times(quota_bytes: Option<u64>, puts: u64) -> Vec<u64> {
     let disk = SimDisk::new();
+    let config = Config { backend_batch_age: Config::BATCH_AGE, quota_bytes, ..config() };
     let mut world = World::with(config, FakePeers::default(), disk.clone());
     world.lead();
+    // The entries of the election get their own commit.
+    for _ in 0..100 {
+        world.wait(50);
+        world.settle();
+    }
     let database = || disk.contents(Path::new("/data/member/snap/db")).unwrap();
     let commits = |&ms: &u64| {
         let before = database();
         if world.member.next_wake().unwrap() <= world.time.now() {
             world.settle();
         }
-        if ms % 20 == 0 && ms / 20 < puts {
+        if ms % 500 == 0 && ms / 500 < puts {
             put_at_once(&mut world, 1, 1);
         }
-        world.wait(10);
+        world.wait(50);
         database() != before
     };
-    (0..1200).step_by(10).filter(commits).collect()
+    (0..10_000).step_by(50).filter(commits).collect()
 }
 
 #[test]
-fn commits_are_postponed_only_while_writes_keep_arriving() {
-    assert_eq!(commit_times(config(), 1), [100]);
-    assert_eq!(commit_times(config(), 12), [220 + 150]);
-    assert_eq!(commit_times(config(), 60), [500, 1000]);
+fn the_database_is_at_most_five_seconds_old() {
+    assert_eq!(commit_times(None, 1), [4200 + 600]);
 }
 
 /// The quota is compared with the size of the file, so late commits would let more writes through.
 #[test]
 fn commits_are_not_postponed_near_the_quota() {
-    assert_eq!(commit_times(Config { quota_bytes: Some(8 << 20), ..config() }, 12), [100, 200, 300]);
+    assert_eq!(commit_times(Some(8 << 20), 3), [150, 650, 1150]);
 }
 
 #[test]
 fn a_batch_waits_for_the_next_append_instead_of_syncing_the_log_itself() {
-    assert_eq!(commit_times(config(), 26)[0], 500);
-    assert_eq!(commit_times(config(), 25), [480 + 50], "no append follows");
+    assert_eq!(commit_times(None, 20), [4500, 9000]);
 }
 
 #[test]

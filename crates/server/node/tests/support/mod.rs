@@ -69,7 +69,11 @@ pub(crate) fn opened(config: &Config, disk: Arc<dyn Disk>) -> Result<Arc<dyn Dis
 }
 
 pub(crate) fn config(dir: &Path) -> Config {
-    Config { seed: 7, ..Config::new("default", dir) }
+    Config {
+        seed: 7,
+        backend_batch_age: std::time::Duration::from_millis(100),
+        ..Config::new("default", dir)
+    }
 }
 
 pub(crate) fn start(dir: &Path, disk: Arc<dyn Disk>) -> RunningMember {
