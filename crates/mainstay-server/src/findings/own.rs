@@ -1,4 +1,4 @@
-//! Examines a member's disk, descriptors, peer port, addresses and settings.
+//! Examines a member's disk, descriptors, clock, peer port, addresses and settings.
 
 use std::{
     fs,
@@ -10,6 +10,7 @@ use std::{
 use doctor::{Finding, Kind, Metrics, Weight};
 use node::Summary;
 use proto::etcdserverpb as pb;
+use types::MemberId;
 use usertext::escape::{shell_path, shell_word};
 use vfs::{Disk, RealDisk};
 
@@ -19,6 +20,8 @@ use crate::peer_port::Exposure;
 const DISK_PERIOD: Duration = Duration::from_secs(300);
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;
+/// Raft needs no clock. Backups call a minute late.
+const DRIFT_MAX: Duration = Duration::from_secs(30);
 /// What a member advertises if no flag says otherwise. Many members are restarted without the flag.
 const DEFAULT_URL: &str = "http://localhost:2380";
 
@@ -61,6 +64,8 @@ impl Own {
         let of_database = of_free_space(&self.snap_dir, database_bytes + LOG_BYTES);
         found.extend(of_database.or_else(|| of_free_space(&self.wal_dir, LOG_BYTES)));
         found.extend(self.ignored.iter().map(of_ignored));
+        let peers = members.iter().map(|member| MemberId(member.id)).filter(|id| *id != summary.member_id);
+        found.extend(peers.filter_map(peer::clock_drift).min().and_then(of_drift));
         let listed = members.iter().find(|member| member.id == summary.member_id.0);
         found.extend(listed.and_then(|listed| of_peer_urls(listed, &self.advertised_peer_urls)));
         found
@@ -86,6 +91,19 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
         at: Vec::new(),
         why: "on a full disk writes are refused, and the database cannot be defragmented".into(),
         next: format!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
+    })
+}
+
+/// `drift` is the smallest difference from a peer.
+fn of_drift(drift: Duration) -> Option<Finding> {
+    (drift > DRIFT_MAX).then(|| Finding {
+        kind: Kind::Clock,
+        weight: Weight::Warn,
+        what: format!("the member's clock is {} seconds from those of its peers", drift.as_secs()),
+        at: Vec::new(),
+        why: "backups get wrong times or seem late, and certificates and tokens are judged wrongly".into(),
+        next: "set the machine's clock, for example with `timedatectl set-ntp true`; no restart is needed"
+            .into(),
     })
 }
 

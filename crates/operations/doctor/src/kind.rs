@@ -68,6 +68,7 @@ table! {
     DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
     DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
     Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
+    Clock "clock" AlertsIfLasting "a member's clock is more than 30 seconds from those of all its peers";
     Backup "backup" Alerts "the backup cannot be restored up to now";
     BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
     MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";

@@ -88,6 +88,7 @@ pub use join::{Listing, Presence, running_cluster, survey, waiting_page};
 pub use joinable::check_joinable;
 pub use outgoing::Image;
 pub use posted::Posted;
+pub use prober::clock_drift;
 pub use questions::{HashAnswer, HashRefusal, PromoteRefusal, Questions};
 pub use repair::{AnswerDonors, RepairSource};
 pub use secret::Secret;

@@ -2,7 +2,9 @@
 //! probing_status.go).
 
 use std::{
+    collections::BTreeMap,
     io,
+    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -34,6 +36,27 @@ const WEIGHT: f64 = 0.125;
 const DRIFT_MAX: Duration = Duration::from_secs(1);
 const ANSWER_BYTES_MAX: usize = 4 << 10;
 
+/// The differences of the clocks of peers that answer. Members in one process share them, as they share the clock.
+static DRIFTS: Mutex<BTreeMap<MemberId, Duration>> = Mutex::new(BTreeMap::new());
+
+fn drifts() -> MutexGuard<'static, BTreeMap<MemberId, Duration>> {
+    DRIFTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How far a peer's clock is from ours. `None` if the peer does not answer.
+pub fn clock_drift(peer: MemberId) -> Option<Duration> {
+    drifts().get(&peer).copied()
+}
+
+/// Forgets a peer's drift when its prober ends.
+struct Probed(MemberId);
+
+impl Drop for Probed {
+    fn drop(&mut self) {
+        drifts().remove(&self.0);
+    }
+}
+
 /// Probe results of one member.
 #[derive(Debug, Default)]
 struct Health {
@@ -63,6 +86,7 @@ pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, id: MemberId, name: &'st
     let mut health = Health::default();
     let mut pinned = 0;
     let mut link = None;
+    let _probed = Probed(id);
     loop {
         tokio::select! {
             _ = probes.tick() => {
@@ -72,8 +96,12 @@ pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, id: MemberId, name: &'st
                     Err(_) => Err(io::ErrorKind::TimedOut.into()),
                 };
                 match answer {
-                    Ok(there) => health.answered(start.elapsed(), there),
+                    Ok(there) => {
+                        health.answered(start.elapsed(), there);
+                        drifts().insert(id, health.drift);
+                    }
                     Err(error) => {
+                        drifts().remove(&id);
                         (health.answers, health.error) = (false, error.to_string());
                         pinned = (pinned + 1) % urls.len();
                         link = None;
