@@ -34,7 +34,7 @@ spec:
       rules:
         - alert: MainstayFinding
           expr: max by (job, id, severity) (mainstay_finding{{ $own }})
-          for: 30s
+          for: 20s
           # Alertmanager's usual routes know these two severities.
           labels: {severity: {{ `'{{ if eq $labels.severity "fail" }}critical{{ else }}warning{{ end }}'` }}}
           annotations:

@@ -1,7 +1,9 @@
-//! A library for `LD_PRELOAD` that moves the clocks of a process ahead. `tests/uptime.rs` compiles and uses it.
+//! A library for `LD_PRELOAD` that moves the clocks of a process ahead. `tests/uptime.rs` and the test of a year compile and
+//! use it.
 //!
-//! `MOVED_CLOCK_FILE` names a file of eight bytes with the seconds to add, which may grow at any time. Waits with a
-//! timeout are cut into slices, so that they end when the moved clock passes their deadline.
+//! `MOVED_CLOCK_FILE` names a file with two numbers of eight bytes, which may grow at any time: the seconds to add to all
+//! clocks, and further seconds for the calendar alone. Waits with a timeout are cut into slices, so that they end when
+//! the moved clock passes their deadline.
 #![cfg(target_os = "linux")]
 #![allow(unsafe_code, reason = "it replaces functions of the C library")]
 
@@ -15,6 +17,8 @@ const NANOS_PER_SECOND: i128 = 1_000_000_000;
 const NANOS_PER_MILLI: i128 = 1_000_000;
 const SLICE_NANOS: i128 = 200 * NANOS_PER_MILLI;
 
+/// `CLOCK_REALTIME`, and its coarse form.
+const CALENDARS: [c_int; 2] = [0, 5];
 const CLOCK_MONOTONIC: c_int = 1;
 /// The clocks that count a process's or a thread's CPU time, which a pause does not move.
 const CPU_CLOCKS: [c_int; 2] = [2, 3];
@@ -72,14 +76,18 @@ unsafe fn real<F>(cache: &AtomicPtr<c_void>, name: &CStr) -> F {
 }
 
 fn moved_seconds() -> i64 {
+    number(0)
+}
+
+fn number(index: usize) -> i64 {
     static MAPPED: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
     // SAFETY: the test creates the file before it starts a process, and never shortens it.
     unsafe {
         let mapped = cached(&MAPPED, || {
             let file = open(getenv(c"MOVED_CLOCK_FILE".as_ptr()), O_RDONLY);
-            mmap(ptr::null_mut(), size_of::<i64>(), PROT_READ, MAP_SHARED, file, 0)
+            mmap(ptr::null_mut(), size_of::<[i64; 2]>(), PROT_READ, MAP_SHARED, file, 0)
         });
-        (*mapped.cast::<AtomicI64>()).load(Ordering::Relaxed)
+        (*mapped.cast::<AtomicI64>().add(index)).load(Ordering::Relaxed)
     }
 }
 
@@ -102,7 +110,7 @@ pub unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_i
         let result =
             real::<unsafe extern "C" fn(c_int, *mut Timespec) -> c_int>(&REAL, c"clock_gettime")(clock, time);
         if result == 0 && clock >= 0 && !CPU_CLOCKS.contains(&clock) {
-            (*time).seconds += moved_seconds();
+            (*time).seconds += moved_seconds() + if CALENDARS.contains(&clock) { number(1) } else { 0 };
         }
         result
     }

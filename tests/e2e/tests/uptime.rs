@@ -43,7 +43,7 @@ impl Clock {
         rustc.args(["--edition=2024", "--crate-type=cdylib", "-O", "-o"]).arg(clock.path("clock.so"));
         let compiled = rustc.arg(e2e::root().join("tests/e2e/examples/moved_clock.rs")).output().unwrap();
         assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
-        fs::write(clock.path("seconds"), 0_i64.to_ne_bytes()).unwrap();
+        fs::write(clock.path("seconds"), [0; size_of::<[i64; 2]>()]).unwrap();
         clock
     }
 

@@ -2,7 +2,6 @@ package readme
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -10,40 +9,11 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// machines stands in for three machines: each has a network namespace and a directory. ssh and scp
-// reach them, and systemctl starts the program with the variables from the unit's environment file.
-const machines = `
-mount -t tmpfs none /run
-ip link add name switch type bridge
-ip address add 10.0.0.254/24 dev switch
-ip link set switch up
-for n in 1 2 3 4; do
-  mkdir -p 10.0.0.$n/etc/default 10.0.0.$n/var/lib/mainstay
-  ip netns add 10.0.0.$n
-  ip link add cable$n type veth peer name eth0 netns 10.0.0.$n
-  ip link set cable$n master switch up
-  ip -n 10.0.0.$n address add 10.0.0.$n/24 dev eth0
-  ip -n 10.0.0.$n link set eth0 up
-  ip -n 10.0.0.$n link set lo up
-done
-ssh() (host=${1#root@}; shift; cd $host; env -u MAINSTAY_CERTS_DIR -u MAINSTAY_ENDPOINTS nsenter --net=/run/netns/$host bash -ec "$*")
-scp() { local to=${*: -1}; to=${to#root@}; cp "${@:1:$#-1}" "${to%%:*}/${to#*:}"; }
-chown() { :; }
-systemctl() {
-  [ $1 != enable ] || return 0
-  if [ -f pid ]; then
-    kill $(cat pid)
-    while grep -qs '^State:[^Z]*$' /proc/$(cat pid)/status; do sleep 0.05; done
-    rm pid
-  fi
-  [ $1 = restart ] || return 0
-  (set -a; . etc/default/mainstay; exec mainstay server $MAINSTAY_ARGS >> log 2>&1 < /dev/null) &
-  echo $! > pid
-}
+// checks has what the script needs to expect refusals.
+const checks = `
 refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
 # A member that rejects a certificate closes the connection, and the reset can overtake its alert.
 rejected() { refused "$1\|or rejected ours" mainstay --certs-dir old "${@:2}" get a --timeout 1s; }
-export -f chown systemctl
 trap 'tail -n 15 */log' EXIT
 `
 
@@ -86,6 +56,20 @@ refused 'annot assign requested address' ssh root@10.0.0.4 $joins --name db5 --l
 test "$(mainstay member list -o name | wc -l)" = 3
 `
 
+// retired checks that a removed member's certificate stops working before it is revoked, also on an open connection.
+const retired = `
+count=1000
+while mainstay --user db3 get shop/open --endpoints 10.0.0.1 --timeout 1s; do sleep 0.2; done
+mainstay del mainstay/removed/db3 --yes
+until mainstay --user db3 get shop/open --endpoints 10.0.0.1 --timeout 1s; do sleep 0.2; done
+mainstay --user db3 watch shop/open --endpoints 10.0.0.1 > watched 2>&1 &
+watcher=$!
+until grep -q again watched; do mainstay put shop/open again; done
+mainstay put mainstay/removed/db3 ''
+while mainstay put shop/open $((++count)); sleep 0.5; grep -qw $count watched; do :; done
+kill $watcher || :
+`
+
 // withRefusals adds to the commands of the page on certificates those that must be refused between them.
 func withRefusals(t *testing.T, commands string) string {
 	for _, step := range [][2]string{
@@ -124,22 +108,23 @@ rejected 'does not trust'
 	return commands
 }
 
-// TestProduction runs the commands of the pages on production and on certificates, and then commands that must be refused.
+// TestProduction runs the commands of the pages on production, certificates and machines, and commands that must be refused.
 func TestProduction(t *testing.T) {
 	t.Parallel()
 	target := harness.MustTarget(t)
 	if !harness.Inside(t) {
 		return
 	}
-	// The page's addresses must not reach any real machine.
-	if routes, err := exec.Command("ip", "route", "show").CombinedOutput(); err != nil || len(routes) > 0 {
-		t.Fatalf("this is not a network namespace of its own: %v %s", err, routes)
-	}
+	proveIsolation(t)
 	backups := t.TempDir()
 	paths := strings.NewReplacer("/etc/", "etc/", "/var/lib/", "var/lib/", "/mnt/backups", backups)
 	later := withRefusals(t, strings.Join(blocks(page(t, "certificates")), ""))
 	commands := paths.Replace(strings.Join(blocks(page(t, "production")), "") + later)
-	script := "set -eu\nbackups=" + backups + machines + "set -x\n" + commands + refusals + "kill -9 0\n"
+	// The machine gets its new address as a directory of the simulated network.
+	moved := "rm -r 10.0.0.4; mv 10.0.0.3 10.0.0.4\nexport MAINSTAY_ENDPOINTS="
+	machines := paths.Replace(replace(t, strings.Join(blocks(page(t, "machines")), ""), "export MAINSTAY_ENDPOINTS=", moved))
+	machines = replace(t, machines, "mainstay cert revoke db3\n", retired+"mainstay cert revoke db3\n")
+	script := "set -eu\nbackups=" + backups + network + remote + checks + "set -x\n" + commands + refusals + machines + "kill -9 0\n"
 	shell := command(t, target, t.TempDir(), script)
 	out, err := os.ReadFile(run(t, shell))
 	if err != nil {

@@ -72,7 +72,10 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     found.extend(backup.as_ref().and_then(doctor::of_backup));
     for (address, page) in pages {
         match page {
-            Ok(page) => doctor::from_metrics(&address, &page, &mut found),
+            Ok(page) => {
+                let member = seen.iter().find(|one| one.endpoint == address);
+                doctor::from_metrics(&member.map_or(address, Seen::label), &page, &mut found);
+            }
             Err(reason) => found.push(Finding {
                 kind: Kind::Unchecked,
                 weight: Weight::Note,
