@@ -91,12 +91,22 @@ fn cell(resource: &Resource, column: &Column, object: &Value, now: Moment) -> Va
     if matches!(resource.schema, Schema::BuiltIn(_)) {
         return cells::cell(&column.cell, object, now);
     }
-    let found = jsonpath::find(object, &column.cell).filter(|value| !value.is_null());
+    let Some(found) = jsonpath::find(object, &column.cell) else { return Value::Null };
     match (column.kind.as_str(), found) {
-        ("date", found) => cells::age(found, now).into(),
-        (_, None) => Value::Null,
-        ("string", Some(value)) if !value.is_string() => value.to_string().into(),
-        (_, Some(value)) => value.clone(),
+        ("string", Value::Null) => "<no value>".into(),
+        ("string", nested @ (Value::Array(_) | Value::Object(_))) => golang::value::json(&nested).into(),
+        ("string", scalar) => golang::value::plain(&scalar).into(),
+        ("integer", Value::Number(number)) => {
+            number.as_i64().or_else(|| number.as_f64().map(|fraction| fraction as i64)).into()
+        }
+        ("number", number @ Value::Number(_)) => number,
+        ("boolean", truth @ Value::Bool(_)) => truth,
+        ("date", Value::String(text)) if matches!(text.as_str(), "" | "null") => "<unknown>".into(),
+        ("date", Value::String(text)) => match Moment::parse(&text) {
+            Some(moment) => cells::duration(now.seconds - moment.seconds).into(),
+            None => "<invalid>".into(),
+        },
+        _ => Value::Null,
     }
 }
 

@@ -168,7 +168,7 @@ pub(crate) const JSONPATH: Target = Target {
     run: |input| {
         let object = json!({"a": {"b.c": 1, "l": [{"t": "x", "v": [1, 2]}, {"t": 2}]}});
         let path = String::from_utf8_lossy(input);
-        let _ = (jsonpath::is_path(&path), jsonpath::check(&path), jsonpath::find(&object, &path));
+        let _ = (jsonpath::check(&path), jsonpath::find(&object, &path));
     },
     seeds: || texts(&[".a.l[?(@.t==\"x\")].v[-1]", ".a.b\\.c", ".a['b.c']", ".a.l[*].v[0:1]", "..t"]),
     memory: of_trees,
