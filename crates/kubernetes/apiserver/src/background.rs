@@ -16,6 +16,7 @@ mod owners;
 mod protection;
 mod quotas;
 mod registration;
+mod remains;
 mod rules;
 mod system;
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     controllers::Next,
+    remains::Remains,
     summaries,
     system::{self, itself},
 };
@@ -71,9 +72,11 @@ pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
     own.retain(|resource| !engine.registry.has_foreign_keys(resource));
     engine.registry.encrypt(&mut own);
     let stored = own.iter().find(|resource| resource.version == resource.storage.version).or(own.first());
-    if let Some(stored) = stored
-        && empty(engine, stored, "").await? > 0
-    {
+    let mut remains = Remains::default();
+    if let Some(stored) = stored {
+        empty(engine, stored, "", &mut remains).await?;
+    }
+    if !remains.is_nothing() {
         return Ok(Next::After(AGAIN));
     }
     let kept: Vec<&str> = finalizers.texts().filter(|finalizer| *finalizer != DEFINITION_FINALIZER).collect();
@@ -96,25 +99,28 @@ pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
         // Pods and token requests use this account by default.
         return system::account(engine, wanted).await.map(|()| Next::Done);
     }
+    let mut remains = Remains { undefined: is_complete.err(), ..Remains::default() };
     // Pods go first: network policies and other objects restrict them for as long as they run.
-    let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
-    if empty(engine, pods, wanted).await? > 0 {
-        return Ok(Next::After(AGAIN));
-    }
-    let mut left = 0;
-    let mut refusal = is_complete.err();
-    for resource in stored(&catalog).filter(|resource| resource.namespaced) {
-        match empty(engine, resource, wanted).await {
-            Ok(count) => left += count,
+    let (pods, others): (Vec<_>, Vec<_>) = stored(&catalog)
+        .filter(|resource| resource.namespaced)
+        .partition(|resource| resource.group.is_empty() && resource.plural == "pods");
+    for stage in [pods, others] {
+        for resource in stage {
             // A webhook can refuse to delete objects of one kind, or fail to respond. Other kinds are still deleted.
-            Err(status) => refusal = refusal.or(Some(status)),
+            let refusal = empty(engine, resource, wanted, &mut remains).await.err();
+            remains.refusals.extend(refusal);
+        }
+        if !remains.objects.is_empty() {
+            break;
         }
     }
-    if let Some(status) = refusal {
-        return Err(status);
+    let uid = meta(&namespace).uid().get();
+    let told = |old: &Value| remains.applied_to(old, Moment::now()).filter(|_| meta(old).uid() == uid);
+    if told(&namespace).is_some() {
+        engine::write_status(engine, resource, wanted, told).await?;
     }
-    if left > 0 {
-        return Ok(Next::After(AGAIN));
+    if !remains.is_nothing() {
+        return remains.failure().cloned().map_or(Ok(Next::After(AGAIN)), Err);
     }
     let since = meta(&namespace).deletion_timestamp().opt();
     let rest = since.map_or(0, |since| since.seconds + SETTLED - Moment::now().seconds);
@@ -142,9 +148,9 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
     })
 }
 
-/// Deletes all objects of a resource. Returns how many objects there were. Fails if an object is unreadable, after
+/// Deletes all objects of a resource. Counts those that there were. Fails if an object is unreadable, after
 /// the others are deleted: it would otherwise outlive its namespace or CRD.
-async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
+async fn empty(engine: &Engine, resource: &Resource, namespace: &str, remains: &mut Remains) -> Result<()> {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     if engine.store.is_elsewhere(&prefix) {
         // Having seen the namespace's deletion does not mean that another store's cache is up to date.
@@ -152,18 +158,23 @@ async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<
     }
     let objects = summaries(engine, resource, namespace, |object| {
         let own = meta(&object);
-        (!is_deleting(&object))
-            .then(|| [own.namespace().get(), own.name().get(), own.uid().get()].map(str::to_owned))
+        let identity = [own.namespace().get(), own.name().get(), own.uid().get()].map(str::to_owned);
+        let finalizers: Vec<String> = own.finalizers().texts().map(str::to_owned).collect();
+        ((!is_deleting(&object)).then_some(identity), finalizers)
     });
-    for [namespace, name, uid] in objects.iter().flatten().flatten() {
+    if !objects.is_empty() {
+        remains.objects.insert(format!("{}.{}", resource.plural, resource.group), objects.len());
+    }
+    for finalizer in objects.iter().flatten().flat_map(|(_, finalizers)| finalizers) {
+        *remains.finalizers.entry(finalizer.clone()).or_default() += 1;
+    }
+    for [namespace, name, uid] in objects.iter().flatten().filter_map(|(identity, _)| identity.as_ref()) {
         // The UID precondition protects new objects: another server may have removed the namespace, and it may have
         // been recreated since.
         let deletion = Deletion::exact(uid, "Background");
         delete(engine, resource, namespace, name, &deletion).await?;
     }
-    let count = objects.len();
-    objects.into_iter().try_for_each(|object| object.map(drop))?;
-    Ok(count)
+    Ok(objects.into_iter().try_for_each(|object| object.map(drop))?)
 }
 
 /// Deletes an object. Succeeds if the object does not exist.

@@ -88,11 +88,24 @@ pub(super) async fn examine(engine: &Engine, reference: &ObjectRef, known: &Know
         change(engine, reference, &object, json!({ "ownerReferences": kept })).await?;
         return Ok(Next::Done);
     }
-    let policy = if has_finalizer(&object, ORPHAN) {
+    let passes_on_wait = states.contains(&Owner::Waiting) && !dependents.is_empty();
+    let blocks = owners.iter().any(|owner| owner.block_owner_deletion().get());
+    if passes_on_wait && blocks && is_any_waiting(engine, dependents).await? {
+        // The owners may form a cycle, in which all would wait forever. The change has this object examined again.
+        let mut unblocked = object["metadata"]["ownerReferences"].clone();
+        for owner in unblocked.as_array_mut().into_iter().flatten() {
+            if owner["blockOwnerDeletion"] == true {
+                owner["blockOwnerDeletion"] = false.into();
+            }
+        }
+        change(engine, reference, &object, json!({ "ownerReferences": unblocked })).await?;
+        return Ok(Next::Done);
+    }
+    let policy = if passes_on_wait {
+        "Foreground"
+    } else if has_finalizer(&object, ORPHAN) {
         "Orphan"
-    } else if has_finalizer(&object, FOREGROUND)
-        || (states.contains(&Owner::Waiting) && !dependents.is_empty())
-    {
+    } else if has_finalizer(&object, FOREGROUND) {
         "Foreground"
     } else {
         "Background"
@@ -101,6 +114,20 @@ pub(super) async fn examine(engine: &Engine, reference: &ObjectRef, known: &Know
     let deletion = Deletion::exact(meta(&object).uid().get(), policy).unchanged(&object);
     delete(engine, &reference.resource, &reference.namespace, &reference.name, &deletion).await?;
     Ok(Next::Done)
+}
+
+/// Whether an object is deleted after its dependents.
+fn is_waiting(object: &Value) -> bool {
+    is_deleting(object) && has_finalizer(object, FOREGROUND)
+}
+
+async fn is_any_waiting(engine: &Engine, dependents: &[(ObjectRef, bool)]) -> Result<bool> {
+    for (dependent, _) in dependents {
+        if read(engine, dependent).await?.is_some_and(|object| is_waiting(&object)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Fails if an object may have dependents that are unknown because they cannot be read. If it were removed now, they
@@ -142,7 +169,7 @@ async fn state_of(
     let owned_by = ObjectRef { resource: resource.clone(), namespace, name: owner.name().get().to_owned() };
     Ok(match read(engine, &owned_by).await? {
         Some(object) if meta(&object).uid().get() != owner.uid().get() => Owner::Gone,
-        Some(object) if is_deleting(&object) && has_finalizer(&object, FOREGROUND) => Owner::Waiting,
+        Some(object) if is_waiting(&object) => Owner::Waiting,
         Some(_) => Owner::There,
         None => Owner::Gone,
     })
