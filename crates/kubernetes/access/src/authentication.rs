@@ -36,6 +36,7 @@ use crate::{
     ReviewerSettings,
     cluster::{Cluster, Pending},
     files::FileError,
+    outbound::Egress,
     subjects::authenticated,
     words::owned,
 };
@@ -68,6 +69,8 @@ pub struct Authenticators {
     /// The only paths for anonymous requests; empty for all.
     anonymous_paths: Vec<String>,
     front_proxy: FrontProxy,
+    /// The issuers, which are also among `of_tokens`, and the rules for anonymous access in their file.
+    configured: Option<(Arc<jwt::Issuers>, Option<jwt::Anonymous>)>,
     /// Issues tokens of service accounts.
     pub accounts: Arc<ServiceAccounts>,
 }
@@ -84,6 +87,7 @@ impl Authenticators {
             allows_anonymous,
             anonymous_paths: Vec::new(),
             front_proxy: FrontProxy::default(),
+            configured: None,
             accounts,
         }
     }
@@ -94,20 +98,44 @@ impl Authenticators {
     }
 
     /// Accepts the tokens of these issuers, too.
-    pub fn configure(&mut self, mut config: AuthenticationConfig) {
-        if let Some((is_allowed, paths)) = config.anonymous.take() {
+    pub fn configure(&mut self, config: AuthenticationConfig) {
+        if let Some((is_allowed, paths)) = config.anonymous.clone() {
             (self.allows_anonymous, self.anonymous_paths) = (self.allows_anonymous && is_allowed, paths);
         }
-        self.of_tokens.push(Arc::new(config.into_issuers(self.accounts.audiences().to_vec())));
+        let issuers = Arc::new(jwt::Issuers::new(self.accounts.audiences().to_vec()));
+        self.configured = Some((Arc::clone(&issuers), config.anonymous.clone()));
+        issuers.set(config);
+        self.of_tokens.push(issuers);
+    }
+
+    /// Replaces the issuers that [`Authenticators::configure`] has set.
+    ///
+    /// # Errors
+    /// When the rules for anonymous access differ. The issuers then stay as they are.
+    pub fn reconfigure(&self, config: AuthenticationConfig) -> std::result::Result<(), &'static str> {
+        match &self.configured {
+            Some((issuers, anonymous)) if *anonymous == config.anonymous => {
+                issuers.set(config);
+                Ok(())
+            }
+            _ => Err("anonymous can only be changed by a restart"),
+        }
     }
 
     /// Asks a webhook about tokens that no earlier authenticator recognizes.
     ///
     /// # Errors
     /// When the webhook's configuration file cannot be used.
-    pub fn add_webhook(&mut self, settings: &ReviewerSettings) -> std::result::Result<(), FileError> {
-        self.of_tokens
-            .push(Arc::new(webhook::TokenWebhook::open(settings, self.accounts.audiences().to_vec())?));
+    pub fn add_webhook(
+        &mut self,
+        settings: &ReviewerSettings,
+        egress: &Egress,
+    ) -> std::result::Result<(), FileError> {
+        self.of_tokens.push(Arc::new(webhook::TokenWebhook::open(
+            settings,
+            self.accounts.audiences().to_vec(),
+            egress,
+        )?));
         Ok(())
     }
 

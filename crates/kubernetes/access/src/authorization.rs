@@ -11,7 +11,13 @@ mod rbac;
 mod reviews;
 mod webhook;
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use golang::quote;
 use kube_model::{
@@ -30,7 +36,7 @@ pub use rbac::{Aggregation, Outdated, Rbac, RbacKind};
 use rbac::{RoleName, Rule};
 use webhook::AccessWebhook;
 
-use crate::{ReviewerSettings, files::FileError, subjects::MASTERS};
+use crate::{ReviewerSettings, files::FileError, outbound::Egress, subjects::MASTERS};
 
 /// The answer of an authorizer, with its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,71 +135,92 @@ impl Mode {
     }
 }
 
-/// The authorizers of a server, in the order in which they are asked.
+/// The authorizers of a server.
 pub struct Authorizers {
-    /// Each authorizer with the name that prefixes its reasons.
-    chain: Vec<(String, Arc<dyn Authorizer>)>,
+    chain: RwLock<Arc<Chain>>,
     /// The roles and bindings. The server reports each of their changes here.
     pub rbac: Arc<Rbac>,
     /// The objects that nodes need, if the `Node` mode is enabled. The server reports their changes too.
     pub nodes: Option<Arc<Nodes>>,
-    /// Whether a decision with unlimited effort can block its thread while it waits for a webhook.
-    pub may_block: bool,
+    /// Set for good by the first webhook.
+    may_block: AtomicBool,
 }
+
+/// Authorizers in the order in which they are asked, each with the name that prefixes its reasons.
+type Chain = Vec<(String, Arc<dyn Authorizer>)>;
 
 impl Authorizers {
     /// Starts without roles.
     ///
     /// # Errors
     /// When the file of a webhook cannot be used.
-    pub fn new(modes: &[Mode]) -> std::result::Result<Authorizers, FileError> {
-        let mut all = Authorizers::of_masters();
-        for mode in modes {
-            all.add(mode)?;
-        }
-        Ok(all)
+    pub fn new(modes: &[Mode], egress: &Egress) -> std::result::Result<Authorizers, FileError> {
+        Authorizers::of(modes.iter().cloned().map(config::Entry::Mode).collect(), egress)
     }
 
     /// Creates the authorizers from the `--authorization-config` file.
     ///
     /// # Errors
     /// Names the field that is wrong.
-    pub fn read(path: &Path) -> std::result::Result<Authorizers, FileError> {
-        let mut all = Authorizers::of_masters();
-        for entry in config::read(path)? {
-            match entry {
-                config::Entry::Mode(mode) => all.add(&mode)?,
-                config::Entry::Webhook(name, settings, policy) => {
-                    all.add_webhook(&name, AccessWebhook::open(&settings, policy)?);
-                }
-            }
+    pub fn read(path: &Path, egress: &Egress) -> std::result::Result<Authorizers, FileError> {
+        Authorizers::of(config::read(path)?, egress)
+    }
+
+    /// Reads that file again.
+    ///
+    /// # Errors
+    /// When it is invalid, or adds or removes `Node` or `RBAC`. The authorizers then stay as they are.
+    pub fn reload(&self, path: &Path, egress: &Egress) -> std::result::Result<(), FileError> {
+        let entries = config::read(path)?;
+        let has_rbac =
+            self.chain().iter().any(|(_, own)| std::ptr::addr_eq(Arc::as_ptr(own), Arc::as_ptr(&self.rbac)));
+        if has_mode(&entries, &Mode::Node) != self.nodes.is_some()
+            || has_mode(&entries, &Mode::Rbac) != has_rbac
+        {
+            return Err(FileError::new(path, "Node and RBAC can only be added or removed by a restart"));
         }
-        Ok(all)
+        self.set_chain(entries, egress)
     }
 
-    fn of_masters() -> Authorizers {
-        let chain = vec![(String::new(), Arc::new(AllowAll(Some(MASTERS))) as _)];
-        Authorizers { chain, rbac: Arc::default(), nodes: None, may_block: false }
+    fn of(entries: Vec<config::Entry>, egress: &Egress) -> std::result::Result<Authorizers, FileError> {
+        let nodes = has_mode(&entries, &Mode::Node).then(Arc::default);
+        let all =
+            Authorizers { chain: RwLock::default(), rbac: Arc::default(), nodes, may_block: false.into() };
+        all.set_chain(entries, egress).map(|()| all)
     }
 
-    fn add(&mut self, mode: &Mode) -> std::result::Result<(), FileError> {
-        let authorizer: Arc<dyn Authorizer> = match mode {
-            Mode::Rbac => Arc::<Rbac>::clone(&self.rbac),
-            Mode::Node => Arc::<Nodes>::clone(self.nodes.get_or_insert_default()),
-            Mode::AlwaysAllow => Arc::new(AllowAll(None)),
-            Mode::AlwaysDeny => Arc::new(AllowNothing),
-            Mode::Webhook(settings) => {
-                self.add_webhook(mode.name(), AccessWebhook::open(settings, webhook::Policy::default())?);
-                return Ok(());
-            }
+    fn set_chain(&self, entries: Vec<config::Entry>, egress: &Egress) -> std::result::Result<(), FileError> {
+        let mut chain: Chain = vec![(String::new(), Arc::new(AllowAll(Some(MASTERS))))];
+        let webhook = |settings: &ReviewerSettings, policy| {
+            self.may_block.store(true, Ordering::SeqCst);
+            AccessWebhook::open(settings, policy, egress).map(Arc::new)
         };
-        self.chain.push((mode.name().to_owned(), authorizer));
+        for entry in entries {
+            chain.push(match entry {
+                config::Entry::Webhook(name, settings, policy) => (name, webhook(&settings, policy)?),
+                config::Entry::Mode(mode) => {
+                    let authorizer: Arc<dyn Authorizer> = match &mode {
+                        Mode::Rbac => Arc::<Rbac>::clone(&self.rbac),
+                        Mode::Node => self.nodes.clone().unwrap_or_default(),
+                        Mode::AlwaysAllow => Arc::new(AllowAll(None)),
+                        Mode::AlwaysDeny => Arc::new(AllowNothing),
+                        Mode::Webhook(settings) => webhook(settings, webhook::Policy::default())?,
+                    };
+                    (mode.name().to_owned(), authorizer)
+                }
+            });
+        }
+        *self.chain.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(chain);
         Ok(())
     }
 
-    fn add_webhook(&mut self, name: &str, webhook: AccessWebhook) {
-        self.chain.push((name.to_owned(), Arc::new(webhook)));
-        self.may_block = true;
+    fn chain(&self) -> Arc<Chain> {
+        Arc::clone(&self.chain.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Whether a decision with unlimited effort can block its thread while it waits for a webhook.
+    pub fn may_block(&self) -> bool {
+        self.may_block.load(Ordering::SeqCst)
     }
 
     /// The decision of the first authorizer that has an opinion.
@@ -205,7 +232,7 @@ impl Authorizers {
     pub fn decide_within(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let mut reasons = Vec::new();
         let mut failure = None;
-        for (name, authorizer) in &self.chain {
+        for (name, authorizer) in self.chain().iter() {
             match authorizer.decide(user, target, effort) {
                 Decision::NoOpinion(reason) if reason.is_empty() => {}
                 Decision::NoOpinion(reason) => reasons.push(format!("{name}: {reason}")),
@@ -230,9 +257,13 @@ impl Authorizers {
 
     fn held(&self, user: &User, namespace: &str) -> Held {
         let mut held = Held::default();
-        self.chain.iter().for_each(|(_, authorizer)| authorizer.add_rules(user, namespace, &mut held));
+        self.chain().iter().for_each(|(_, authorizer)| authorizer.add_rules(user, namespace, &mut held));
         held
     }
+}
+
+fn has_mode(entries: &[config::Entry], wanted: &Mode) -> bool {
+    entries.iter().any(|entry| matches!(entry, config::Entry::Mode(mode) if mode == wanted))
 }
 
 impl Decision {

@@ -1,42 +1,70 @@
-//! Calls webhooks over HTTPS. The address and the timeout come from the object that configures the webhook.
+//! All connections to other servers: webhooks, aggregated servers, kubelets, pods and issuers.
+//!
+//! [`Egress`] says by which [`Route`] a connection leaves. A [`Client`] keeps connections for the next call. They belong
+//! to one thread, so any thread can make a call.
 
-mod connection;
+mod client;
+mod egress;
 mod endpoint;
+mod konnectivity;
+mod route;
 pub mod service;
+mod thread;
+mod trust;
 
 use std::{
     collections::BTreeMap,
     future::{Future, poll_fn},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Mutex, PoisonError},
     task::Poll,
     time::Duration,
 };
 
+use bytes::Bytes;
 use http::{Request, header};
 use kube_model::webhook::Address;
 use kube_model::{footprint, json, object::DEPTH_MAX};
-use rustls::ClientConfig;
 use serde_json::Value;
-use tokio::time::timeout;
 
-use self::connection::exchange;
-pub use self::connection::{Stream, Trust, connect};
-pub(crate) use self::endpoint::Endpoint;
+pub use self::{
+    client::{Client, Failure, Socket},
+    egress::Egress,
+    route::{Route, Stream, Tls},
+    trust::Trust,
+};
+pub(crate) use self::{
+    endpoint::{Backoff, Endpoint},
+    thread::{block_on, spawn},
+};
 use crate::cluster::Cluster;
 
-/// Maximum number of cached TLS configurations.
-const TRUSTED_MAX: usize = 64;
+/// Maximum number of webhook servers whose connections are kept.
+const CLIENTS_MAX: usize = 256;
 const AGENT: &str = "kube-apiserver-admission";
 
-/// Opens connections to webhooks.
+/// Calls the webhooks that objects configure.
 #[derive(Debug, Default)]
 pub struct Outbound {
-    /// TLS configurations, keyed by CA bundle (PEM). They are cached because reading the system's CAs is slow, and so
-    /// that TLS sessions can be resumed.
-    trusted: Mutex<BTreeMap<Vec<u8>, Arc<ClientConfig>>>,
+    /// The routes of this server.
+    pub egress: Egress,
+    clients: Mutex<BTreeMap<Server, Client>>,
+}
+
+/// What the connections to a webhook's server depend on.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Server {
+    name: String,
+    is_service: bool,
+    /// PEM; empty for the system's CAs.
+    authorities: Vec<u8>,
 }
 
 impl Outbound {
+    /// Has no connections yet.
+    pub fn new(egress: Egress) -> Outbound {
+        Outbound { egress, clients: Mutex::default() }
+    }
+
     /// Sends a review to a webhook, and returns the response.
     ///
     /// # Errors
@@ -46,41 +74,49 @@ impl Outbound {
         cluster: &dyn Cluster,
         address: &Address,
         question: &Value,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<Value, String> {
         let url = address.url()?;
-        let path = format!("{}?timeout={}s", url.path, time.as_secs());
+        let path = format!("{}?timeout={}s", url.path, timeout.as_secs());
         let exchange = async {
-            let (host, port) = match address {
+            let sockets = match address {
                 Address::Service(wanted, _) => {
                     service::find(cluster, wanted).map_err(|missing| missing.why)?
                 }
-                Address::Url(..) => (url.host.clone(), url.port),
+                Address::Url(..) => vec![Socket { host: url.host.clone(), port: url.port }],
             };
-            let stream = connect(&host, port, Some((self.config(address.authorities())?, &url.host))).await?;
-            let request =
-                Request::post(&path).header(header::HOST, url.authority()).header(header::USER_AGENT, AGENT);
-            exchange(stream, request, Some(question)).await
+            let is_service = matches!(address, Address::Service(..));
+            let server =
+                Server { name: url.host.clone(), is_service, authorities: address.authorities().to_vec() };
+            let request = client::json_request(Request::post(&path))
+                .header(header::HOST, url.authority())
+                .header(header::USER_AGENT, AGENT)
+                .body(Bytes::from(question.to_string()))
+                .map_err(|error| error.to_string())?;
+            let response = self.client(server)?.fetch(sockets, request, timeout).await;
+            client::accepted(response.map_err(|failure| failure.why)?)
         };
-        let answer =
-            timeout(time, exchange).await.unwrap_or_else(|_| Err("context deadline exceeded".to_owned()));
-        let bytes = answer.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))?;
+        let bytes =
+            exchange.await.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))?;
         parse_answer(&bytes).map_err(|why| format!("the response is not JSON: {why}"))
     }
 
-    /// The TLS configuration that trusts these CAs, or the system's CAs if none are given.
-    fn config(&self, authorities: &[u8]) -> Result<Arc<ClientConfig>, String> {
-        let known = || self.trusted.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(config) = known().get(authorities) {
-            return Ok(Arc::clone(config));
+    fn client(&self, server: Server) -> Result<Client, String> {
+        let known = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(client) = known().get(&server) {
+            return Ok(client.clone());
         }
-        let config = Trust::Pem(authorities).config(None)?;
+        let config = Trust::Pem(&server.authorities).config(None)?;
+        let route = match server.is_service {
+            true => self.egress.cluster.clone(),
+            false => self.egress.or_proxy(&self.egress.control_plane, &server.name),
+        };
+        let client = Client::new(route, Some(Tls { config, name: server.name.clone() }));
         let mut known = known();
-        if known.len() >= TRUSTED_MAX {
+        if known.len() >= CLIENTS_MAX {
             known.clear();
         }
-        known.insert(authorities.to_owned(), Arc::clone(&config));
-        Ok(config)
+        Ok(known.entry(server).or_insert(client).clone())
     }
 }
 
@@ -117,11 +153,22 @@ mod tests {
     #[test]
     fn authorities_are_pem() {
         let outbound = Outbound::default();
-        assert!(outbound.config(b"\n").unwrap_err().contains("unable to parse bytes as PEM block"));
+        let client = |authorities: Vec<u8>| {
+            outbound.client(Server { name: "a".into(), is_service: true, authorities })
+        };
+        assert!(
+            client(
+                b"
+"
+                .to_vec()
+            )
+            .unwrap_err()
+            .contains("unable to parse bytes as PEM block")
+        );
         let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-        let pem = own.cert.pem().into_bytes();
-        let first = outbound.config(&pem).unwrap();
-        assert!(Arc::ptr_eq(&first, &outbound.config(&pem).unwrap()));
+        client(own.cert.pem().into_bytes()).unwrap();
+        client(own.cert.pem().into_bytes()).unwrap();
+        assert_eq!(outbound.clients.lock().unwrap().len(), 1);
     }
 
     #[tokio::test]

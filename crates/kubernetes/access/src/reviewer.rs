@@ -10,7 +10,10 @@ use std::{
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use crate::{files::FileError, outbound::Endpoint};
+use crate::{
+    files::FileError,
+    outbound::{Egress, Endpoint},
+};
 
 /// Maximum number of cached responses, and maximum size of each.
 const ANSWERS_MAX: usize = 8192;
@@ -42,8 +45,9 @@ impl Reviewer {
     pub(crate) fn open(
         settings: &ReviewerSettings,
         review: [&'static str; 3],
+        egress: &Egress,
     ) -> Result<Reviewer, FileError> {
-        let endpoint = Endpoint::of_kubeconfig(&settings.config)?;
+        let endpoint = Endpoint::of_kubeconfig(&settings.config, egress)?;
         Ok(Reviewer { endpoint, settings: settings.clone(), review, answers: Mutex::default() })
     }
 
@@ -65,7 +69,7 @@ impl Reviewer {
         let [group, kind, yes] = self.review;
         let review = json!({"apiVersion": format!("{group}/{}", self.settings.version), "kind": kind, "metadata": {}, "spec": spec});
         let status =
-            self.endpoint.call(Some(&review)).await?.get_mut("status").map(Value::take).unwrap_or_default();
+            self.endpoint.review(&review).await?.get_mut("status").map(Value::take).unwrap_or_default();
         let time = if status[yes] == true { self.settings.keeps_yes } else { self.settings.keeps_no };
         if status.to_string().len() <= ANSWER_BYTES_MAX {
             let key = key_of(spec);

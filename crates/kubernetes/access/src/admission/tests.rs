@@ -33,7 +33,7 @@ fn admit(
     let notes = Noted::default();
     let request = Request {
         cluster: objects,
-        authorizers: &Authorizers::new(&[Mode::Rbac]).unwrap(),
+        authorizers: &Authorizers::new(&[Mode::Rbac], &Default::default()).unwrap(),
         notes: &notes,
         user: &User::anonymous(),
         target: &Target { namespace: "n".into(), ..Target::default() },

@@ -265,7 +265,7 @@ impl Request {
             }
         }
         line.push_str("}\n");
-        self.audit.log.write(&line)
+        self.audit.write(line)
     }
 }
 
@@ -344,7 +344,7 @@ mod tests {
         let rules = "[{level: Metadata, omitStages: [RequestReceived]}]";
         fs::write(&policy, format!("{{kind: Policy, apiVersion: audit.k8s.io/v1, rules: {rules}}}")).unwrap();
         let settings = AuditSettings { policy: Some(policy), log: Some(log.clone()), ..Default::default() };
-        let audit = Arc::new(Audit::open(&settings).unwrap().unwrap());
+        let audit = Arc::new(Audit::open(&settings, &Default::default()).unwrap().unwrap());
         let (parts, ()) =
             http::Request::delete("/api/v1/namespaces/a/secrets/s").body(()).unwrap().into_parts();
         let target = Target::read(&parts.method, parts.uri.path(), &Query::default());

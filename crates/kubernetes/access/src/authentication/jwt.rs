@@ -4,6 +4,8 @@ mod config;
 mod keys;
 mod mapping;
 
+use std::sync::{Arc, PoisonError, RwLock};
+
 use kube_model::{clock::Moment, user::User};
 use serde_json::Value;
 
@@ -25,8 +27,14 @@ struct Issuer {
     mapping: Mapping,
 }
 
-/// The issuers, and the audiences of this server.
-pub(super) struct Issuers(Vec<Issuer>, Vec<String>);
+/// Whether anonymous requests are allowed, and the paths that they are limited to (empty for all paths).
+pub(super) type Anonymous = (bool, Vec<String>);
+
+pub(super) struct Issuers {
+    current: RwLock<Arc<Vec<Issuer>>>,
+    /// The audiences of this server.
+    audiences: Vec<String>,
+}
 
 impl TokenAuthenticator for Issuers {
     fn identify<'a>(
@@ -37,18 +45,33 @@ impl TokenAuthenticator for Issuers {
     ) -> Pending<'a, Option<Identity>> {
         Box::pin(async move {
             let user = self.user(token).await;
-            Ok(user.zip(common(&self.1, audiences)).map(|(user, audiences)| Identity { user, audiences }))
+            Ok(user
+                .zip(common(&self.audiences, audiences))
+                .map(|(user, audiences)| Identity { user, audiences }))
         })
     }
 }
 
 impl Issuers {
+    pub(super) fn new(audiences: Vec<String>) -> Issuers {
+        Issuers { current: RwLock::default(), audiences }
+    }
+
+    /// An issuer that stays keeps its keys, because it may be down just now.
+    pub(super) fn set(&self, config: AuthenticationConfig) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        for issuer in &config.issuers {
+            current.iter().for_each(|old| issuer.keys.take_over(&old.keys));
+        }
+        *current = Arc::new(config.issuers);
+    }
+
     async fn user(&self, token: &str) -> Option<User> {
         // The unverified contents of the token are used only to select a configured issuer and one of its keys.
         let token = SignedToken::parse(token)?;
         let mut claims = token.claims()?;
-        let issuer = self
-            .0
+        let issuers = Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner));
+        let issuer = issuers
             .iter()
             .find(|own| claims["iss"] == own.url && own.algorithms.contains(&token.algorithm()))?;
         let is_well_formed = (claims["sub"].is_string() || claims["sub"].is_null())

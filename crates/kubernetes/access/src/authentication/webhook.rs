@@ -9,6 +9,7 @@ use crate::{
     ReviewerSettings,
     cluster::{Cluster, Pending},
     files::FileError,
+    outbound::Egress,
     reviewer::Reviewer,
     words::owned,
 };
@@ -23,9 +24,14 @@ impl TokenWebhook {
     pub(super) fn open(
         settings: &ReviewerSettings,
         audiences: Vec<String>,
+        egress: &Egress,
     ) -> Result<TokenWebhook, FileError> {
         Ok(TokenWebhook {
-            reviewer: Reviewer::open(settings, ["authentication.k8s.io", "TokenReview", "authenticated"])?,
+            reviewer: Reviewer::open(
+                settings,
+                ["authentication.k8s.io", "TokenReview", "authenticated"],
+                egress,
+            )?,
             audiences,
         })
     }

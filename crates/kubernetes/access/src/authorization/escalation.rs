@@ -184,7 +184,7 @@ mod tests {
             resource: "clusterroles".into(),
             ..Target::default()
         };
-        let refusal = Authorizers::new(&[super::super::Mode::Rbac]).unwrap().may_grant(
+        let refusal = Authorizers::new(&[super::super::Mode::Rbac], &Default::default()).unwrap().may_grant(
             &User::anonymous(),
             &target,
             &role,

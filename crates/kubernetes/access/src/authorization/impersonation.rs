@@ -54,6 +54,9 @@ impl Authorizers {
         let Err(mut refusal) = may(user, &rights(&wanted, &Verb::Impersonate, "")) else {
             return Ok(Some(Impersonated { user: completed(wanted), constraint: None }));
         };
+        if !kube_model::release::is_on("ConstrainedImpersonation") {
+            return Err(refusal);
+        }
         for mode in Constraint::of(user, &wanted) {
             let asking = mode.asking(user);
             let verb = format!("impersonate-on:{}:{}", mode.name(), request.verb);

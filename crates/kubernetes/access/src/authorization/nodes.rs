@@ -9,8 +9,9 @@ use std::sync::{LazyLock, PoisonError, RwLock};
 use golang::quote;
 use kube_model::{
     api::rbac_v1::ClusterRole,
+    release::Release,
     request::{Target, Verb},
-    selector, tables,
+    selector,
     user::User,
     view::View,
 };
@@ -25,8 +26,9 @@ use crate::{cluster::BuiltIn, references, subjects::node_of};
 
 /// The rights of all nodes: those of the default role `system:node`. A change of the stored role has no effect here.
 static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
-    let line = tables::DEFAULT_RBAC
-        .lines()
+    let line = Release::current()
+        .default_rbac()
+        .into_iter()
         .find(|line| line.starts_with(r#"{"kind":"ClusterRole","name":"system:node","#));
     let role: Value = line.and_then(|line| serde_json::from_str(line).ok()).unwrap_or_default();
     ClusterRole::of(&role).rules().iter().map(Rule::read).collect()

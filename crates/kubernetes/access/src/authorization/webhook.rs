@@ -1,16 +1,21 @@
 //! Webhook authorization.
 
-use std::{thread, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use kube_model::{object::text, request::Target, selector, user::User};
 use serde_json::{Value, json};
 use telemetry::log;
 
 use super::{Authorizer, Decision, Effort, Held, conditions::Conditions};
-use crate::{ReviewerSettings, files::FileError, reviewer::Reviewer};
+use crate::{
+    ReviewerSettings,
+    files::FileError,
+    outbound::{self, Egress},
+    reviewer::Reviewer,
+};
 
 pub(super) struct AccessWebhook {
-    reviewer: Reviewer,
+    reviewer: Arc<Reviewer>,
     policy: Policy,
 }
 
@@ -25,35 +30,24 @@ pub(super) struct Policy {
 }
 
 impl AccessWebhook {
-    pub(super) fn open(settings: &ReviewerSettings, policy: Policy) -> Result<AccessWebhook, FileError> {
-        let reviewer = Reviewer::open(settings, ["authorization.k8s.io", "SubjectAccessReview", "allowed"])?;
-        Ok(AccessWebhook { reviewer, policy })
+    pub(super) fn open(
+        settings: &ReviewerSettings,
+        policy: Policy,
+        egress: &Egress,
+    ) -> Result<AccessWebhook, FileError> {
+        let reviewer =
+            Reviewer::open(settings, ["authorization.k8s.io", "SubjectAccessReview", "allowed"], egress)?;
+        Ok(AccessWebhook { reviewer: Arc::new(reviewer), policy })
     }
 
-    /// Blocks the thread, because CEL expressions also check permissions and cannot await. The call runs on its own
-    /// thread, since the caller may be inside a runtime.
+    /// Blocks the thread, because CEL expressions also check permissions and cannot await.
     fn ask(&self, spec: &Value) -> Result<Value, String> {
-        let call = || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .map_err(|error| error.to_string())?;
-            let status = runtime.block_on(async {
-                let asked = tokio::time::timeout(
-                    self.policy.timeout.unwrap_or(Duration::MAX),
-                    self.reviewer.ask(spec),
-                );
-                asked.await.unwrap_or_else(|_| Err("it has not answered within its timeout".to_owned()))
-            });
-            // A lookup of the host name may still be running.
-            runtime.shutdown_background();
-            status
-        };
-        thread::scope(|scope| {
-            let caller =
-                thread::Builder::new().spawn_scoped(scope, call).map_err(|error| error.to_string())?;
-            caller.join().map_err(|_| "the call has failed")?
-        })
+        let reviewer = Arc::clone(&self.reviewer);
+        let spec = spec.clone();
+        let timeout = self.policy.timeout.unwrap_or(Duration::MAX);
+        let asked =
+            outbound::block_on(async move { tokio::time::timeout(timeout, reviewer.ask(&spec)).await })?;
+        asked.unwrap_or_else(|_| Err("it has not answered within its timeout".to_owned()))
     }
 
     /// A spec in the version of the webhook, without the empty fields.

@@ -7,7 +7,8 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use http::{Request, Uri, header};
+use bytes::Bytes;
+use http::{Request, Response, StatusCode, Uri, header};
 use kube_model::{
     object::{list, text},
     yaml,
@@ -17,22 +18,38 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::connection::{Trust, connect, exchange};
+use super::{
+    client::{Client, Failure, Socket, accepted, json_request},
+    egress::{Egress, socket_of},
+    route::{Route, Tls},
+    trust::Trust,
+};
 use crate::files::{self, FileError};
 
 /// Timeout of a call, as in Kubernetes.
-const TIME: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of redirects that lead to a document.
+const REDIRECTS_MAX: usize = 10;
 
+/// How a call is repeated after a failure that may pass. Each pause is half as long again as the one before.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Backoff {
+    pub(crate) first_pause: Duration,
+    pub(crate) attempts: u32,
+}
+
+#[derive(Debug)]
 pub(crate) struct Endpoint {
     url: Uri,
-    tls: Arc<ClientConfig>,
-    /// The name in the server's certificate, if it is not the host.
-    name: Option<String>,
+    socket: Socket,
+    client: Client,
+    /// As in Kubernetes, a token is never sent in cleartext, so a URL without TLS has none.
     token: Option<Token>,
 }
 
+#[derive(Debug)]
 enum Token {
     Text(String),
     /// A token file. It is read for each call, because such tokens are rotated.
@@ -40,63 +57,133 @@ enum Token {
 }
 
 impl Endpoint {
-    pub(crate) fn new(url: &str, tls: Arc<ClientConfig>) -> Result<Endpoint, String> {
-        let parsed = url
-            .parse()
-            .ok()
-            .filter(|url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some());
-        Ok(Endpoint {
-            url: parsed.ok_or_else(|| format!("{url:?} is not a URL such as https://example.com/path"))?,
-            tls,
-            name: None,
-            token: None,
-        })
+    /// `name` is the one in the server's certificate, if that is not the host.
+    fn new(
+        url: &str,
+        config: Arc<ClientConfig>,
+        name: Option<String>,
+        egress: &Egress,
+        route: &Route,
+    ) -> Result<Endpoint, String> {
+        let wrong = || format!("{url:?} is not a URL such as https://example.com/path");
+        let url: Uri = url.parse().map_err(|_| wrong())?;
+        let (socket, is_secure) = socket_of(&url).ok_or_else(wrong)?;
+        let client = match is_secure {
+            true => {
+                let name = name.unwrap_or_else(|| socket.host.clone());
+                Client::new(egress.or_proxy(route, &socket.host), Some(Tls { config, name }))
+            }
+            false => Client::new(route.clone(), None),
+        };
+        Ok(Endpoint { url, socket, client, token: None })
     }
 
     /// The server and the credentials of the current context.
-    pub(crate) fn of_kubeconfig(path: &Path) -> Result<Endpoint, FileError> {
+    pub(crate) fn of_kubeconfig(path: &Path, egress: &Egress) -> Result<Endpoint, FileError> {
         let config = yaml::read(files::text(path)?.as_bytes());
         config
-            .and_then(|config| of_kubeconfig(&config, path.parent().unwrap_or(path)))
+            .and_then(|config| of_kubeconfig(&config, path.parent().unwrap_or(path), egress))
             .map_err(|why| FileError::new(path, why))
     }
 
-    /// Sends `question` with POST, or a GET if there is none.
-    pub(crate) async fn call(&self, question: Option<&Value>) -> Result<Value, String> {
-        let answer = timeout(TIME, self.send(question))
-            .await
-            .unwrap_or_else(|_| Err("context deadline exceeded".to_owned()));
-        let answer = answer.and_then(|bytes| {
-            serde_json::from_slice(&bytes).map_err(|error| format!("the response is not JSON: {error}"))
-        });
-        answer.map_err(|why| format!("{}: {why}", self.url))
+    /// Reads a public document, and follows redirects. All URLs must use HTTPS.
+    pub(crate) async fn document(
+        url: &str,
+        config: &Arc<ClientConfig>,
+        egress: &Egress,
+        route: &Route,
+    ) -> Result<Value, String> {
+        let follow = async {
+            let mut url = url.to_owned();
+            for _ in 0..=REDIRECTS_MAX {
+                if !url.starts_with("https://") {
+                    return Err(format!("{url:?} must use HTTPS to prevent tampering in transit"));
+                }
+                let endpoint = Endpoint::new(&url, Arc::clone(config), None, egress, route)?;
+                let response = endpoint.send(None).await.map_err(|failure| failure.why)?;
+                let location = response.headers().get(header::LOCATION).and_then(|value| value.to_str().ok());
+                match location.filter(|_| response.status().is_redirection()) {
+                    Some(location) => url = endpoint.resolve(location),
+                    None => return parse(&accepted(response)?),
+                }
+            }
+            Err("there are too many redirects".to_owned())
+        };
+        let answer =
+            timeout(TIMEOUT, follow).await.unwrap_or_else(|_| Err("context deadline exceeded".to_owned()));
+        answer.map_err(|why| format!("{url}: {why}"))
     }
 
-    async fn send(&self, question: Option<&Value>) -> Result<bytes::Bytes, String> {
-        let host = self.url.host().unwrap_or_default();
-        let is_secure = self.url.scheme_str() == Some("https");
+    /// The URL of a redirect.
+    fn resolve(&self, location: &str) -> String {
+        let folder = self.url.path().rsplit_once('/').map_or("", |(folder, _)| folder);
+        match location {
+            _ if location.split('?').next().is_some_and(|start| start.contains("://")) => location.to_owned(),
+            _ if location.starts_with("//") => format!("https:{location}"),
+            _ if location.starts_with('/') => format!("https://{}{location}", self.socket),
+            _ => format!("https://{}{folder}/{location}", self.socket),
+        }
+    }
+
+    /// Sends a review, and returns the answer.
+    pub(crate) async fn review(&self, question: &Value) -> Result<Value, String> {
+        const BACKOFF: Backoff = Backoff { first_pause: Duration::from_millis(500), attempts: 5 };
+        let answer = timeout(TIMEOUT, self.post(question.to_string().into(), BACKOFF)).await;
+        let answer = answer.map_err(|_| format!("{}: context deadline exceeded", self.url))??;
+        parse(&answer).map_err(|why| format!("{}: {why}", self.url))
+    }
+
+    /// Sends JSON. Repeats the call after the failures that Kubernetes takes for passing ones.
+    pub(crate) async fn post(&self, body: Bytes, backoff: Backoff) -> Result<Bytes, String> {
+        const PASSING: [StatusCode; 3] =
+            [StatusCode::INTERNAL_SERVER_ERROR, StatusCode::GATEWAY_TIMEOUT, StatusCode::TOO_MANY_REQUESTS];
+        let mut pause = backoff.first_pause;
+        let mut answer = self.send(Some(body.clone())).await;
+        for _ in 1..backoff.attempts {
+            let may_pass = match &answer {
+                Ok(response) if response.status().is_success() => false,
+                Ok(response) => {
+                    PASSING.contains(&response.status())
+                        || response.headers().contains_key(header::RETRY_AFTER)
+                }
+                Err(failure) => failure.is_broken,
+            };
+            if !may_pass {
+                break;
+            }
+            sleep(pause).await;
+            pause = pause * 3 / 2;
+            answer = self.send(Some(body.clone())).await;
+        }
+        answer.map_err(|failure| failure.why).and_then(accepted).map_err(|why| format!("{}: {why}", self.url))
+    }
+
+    /// A POST, or a GET if there is no body.
+    async fn send(&self, body: Option<Bytes>) -> Result<Response<Bytes>, Failure> {
         let path = self.url.path_and_query().map_or("/", |path| path.as_str());
-        let mut request = if question.is_some() { Request::post(path) } else { Request::get(path) };
-        request = request.header(
-            header::HOST,
-            self.url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
-        );
-        // As in Kubernetes, a token is never sent in cleartext.
-        if let Some(token) = self.token.as_ref().filter(|_| is_secure) {
+        let host = self.url.host().unwrap_or_default();
+        let mut request = json_request(if body.is_some() { Request::post(path) } else { Request::get(path) })
+            .header(
+                header::HOST,
+                self.url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
+            );
+        if let Some(token) = &self.token {
             let token = match token {
                 Token::Text(token) => token.clone(),
                 Token::File(path) => files::text(path).map_err(|error| error.to_string())?,
             };
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
-        let host = host.trim_matches(['[', ']']);
-        let port = self.url.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
-        let tls = is_secure.then(|| (Arc::clone(&self.tls), self.name.as_deref().unwrap_or(host)));
-        exchange(connect(host, port, tls).await?, request, question).await
+        let request = request.body(body.unwrap_or_default()).map_err(|error| error.to_string())?;
+        self.client.fetch(vec![self.socket.clone()], request, TIMEOUT).await
     }
 }
 
-fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
+fn parse(bytes: &[u8]) -> Result<Value, String> {
+    serde_json::from_slice(bytes).map_err(|error| format!("the response is not JSON: {error}"))
+}
+
+fn of_kubeconfig(config: &Value, dir: &Path, egress: &Egress) -> Result<Endpoint, String> {
     let entry = |kind: &str, name: &str| {
         list(config, &format!("{kind}s"))
             .iter()
@@ -152,9 +239,8 @@ fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
     let token = given(user, "tokenFile")
         .map(|path| Token::File(dir.join(path)))
         .or(given(user, "token").map(Token::Text));
-    Ok(Endpoint {
-        name: given(cluster, "tls-server-name"),
-        token,
-        ..Endpoint::new(text(cluster, "server"), tls)?
-    })
+    let server = text(cluster, "server");
+    let endpoint =
+        Endpoint::new(server, tls, given(cluster, "tls-server-name"), egress, &egress.control_plane)?;
+    Ok(Endpoint { token: token.filter(|_| server.starts_with("https://")), ..endpoint })
 }

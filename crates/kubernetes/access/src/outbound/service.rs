@@ -1,5 +1,5 @@
-//! Finds an endpoint of a service in the cluster. This server may have no route to cluster IPs, so it
-//! connects to an endpoint directly.
+//! Finds the endpoints of a service in the cluster. This server may have no route to cluster IPs, so it
+//! connects to the endpoints.
 
 use kube_model::{
     api::{
@@ -10,6 +10,7 @@ use kube_model::{
     webhook::Wanted,
 };
 
+use super::client::Socket;
 use crate::cluster::{BuiltIn, Cluster, Unreadable};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -29,18 +30,18 @@ impl From<Unreadable> for Missing {
     }
 }
 
-/// The host and port of an endpoint.
+/// The ready endpoints, at least one. Those of the service's second IP family count only if the first has none.
 ///
 /// # Errors
 /// When the service does not exist, cannot be read, or has no endpoints.
-pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), Missing> {
+pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<Vec<Socket>, Missing> {
     let Wanted { namespace, name, port, .. } = wanted;
     let service = BuiltIn::SERVICES
         .one(cluster, namespace, name)?
         .ok_or_else(|| Missing { reason: "ServiceNotFound", why: format!("service {name:?} not found") })?;
     let spec = Service::of(&service).spec();
     if spec.r#type() == "ExternalName" {
-        return Ok((spec.external_name().get().to_owned(), *port));
+        return Ok(vec![Socket { host: spec.external_name().get().to_owned(), port: *port }]);
     }
     let own = spec.ports().iter().find(|own| own.port().get() == i64::from(*port));
     let port_name = own
@@ -52,33 +53,44 @@ pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), Mis
         .get();
     let stored = BuiltIn("discovery.k8s.io", "endpointslices").each(cluster, namespace);
     // An unreadable slice may belong to another service, so it matters only if no endpoint is found.
-    let mut slices = stored
-        .iter()
-        .flatten()
-        .map(EndpointSlice::of)
-        .filter(|slice| slice.metadata().labels().get(SERVICE_NAME) == name.as_str());
-    let of_slices = slices.find_map(|slice| {
-        let ready =
-            slice.endpoints().iter().find(|endpoint| endpoint.conditions().ready().opt() != Some(false))?;
-        let port = slice.ports().iter().find(|port| port.name() == port_name)?;
-        Some((ready.addresses().texts().next()?.to_owned(), u16::try_from(port.port().opt()?).ok()?))
-    });
-    if let Some(found) = of_slices {
+    let slices = stored.iter().flatten().map(EndpointSlice::of);
+    let slices = slices.filter(|slice| slice.metadata().labels().get(SERVICE_NAME) == name.as_str());
+    let (first, second): (Vec<_>, Vec<_>) =
+        slices.partition(|slice| spec.ip_families().texts().next() == Some(slice.address_type().get()));
+    for family in [first, second] {
+        let found: Vec<Socket> = family.into_iter().flat_map(|slice| of_slice(slice, port_name)).collect();
+        if !found.is_empty() {
+            return Ok(found);
+        }
+    }
+    let endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?.unwrap_or_default();
+    let mut found = Vec::new();
+    for subset in Endpoints::of(&endpoints).subsets() {
+        let port = subset.ports().iter().find(|port| port.name() == port_name);
+        let Some(port) = port.and_then(|port| u16::try_from(port.port().get()).ok()) else { continue };
+        let hosts = subset.addresses().iter().filter_map(|address| address.ip().opt());
+        found.extend(hosts.map(|host| Socket { host: host.to_owned(), port }));
+    }
+    if !found.is_empty() {
         return Ok(found);
     }
-    let of_endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?.and_then(|endpoints| {
-        Endpoints::of(&endpoints).subsets().iter().find_map(|subset| {
-            let port = subset.ports().iter().find(|port| port.name() == port_name)?;
-            Some((subset.addresses().first().ip().opt()?.to_owned(), u16::try_from(port.port().get()).ok()?))
-        })
-    });
-    of_endpoints.ok_or_else(|| match stored.iter().find_map(|slice| slice.as_ref().err()) {
+    Err(match stored.iter().find_map(|slice| slice.as_ref().err()) {
         Some(unreadable) => unreadable.clone().into(),
         None => Missing {
             reason: "MissingEndpoints",
             why: format!("no endpoints available for service {name:?}"),
         },
     })
+}
+
+fn of_slice(slice: EndpointSlice<'_>, port_name: &str) -> Vec<Socket> {
+    let port = slice.ports().iter().find(|port| port.name() == port_name);
+    let Some(port) = port.and_then(|port| u16::try_from(port.port().opt()?).ok()) else { return Vec::new() };
+    let ready =
+        slice.endpoints().iter().filter(|endpoint| endpoint.conditions().ready().opt() != Some(false));
+    ready
+        .filter_map(|endpoint| Some(Socket { host: endpoint.addresses().texts().next()?.to_owned(), port }))
+        .collect()
 }
 
 #[cfg(test)]
@@ -101,12 +113,13 @@ mod tests {
         assert!(find(&objects, &wanted).unwrap_err().why.contains("no endpoints available"));
         let subset = json!({"addresses": [{"ip": "127.0.0.4"}], "ports": [{"name": "web", "port": 5}]});
         objects.put("endpoints", json!({"metadata": metadata, "subsets": [subset]}));
-        assert_eq!(find(&objects, &wanted), Ok(("127.0.0.4".to_owned(), 5)));
-        let endpoints = json!([{"addresses": ["127.0.0.2"], "conditions": {"ready": false}}, {"addresses": ["127.0.0.3"]}]);
+        let found = || find(&objects, &wanted).unwrap().iter().map(Socket::to_string).collect::<Vec<_>>();
+        assert_eq!(found(), ["127.0.0.4:5"]);
+        let endpoints = json!([{"addresses": ["127.0.0.2"], "conditions": {"ready": false}}, {"addresses": ["127.0.0.3"]}, {"addresses": ["127.0.0.5"]}]);
         objects.put(
             "endpointslices",
             json!({"metadata": metadata, "ports": [{"name": "web", "port": 8443}], "endpoints": endpoints}),
         );
-        assert_eq!(find(&objects, &wanted), Ok(("127.0.0.3".to_owned(), 8443)));
+        assert_eq!(found(), ["127.0.0.3:8443", "127.0.0.5:8443"]);
     }
 }

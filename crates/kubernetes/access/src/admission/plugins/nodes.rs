@@ -50,7 +50,9 @@ pub(super) fn copy_topology(
         (Operation::Create, "" | "binding") if target.kind() == "Node" => target.name().opt(),
         _ => None,
     };
-    let Some(name) = name else { return Ok(()) };
+    let Some(name) = name.filter(|_| kube_model::release::is_on("PodTopologyLabelsAdmission")) else {
+        return Ok(());
+    };
     let Some(node) = BuiltIn::NODES.metadata(attributes.cluster, "", name)? else { return Ok(()) };
     for key in TOPOLOGY {
         if let Some(value) = Node::of(&node).metadata().labels().get(key).opt() {

@@ -8,10 +8,10 @@ use kube_model::{
 };
 use serde_json::{Value, json};
 
-use super::{Issuer, Issuers, keys::Keys, mapping::Mapping};
+use super::{Anonymous, Issuer, keys::Keys, mapping::Mapping};
 use crate::{
     files::{self, FileError, check_fields},
-    outbound::Trust,
+    outbound::{Egress, Route, Trust},
 };
 
 const KIND: &str = "AuthenticationConfiguration";
@@ -36,23 +36,22 @@ pub struct OidcFlags {
 /// Token issuers, and the rules for anonymous access.
 #[derive(Default)]
 pub struct AuthenticationConfig {
-    issuers: Vec<Issuer>,
-    /// Whether anonymous requests are allowed, and the paths they are limited to (empty for all paths).
-    pub(crate) anonymous: Option<(bool, Vec<String>)>,
+    pub(super) issuers: Vec<Issuer>,
+    pub(in crate::authentication) anonymous: Option<Anonymous>,
 }
 
 impl AuthenticationConfig {
     /// # Errors
     /// Names the field that is wrong.
-    pub fn read(path: &Path) -> Result<AuthenticationConfig, FileError> {
+    pub fn read(path: &Path, egress: &Egress) -> Result<AuthenticationConfig, FileError> {
         yaml::read(files::text(path)?.as_bytes())
-            .and_then(|config| parse(&config))
+            .and_then(|config| parse(&config, egress))
             .map_err(|why| FileError::new(path, why))
     }
 
     /// # Errors
     /// Says what is wrong with a flag.
-    pub fn of_flags(flags: &OidcFlags) -> Result<AuthenticationConfig, String> {
+    pub fn of_flags(flags: &OidcFlags, egress: &Egress) -> Result<AuthenticationConfig, String> {
         let authorities =
             flags.ca_file.as_deref().map(files::text).transpose().map_err(|error| error.to_string())?;
         let prefix = match flags.username_prefix.as_str() {
@@ -79,16 +78,14 @@ impl AuthenticationConfig {
         };
         let algorithms: Vec<&str> = flags.signing_algs.iter().map(algorithm).collect::<Result<_, _>>()?;
         let algorithms = if algorithms.is_empty() { vec!["RS256"] } else { algorithms };
-        Ok(AuthenticationConfig { issuers: vec![Issuer { algorithms, ..issuer(&config)? }], anonymous: None })
-    }
-
-    /// `audiences` are those of this server.
-    pub(in crate::authentication) fn into_issuers(self, audiences: Vec<String>) -> Issuers {
-        Issuers(self.issuers, audiences)
+        Ok(AuthenticationConfig {
+            issuers: vec![Issuer { algorithms, ..issuer(&config, egress)? }],
+            anonymous: None,
+        })
     }
 }
 
-fn parse(config: &Value) -> Result<AuthenticationConfig, String> {
+fn parse(config: &Value, egress: &Egress) -> Result<AuthenticationConfig, String> {
     let version = text(config, "apiVersion").strip_prefix("apiserver.config.k8s.io/");
     if text(config, "kind") != KIND || !matches!(version, Some("v1" | "v1beta1" | "v1alpha1")) {
         return Err(format!("it is not an {KIND} (apiserver.config.k8s.io/v1)"));
@@ -99,7 +96,7 @@ fn parse(config: &Value) -> Result<AuthenticationConfig, String> {
     }
     let mut issuers: Vec<Issuer> = Vec::new();
     for (at, own) in list(config, "jwt").iter().enumerate() {
-        let issuer = issuer(own).map_err(|why| format!("jwt[{at}]: {why}"))?;
+        let issuer = issuer(own, egress).map_err(|why| format!("jwt[{at}]: {why}"))?;
         if issuers.iter().any(|other| other.url == issuer.url) {
             return Err(format!("jwt[{at}]: the issuer {:?} occurs twice", issuer.url));
         }
@@ -109,7 +106,7 @@ fn parse(config: &Value) -> Result<AuthenticationConfig, String> {
     Ok(AuthenticationConfig { issuers, anonymous: anonymous.map_err(|why| format!("anonymous: {why}"))? })
 }
 
-fn anonymous(config: &Value) -> Result<(bool, Vec<String>), String> {
+fn anonymous(config: &Value) -> Result<Anonymous, String> {
     check_fields(config, &["enabled", "conditions"])?;
     let path = |own: &Value| check_fields(own, &["path"]).map(|()| text(own, "path").to_owned());
     let paths = list(config, "conditions").iter().map(path).collect::<Result<Vec<_>, _>>()?;
@@ -122,11 +119,21 @@ fn anonymous(config: &Value) -> Result<(bool, Vec<String>), String> {
     }
 }
 
-fn issuer(config: &Value) -> Result<Issuer, String> {
+fn issuer(config: &Value, egress: &Egress) -> Result<Issuer, String> {
     check_fields(config, &["issuer", "claimValidationRules", "claimMappings", "userValidationRules"])?;
     let own = &config["issuer"];
-    check_fields(own, &["url", "discoveryURL", "certificateAuthority", "audiences", "audienceMatchPolicy"])
-        .map_err(|why| format!("issuer: {why}"))?;
+    check_fields(
+        own,
+        &[
+            "url",
+            "discoveryURL",
+            "certificateAuthority",
+            "audiences",
+            "audienceMatchPolicy",
+            "egressSelectorType",
+        ],
+    )
+    .map_err(|why| format!("issuer: {why}"))?;
     let url = text(own, "url");
     let discovery = match text(own, "discoveryURL") {
         "" => format!("{}/.well-known/openid-configuration", url.trim_end_matches('/')),
@@ -150,11 +157,19 @@ fn issuer(config: &Value) -> Result<Issuer, String> {
         return Err("issuer.audienceMatchPolicy must be MatchAny".to_owned());
     }
     let tls = Trust::Pem(text(own, "certificateAuthority").as_bytes()).config(None)?;
+    let route = match text(own, "egressSelectorType") {
+        "" => Route::Direct,
+        "cluster" => egress.cluster.clone(),
+        "controlplane" => egress.control_plane.clone(),
+        other => {
+            return Err(format!("issuer.egressSelectorType must be controlplane or cluster, not {other:?}"));
+        }
+    };
     Ok(Issuer {
         url: url.to_owned(),
         audiences,
         algorithms: ALGORITHMS.into(),
-        keys: Keys::new(url, &discovery, tls)?,
+        keys: Keys::new(url, discovery.clone(), tls, egress.clone(), route),
         mapping: Mapping::read(config)?,
     })
 }

@@ -12,7 +12,10 @@ use serde_json::Value;
 use signing::{KeyType, PublicKey};
 use telemetry::log;
 
-use crate::{authentication::signed_token::SignedToken, outbound::Endpoint};
+use crate::{
+    authentication::signed_token::SignedToken,
+    outbound::{Egress, Endpoint, Route},
+};
 
 /// Minimum time between two fetches, because any client can trigger one with a token that names an unknown key.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -21,8 +24,10 @@ const AGE_MAX: Duration = Duration::from_secs(600);
 
 pub(super) struct Keys {
     issuer: String,
-    discovery: Endpoint,
+    discovery_url: String,
     tls: Arc<ClientConfig>,
+    egress: Egress,
+    route: Route,
     known: Mutex<Known>,
     /// Held during a fetch.
     fetching: tokio::sync::Mutex<()>,
@@ -48,15 +53,30 @@ impl Known {
 }
 
 impl Keys {
-    pub(super) fn new(issuer: &str, discovery: &str, tls: Arc<ClientConfig>) -> Result<Keys, String> {
-        let discovery = Endpoint::new(discovery, Arc::clone(&tls))?;
-        Ok(Keys {
-            issuer: issuer.to_owned(),
-            discovery,
+    pub(super) fn new(
+        issuer: &str,
+        discovery_url: String,
+        tls: Arc<ClientConfig>,
+        egress: Egress,
+        route: Route,
+    ) -> Keys {
+        let issuer = issuer.to_owned();
+        Keys {
+            issuer,
+            discovery_url,
             tls,
+            egress,
+            route,
             known: Mutex::default(),
-            fetching: tokio::sync::Mutex::default(),
-        })
+            fetching: Default::default(),
+        }
+    }
+
+    /// Uses the keys of `old` until they can be fetched, if it has the same source.
+    pub(super) fn take_over(&self, old: &Keys) {
+        if (&old.issuer, &old.discovery_url) == (&self.issuer, &self.discovery_url) {
+            self.known().keys = Arc::clone(&old.known().keys);
+        }
     }
 
     /// Whether one of the keys has signed a token.
@@ -84,8 +104,12 @@ impl Keys {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    async fn get(&self, url: &str) -> Result<Value, String> {
+        Endpoint::document(url, &self.tls, &self.egress, &self.route).await
+    }
+
     async fn fetch(&self) -> Result<Arc<[(String, PublicKey)]>, String> {
-        let document = self.discovery.call(None).await?;
+        let document = self.get(&self.discovery_url).await?;
         let named = text(&document, "issuer");
         let url = text(&document, "jwks_uri");
         if named != self.issuer {
@@ -96,7 +120,7 @@ impl Keys {
                 "the keys of {named:?} are at {url:?}; this URL must use HTTPS to prevent tampering in transit"
             ));
         }
-        let keys = Endpoint::new(url, Arc::clone(&self.tls))?.call(None).await?;
+        let keys = self.get(url).await?;
         // A key of an unknown type must not make the other keys unusable.
         Ok(list(&keys, "keys")
             .iter()

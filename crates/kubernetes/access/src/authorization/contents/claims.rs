@@ -14,7 +14,8 @@ use super::Submission;
 use crate::{authorization::Authorizers, subjects::node_of_account};
 
 pub(super) fn check(authorizers: &Authorizers, write: &Submission<'_>) -> Vec<Cause> {
-    let Some(old) = write.old else { return Vec::new() };
+    let is_checked = kube_model::release::is_on("DRAResourceClaimGranularStatusAuthorization");
+    let Some(old) = write.old.filter(|_| is_checked) else { return Vec::new() };
     let status = ResourceClaim::of(write.object).status();
     let before = ResourceClaim::of(old).status();
     let mut causes = Vec::new();

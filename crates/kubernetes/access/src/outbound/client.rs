@@ -1,0 +1,423 @@
+//! Calls one server, which may have several endpoints, over kept connections of HTTP/1.1.
+
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    fmt, io,
+    pin::Pin,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use http::{Extensions, Request, Response, Uri, header, request::Builder};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::{
+    body::Incoming,
+    rt::{Read, ReadBufCursor, Write},
+};
+use hyper_util::{
+    client::legacy::{
+        self,
+        connect::{Connected, Connection},
+    },
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+};
+use tokio::{sync::Semaphore, time::timeout};
+
+use super::{
+    egress::socket_of,
+    route::{Route, Stream, Tls},
+    thread,
+};
+
+/// Maximum size of a webhook's response, in bytes. A response can contain a whole object in base64, or a page
+/// of converted objects.
+const ANSWER_MAX: usize = 32 << 20;
+/// Longest error text of a webhook that is reported, in characters.
+const REFUSAL_MAX: usize = 1 << 10;
+/// Further calls to a server wait, within their timeout, until others have their response.
+const CALLS_MAX: usize = 512;
+/// How many idle connections are kept for each endpoint, and for how long.
+const IDLE_MAX: usize = 32;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout where other endpoints remain. The pods of a lost node stay ready for a while, and refuse nothing.
+const SHORT_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an endpoint that has failed is tried last.
+const AVOIDED_FOR: Duration = Duration::from_secs(30);
+const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
+
+/// The address of an endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Socket {
+    /// A name or an IP address, without brackets.
+    pub host: String,
+    /// The TCP port.
+    pub port: u16,
+}
+
+impl fmt::Display for Socket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Socket { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// Why a call has no response.
+#[derive(Debug)]
+pub struct Failure {
+    /// Errors that clients recognize use the same text as Kubernetes.
+    pub why: String,
+    /// Whether the connection ended after the request was sent.
+    pub is_broken: bool,
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Failure {
+        Failure { why, is_broken: false }
+    }
+}
+
+/// Clones share their connections, which end with the last of them.
+#[derive(Clone, Debug)]
+pub struct Client(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    connector: Connector,
+    pool: legacy::Client<Connector, Full<Bytes>>,
+    calls: Semaphore,
+    /// The endpoints that have failed lately, and when.
+    failed: Mutex<BTreeMap<Socket, Instant>>,
+}
+
+impl Client {
+    /// Has no connections yet.
+    pub fn new(route: Route, tls: Option<Tls>) -> Client {
+        let connector = Connector { route, tls, has_choice: Arc::default() };
+        let pool = legacy::Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_MAX)
+            .build(connector.clone());
+        Client(Arc::new(Inner {
+            connector,
+            pool,
+            calls: Semaphore::new(CALLS_MAX),
+            failed: Mutex::default(),
+        }))
+    }
+
+    /// Opens a connection that is not kept, to the first endpoint that accepts one.
+    ///
+    /// # Errors
+    /// The error of the last endpoint.
+    pub async fn connect(&self, sockets: Vec<Socket>) -> Result<Box<dyn Stream>, String> {
+        let mut last = String::new();
+        for socket in self.0.in_order(sockets) {
+            match self.0.connector.connect(&socket).await {
+                Ok(stream) => return Ok(stream),
+                Err(why) => last = why,
+            }
+            self.0.failed().insert(socket, Instant::now());
+        }
+        Err(last)
+    }
+
+    /// Sends a request whose URI is a path, and returns when the head of the response has arrived. A request may be sent twice
+    /// if a kept connection was just being closed, so it must do no harm then.
+    ///
+    /// # Errors
+    /// When no endpoint answers.
+    pub async fn send(
+        &self,
+        sockets: Vec<Socket>,
+        request: Request<Bytes>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let inner = Arc::clone(&self.0);
+        thread::run(async move { inner.send(sockets, &request, &mut None).await }).await?
+    }
+
+    /// Like [`Client::send`], and reads the body too.
+    ///
+    /// # Errors
+    /// When there is no complete response in time.
+    pub async fn fetch(
+        &self,
+        sockets: Vec<Socket>,
+        request: Request<Bytes>,
+        time_limit: Duration,
+    ) -> Result<Response<Bytes>, Failure> {
+        let inner = Arc::clone(&self.0);
+        thread::run(async move {
+            let mut asked = None;
+            let exchange = async {
+                let (head, body) = inner.send(sockets, &request, &mut asked).await?.into_parts();
+                let body = Limited::new(body, ANSWER_MAX).collect().await;
+                let body = body.map_err(|error| format!("the answer cannot be read: {error}"))?;
+                Ok(Response::from_parts(head, body.to_bytes()))
+            };
+            let answered = timeout(time_limit, exchange).await;
+            answered.unwrap_or_else(|_| {
+                inner.failed().extend(asked.map(|socket| (socket, Instant::now())));
+                Err(DEADLINE_EXCEEDED.to_owned().into())
+            })
+        })
+        .await?
+    }
+}
+
+impl Inner {
+    fn failed(&self) -> MutexGuard<'_, BTreeMap<Socket, Instant>> {
+        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Begins at a random endpoint, so that all share the calls.
+    fn in_order(&self, mut sockets: Vec<Socket>) -> Vec<Socket> {
+        self.connector.has_choice.store(sockets.len() > 1, Relaxed);
+        let first = kube_model::random::jitter() as usize % sockets.len().max(1);
+        sockets.rotate_left(first);
+        let mut failed = self.failed();
+        failed.retain(|_, time| time.elapsed() < AVOIDED_FOR);
+        sockets.sort_by_key(|socket| failed.get(socket).copied());
+        sockets
+    }
+
+    /// `asked` gets the endpoint that is being waited for.
+    async fn send(
+        &self,
+        sockets: Vec<Socket>,
+        request: &Request<Bytes>,
+        asked: &mut Option<Socket>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let _permit = self.calls.acquire().await;
+        let mut last = Failure::from("there is no endpoint".to_owned());
+        for socket in self.in_order(sockets) {
+            *asked = Some(socket.clone());
+            let error = match self.send_to(&socket, request).await? {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            self.failed().insert(socket, Instant::now());
+            let causes = std::iter::successors(Some(&error as &dyn Error), |cause| (*cause).source());
+            let why = causes.last().map(ToString::to_string).unwrap_or_default();
+            last = Failure { why, is_broken: !error.is_connect() };
+            if last.is_broken {
+                break;
+            }
+        }
+        Err(last)
+    }
+
+    async fn send_to(
+        &self,
+        socket: &Socket,
+        request: &Request<Bytes>,
+    ) -> Result<Result<Response<Incoming>, legacy::Error>, String> {
+        // The connector adds TLS, so the scheme only has to be valid.
+        let uri: Uri =
+            format!("http://{socket}{}", request.uri()).parse().map_err(|_| "the address is invalid")?;
+        // Each round uses up one kept connection that the server has closed.
+        for _ in 0..IDLE_MAX {
+            let mut copy = request.clone().map(Full::new);
+            *copy.uri_mut() = uri.clone();
+            match self.pool.request(copy).await {
+                Ok(response) => {
+                    if let Some(HasServed(flag)) = response.extensions().get() {
+                        flag.store(true, Relaxed);
+                    }
+                    return Ok(Ok(response));
+                }
+                Err(error) if was_kept(&error) => {}
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Err("the server keeps closing its connections".to_owned())
+    }
+}
+
+/// Whether a connection has had a response.
+#[derive(Clone, Default)]
+struct HasServed(Arc<AtomicBool>);
+
+/// Whether a kept connection has ended without a response.
+fn was_kept(error: &legacy::Error) -> bool {
+    let mut extras = Extensions::new();
+    error.connect_info().inspect(|connected| connected.get_extras(&mut extras));
+    let is_malformed =
+        error.source().and_then(|cause| cause.downcast_ref()).is_some_and(hyper::Error::is_parse);
+    !is_malformed && extras.get().is_some_and(|HasServed(flag)| flag.load(Relaxed))
+}
+
+#[derive(Clone, Debug)]
+struct Connector {
+    route: Route,
+    tls: Option<Tls>,
+    /// Whether the server had several endpoints at the last call.
+    has_choice: Arc<AtomicBool>,
+}
+
+impl Connector {
+    async fn connect(&self, socket: &Socket) -> Result<Box<dyn Stream>, String> {
+        let dial_timeout = if self.has_choice.load(Relaxed) { SHORT_DIAL_TIMEOUT } else { DIAL_TIMEOUT };
+        self.route.connect(socket, self.tls.as_ref(), dial_timeout).await
+    }
+}
+
+impl tower::Service<Uri> for Connector {
+    type Response = Kept;
+    type Error = String;
+    type Future = Pin<Box<dyn Future<Output = Result<Kept, String>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), String>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let connector = self.clone();
+        Box::pin(async move {
+            let (socket, _) = socket_of(&uri).ok_or("the address is invalid")?;
+            Ok(Kept(TokioIo::new(connector.connect(&socket).await?)))
+        })
+    }
+}
+
+/// A connection of the pool.
+struct Kept(TokioIo<Box<dyn Stream>>);
+
+impl Connection for Kept {
+    fn connected(&self) -> Connected {
+        Connected::new().extra(HasServed::default())
+    }
+}
+
+impl Read for Kept {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buffer)
+    }
+}
+
+impl Write for Kept {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+/// Adds the headers of an exchange of JSON.
+pub(super) fn json_request(request: Builder) -> Builder {
+    request.header(header::CONTENT_TYPE, "application/json").header(header::ACCEPT, "application/json, */*")
+}
+
+/// The body of a successful response. Redirects are errors, too: they would lead to an address that is not in the
+/// configuration.
+pub(super) fn accepted(response: Response<Bytes>) -> Result<Bytes, String> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response.into_body());
+    }
+    let said: String = String::from_utf8_lossy(response.body()).chars().take(REFUSAL_MAX).collect();
+    Err(format!("the webhook answered {status}: {}", said.trim()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+
+    use tokio::{
+        io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// A server that answers `answers` requests on each connection, and closes it after the next one. Also returns its count of
+    /// connections.
+    async fn server(answers: usize) -> (Socket, Arc<AtomicUsize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = Socket { host: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
+        let count = Arc::<AtomicUsize>::default();
+        let counted = Arc::clone(&count);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                counted.fetch_add(1, Relaxed);
+                tokio::spawn(async move {
+                    let mut lines = BufReader::new(stream).lines();
+                    for answer in 0..=answers {
+                        while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+                        if answer < answers {
+                            let _ = lines
+                                .get_mut()
+                                .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+                                .await;
+                        }
+                    }
+                });
+            }
+        });
+        (socket, count)
+    }
+
+    async fn call(client: &Client, sockets: &[&Socket]) -> Result<Response<Bytes>, Failure> {
+        let sockets = sockets.iter().copied().cloned().collect();
+        client.fetch(sockets, Request::post("/").body(Bytes::new()).unwrap(), DIAL_TIMEOUT).await
+    }
+
+    #[tokio::test]
+    async fn calls_use_all_endpoints_that_work_and_keep_their_connections() {
+        let (first, first_count) = server(1000).await;
+        let (second, second_count) = server(1000).await;
+        // The port stays bound, and refuses connections.
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let dead = Socket { port: closed.local_addr().unwrap().port(), ..first.clone() };
+        let client = Client::new(Route::Direct, None);
+        for _ in 0..100 {
+            call(&client, &[&dead, &first, &second]).await.unwrap();
+        }
+        // A connection may return to the pool just after the next call has begun.
+        assert!([first_count, second_count].iter().all(|count| (1..10).contains(&count.load(Relaxed))));
+        assert_eq!(
+            call(&client, &[&dead]).await.unwrap_err().why,
+            format!("dial tcp {dead}: connect: connection refused")
+        );
+    }
+
+    #[tokio::test]
+    async fn only_a_call_on_a_kept_connection_is_repeated() {
+        let client = Client::new(Route::Direct, None);
+        let (closing, _) = server(1).await;
+        for _ in 0..5 {
+            call(&client, &[&closing]).await.unwrap();
+        }
+        let (mute, count) = server(0).await;
+        assert!(call(&client, &[&mute]).await.unwrap_err().is_broken);
+        assert_eq!(count.load(Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn a_proxy_that_fails_is_not_bypassed() {
+        let (socket, count) = server(1).await;
+        for route in [Route::ConnectUnix("/nonexistent".into()), Route::Konnectivity("/nonexistent".into())] {
+            let failure = call(&Client::new(route, None), &[&socket]).await.unwrap_err();
+            assert!(failure.why.starts_with("dial unix /nonexistent"), "{failure:?}");
+        }
+        assert_eq!(count.load(Relaxed), 0);
+    }
+}
