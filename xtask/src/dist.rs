@@ -8,6 +8,7 @@ mod archive;
 mod chart;
 mod completion;
 mod deb;
+mod envtest;
 mod files;
 mod image;
 mod parts;
@@ -32,6 +33,8 @@ use toolchain::Toolchain;
 
 /// Cargo's profile for releases.
 const PROFILE: &str = "dist";
+/// Where `python3 -m http.server` serves a directory.
+const LOCAL_URL: &str = "http://127.0.0.1:8000";
 /// The optimisation profile that `cargo xtask train` records.
 pub(crate) const TRAINING: &str = "packaging/mainstay.profdata";
 
@@ -56,6 +59,8 @@ pub(crate) struct Options {
     profile: Option<String>,
     /// The output directory. The default is `target/packages`.
     out: Option<PathBuf>,
+    /// Where that directory will be served. The default is [`LOCAL_URL`].
+    url: Option<String>,
 }
 
 impl Options {
@@ -72,6 +77,7 @@ impl Options {
                 [name, value] if name == "--binary" => options.binaries.push(value.into()),
                 [name, value] if name == "--profile" => options.profile = Some(value.clone()),
                 [name, value] if name == "--out" => options.out = Some(value.into()),
+                [name, value] if name == "--url" => options.url = Some(value.clone()),
                 _ => return None,
             }
         }
@@ -105,6 +111,8 @@ pub(crate) struct Release {
     etcd: String,
     /// The modification time of all files in archives, in seconds since 1970.
     time: u64,
+    /// Where the files will be served, without a slash at the end.
+    url: String,
 }
 
 /// Creates all files, and prints their names and sizes.
@@ -138,6 +146,7 @@ pub(crate) fn run(options: Options) -> Result<bool> {
         etcd: etcd_version(&binaries[&host])?,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         time: commit_time(&root)?,
+        url: options.url.as_deref().unwrap_or(LOCAL_URL).trim_end_matches('/').to_owned(),
         root,
     };
     let manuals = Manuals::printed_by(&binaries[&host])?;
@@ -190,6 +199,7 @@ fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
         (format!("mainstay-chart-{version}.tgz"), chart::package(release)?),
         (format!("mainstay-{version}.cdx.json"), parts::list(release, &arches)?),
     ]);
+    written.extend(envtest::files(release, all)?);
     let mut sums = String::new();
     for (name, content) in &written {
         sums.push_str(&format!("{}  {name}\n", hex(&Sha256::digest(content))));

@@ -49,7 +49,7 @@ usage: cargo xtask bench failover [FLAGS]
 
   only docs/failover.md, which describes the flags
 
-usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profile NAME]
+usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profile NAME] [--url URL]
 
   makes the files of a release: tarball, Debian packages, container image, chart, list of parts, checksums
 
@@ -57,6 +57,7 @@ usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profi
   --arch LIST     amd64, arm64, or both with a comma; if not given, those of --binary, or all that this machine can build
   --binary FILE   packs this binary instead of building one; once for each architecture
   --profile NAME  builds with this profile of Cargo, for tests; dist if not given
+  --url URL       where FOLDER will be served, for the index of setup-envtest; http://127.0.0.1:8000 if not given
 
 usage: cargo xtask train
 

@@ -11,13 +11,17 @@ use anyhow::{Context, Result};
 use super::{
     Release,
     archive::{Entry, Tree, gzip, tar},
-    files::{Files, LINKS, page_of},
+    files::{API_SERVER_LINK, Files, LINKS, page_of},
 };
 
 /// Creates the package with the binary, its systemd unit, configuration, manual pages and completions.
 pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
     let mut data = Tree::new();
     data.insert("usr/bin/mainstay".into(), Entry::File(0o755, files.binary.clone()));
+    // Not on the path, where packages of Kubernetes and etcd have these names. Envtest takes the directory as it is.
+    for name in ["etcd", API_SERVER_LINK] {
+        data.insert(format!("usr/lib/mainstay/{name}"), Entry::Link("../../bin/mainstay".into()));
+    }
     for (name, page) in &files.manuals.pages {
         data.insert(format!("usr/share/man/man1/{name}.gz"), Entry::File(0o644, gzip(page)?));
     }

@@ -8,6 +8,7 @@ fn release() -> Release {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         etcd: "3.7.4".to_owned(),
         time: 1_700_000_000,
+        url: LOCAL_URL.to_owned(),
     }
 }
 

@@ -81,6 +81,7 @@ impl Toolchain {
             // Cargo already checked the Rust version when it built xtask, unless the caller disabled that check.
             .args(["--ignore-rust-version", "--bin", "mainstay", "--"])
             .args(self.link_arguments(root)?.iter().map(|argument| format!("-Clink-arg={argument}")))
+            .env("MAINSTAY_KUBE_DESCRIPTIONS", crate::kube_tables::write_descriptions(root)?)
             .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
             .current_dir(root)
             .status()?;

@@ -59,6 +59,8 @@ struct Field {
     cells: Vec<String>,
     /// The values that the field or its elements may have; empty if it is not an enum.
     choices: Vec<String>,
+    /// The feature gates that the field needs, with commas.
+    gates: String,
 }
 
 impl Types {
@@ -156,7 +158,7 @@ impl Types {
         let kind = self.resolve(source, &field.expression, &mut choices)?;
         choices.sort();
         choices.dedup();
-        Ok(Field { name: name.to_owned(), kind, cells, choices })
+        Ok(Field { name: name.to_owned(), kind, cells, choices, gates: marker("featureGate") })
     }
 
     pub(super) fn contains(&self, name: &str) -> bool {
@@ -169,6 +171,25 @@ impl Types {
             INLINE => self.choices(&field.kind, name),
             other => (other == name).then_some(&field.choices[..]),
         })
+    }
+
+    /// The fields that a type has in JSON, each with the type that declares it.
+    pub(super) fn json_fields(&self, owner: &str) -> Vec<[String; 2]> {
+        let fields = self.structs.get(owner).into_iter().flat_map(|declared| &declared.fields);
+        let flattened = fields.flat_map(|field| match field.name.as_str() {
+            INLINE => self.json_fields(&field.kind),
+            name => vec![[owner.to_owned(), name.to_owned()]],
+        });
+        flattened.collect()
+    }
+
+    pub(super) fn gated_table(&self) -> String {
+        let mut table = row(&["type", "field", "gates"]);
+        for (name, declared) in &self.structs {
+            let gated = declared.fields.iter().filter(|field| !field.gates.is_empty());
+            table.extend(gated.map(|field| row(&[name, &field.name, &field.gates])));
+        }
+        table
     }
 
     pub(super) fn kinds_table(&self) -> String {

@@ -49,8 +49,7 @@ impl Dialect {
 }
 
 fn info() -> Value {
-    let (major, minor) = crate::version::numbers();
-    json!({"title": "Kubernetes", "version": format!("{major}.{minor}")})
+    json!({"title": "Kubernetes", "version": format!("1.{}", crate::release::Release::current().minor())})
 }
 
 fn security_schemes() -> Value {

@@ -96,8 +96,14 @@ impl BuiltIn {
             if let Some(text) = descriptions::of_metadata(name).filter(|_| ty.name == "meta.v1.ObjectMeta") {
                 property["description"] = text.into();
             }
+            if let Some(text) = descriptions::published(ty.name, name) {
+                property["description"] = text;
+            }
             properties.insert((*name).to_owned(), property);
             required.extend(facts.filter(|facts| !facts.get(2).is_empty()).map(|_| *name));
+        }
+        if let Some(text) = descriptions::published(ty.name, "") {
+            schema["description"] = text;
         }
         if !properties.is_empty() {
             schema["properties"] = properties.into();

@@ -1,6 +1,24 @@
-//! The descriptions that `kubectl explain` shows for the fields that every object has.
+//! The descriptions that `kubectl explain` shows: our own for the fields that every object has, and in released
+//! packages those of Kubernetes for all built-in types.
 //!
 //! The conformance suite prescribes the first words for `apiVersion`, `metadata` and `creationTimestamp`.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use serde_json::Value;
+
+use crate::tables::rows;
+
+/// Each text as JSON, by type and field. That of a type has an empty field.
+static PUBLISHED: LazyLock<BTreeMap<(&str, &str), &str>> = LazyLock::new(|| {
+    let table = include_str!(concat!(env!("OUT_DIR"), "/descriptions.tsv"));
+    rows(table).map(|row| ((row.get(0), row.get(1)), row.get(2))).collect()
+});
+
+/// Kubernetes' description of a field, or with an empty name of a type, if this build has them.
+pub(super) fn published(owner: &'static str, field: &'static str) -> Option<Value> {
+    serde_json::from_str(PUBLISHED.get(&(owner, field))?).ok()
+}
 
 pub(super) const API_VERSION: &str =
     "APIVersion defines the group and version in which the object is written, such as apps/v1.";

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::{Dialect, Members, built_in::BuiltIn, custom, info, paths, security_schemes};
 use crate::{
     catalog::{Catalog, Schema, Version},
-    version::KUBERNETES_VERSION,
+    release::Release,
 };
 
 /// The list of documents. Each URL contains a hash that changes with the document, so that clients can cache
@@ -26,10 +26,11 @@ pub fn index(catalog: &Catalog) -> Value {
     json!({"paths": paths})
 }
 
-fn hash(version: &Version) -> String {
+/// Changes with the [`document`].
+pub fn hash(version: &Version) -> String {
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(concat!(env!("CARGO_PKG_VERSION"), " ").as_bytes());
-    context.update(KUBERNETES_VERSION.as_bytes());
+    context.update(Release::current().page().to_string().as_bytes());
     for resource in &version.resources {
         let subresources: Vec<&String> = resource.subresources.iter().map(|own| &own.name).collect();
         let names = (&resource.plural, &resource.kind, &resource.list_kind);
