@@ -109,7 +109,7 @@ pub trait Cipher: std::fmt::Debug + Send + Sync {
     fn is_current(&self, stored: &[u8]) -> bool;
 }
 
-/// A server reads its keys once, so ciphers are equal only if they are the same instance.
+/// A cipher keeps its identity when its keys change, so ciphers are equal only if they are the same instance.
 impl PartialEq for dyn Cipher {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::addr_eq(self, other)

@@ -1,6 +1,9 @@
 //! The formats of names and other strings, with the error texts of Kubernetes.
 
-use crate::net::{self, Cidr};
+use crate::{
+    net::{self, Cidr},
+    release,
+};
 
 const LABEL_MAX: usize = 63;
 const SUBDOMAIN_MAX: usize = 253;
@@ -34,6 +37,8 @@ pub enum Format {
     DnsSubdomainWithUnderscore,
     /// A label that starts with a letter.
     Dns1035Label,
+    /// A `DnsLabel`; in older releases a `Dns1035Label`.
+    ServiceName,
     /// `*.a.b`
     WildcardDnsSubdomain,
     /// The key of a label: `Name_1` or `example.com/Name_1`.
@@ -120,6 +125,12 @@ impl Format {
             }
             Format::Ip => found.ip().canonical(net::parse_ip(text)),
             Format::Cidr => found.cidr().canonical(Cidr::parse(text)),
+            Format::LegacyIp if is_lax() => found.unless(net::parse_ip(text).is_some(), IP),
+            Format::LegacyCidr if is_lax() => found.unless(Cidr::parse(text).is_some(), CIDR),
+            Format::ServiceName if release::is_on("RelaxedServiceNameValidation") => {
+                return Format::DnsLabel.problems(text);
+            }
+            Format::ServiceName => return Format::Dns1035Label.problems(text),
             Format::LegacyIp => found.ip(),
             Format::LegacyCidr => found.cidr(),
             Format::Any => &mut found,
@@ -127,6 +138,11 @@ impl Format {
         };
         found.all
     }
+}
+
+/// Whether old fields take leading zeros, IPv4 written as IPv6, and ranges with bits beyond the prefix.
+fn is_lax() -> bool {
+    !release::is_on("StrictIPCIDRValidation")
 }
 
 /// Collects what is wrong with a text.

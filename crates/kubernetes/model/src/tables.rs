@@ -13,6 +13,13 @@ pub const COLUMNS: &str = include_str!("../data/columns.tsv");
 pub const SELECTORS: &str = include_str!("../data/selectors.tsv");
 pub const STORAGE: &str = include_str!("../data/storage.tsv");
 pub const DEFAULT_RBAC: &str = include_str!("../data/default-rbac.jsonl");
+pub const OLDER_RBAC: &str = include_str!("../data/older-rbac.tsv");
+pub const RELEASE: &str = include_str!("../data/release.txt");
+pub const OLDER_RELEASES: &str = include_str!("../data/older-releases.txt");
+pub const GATES: &str = include_str!("../data/gates.tsv");
+pub const GATED_FIELDS: &str = include_str!("../data/gated-fields.tsv");
+pub const UNMARKED_FIELDS: &str = include_str!("../data/unmarked-fields.tsv");
+pub const ARRIVALS: &str = include_str!("../data/arrivals.tsv");
 
 /// A row of a table. Missing columns at the end count as empty.
 #[derive(Clone, Debug)]

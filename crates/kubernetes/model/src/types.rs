@@ -8,7 +8,7 @@ use std::{
 use foldhash::fast::FixedState;
 use serde_json::{Map, Value};
 
-use crate::{lookup::mark, tables};
+use crate::{lookup::mark, release::Release, tables};
 
 /// All types.
 pub static TYPES: LazyLock<Types> = LazyLock::new(Types::read);
@@ -152,6 +152,10 @@ impl Types {
         &self.all[id]
     }
 
+    pub(crate) fn ids(&self) -> std::ops::Range<TypeId> {
+        0..self.all.len()
+    }
+
     /// The type with this name, such as `meta.v1.DeleteOptions`.
     pub fn named(&self, name: &str) -> Option<TypeId> {
         self.by_name.get(name).copied()
@@ -233,8 +237,9 @@ impl Types {
             types.all[owner].fields.push(field);
         }
         let atomic: BTreeSet<&str> = tables::ATOMIC_TYPES.lines().collect();
+        let later = Release::current().later_fields();
         for id in 0..types.all.len() {
-            let flat = types.flatten(id);
+            let flat = types.flatten(id, &later);
             let ty = &mut types.all[id];
             ty.defaulted = flat.values().filter(|field| field.default.is_some()).cloned().collect();
             ty.flat = Flat {
@@ -279,11 +284,13 @@ impl Types {
         (kind.unwrap_or(Kind::Embedded), false)
     }
 
-    fn flatten(&self, id: TypeId) -> BTreeMap<&'static str, Field> {
+    /// `later` has the fields that the release does not know. They stay in protobuf, so that stored objects keep them.
+    fn flatten(&self, id: TypeId, later: &BTreeSet<(&str, &str)>) -> BTreeMap<&'static str, Field> {
         let mut flat = BTreeMap::new();
         for field in &self.all[id].fields {
             match &field.kind {
-                Kind::Struct(inner) if field.inline => flat.extend(self.flatten(*inner)),
+                Kind::Struct(inner) if field.inline => flat.extend(self.flatten(*inner, later)),
+                _ if later.contains(&(self.all[id].name, field.name)) => {}
                 _ => drop(flat.insert(field.name, field.clone())),
             }
         }

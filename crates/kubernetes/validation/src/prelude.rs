@@ -6,7 +6,7 @@ pub(crate) use kube_model::{
     clock::Moment,
     names::Format,
     net::{Cidr, parse_ip},
-    quantity,
+    quantity, release,
     status::Cause,
     view::{
         Bool, BoolMut, Bytes, BytesMut, Float, FloatMut, Int, IntMut, IntOr, IntOrString, IntOrStringMut,

@@ -90,15 +90,20 @@ impl<'r> Write<'r> {
                 None => self.begin(object),
             }
             entry.steps.prepare(object, old, cx);
-            if let (Some(old), Some(_)) = (old, entry.rules.generation) {
+            if let Some(old) = old.filter(|_| self.has_generation(&entry.rules)) {
                 self.count_generation(object, old);
             }
         });
     }
 
+    fn has_generation(&self, rules: &crate::strategy::Rules) -> bool {
+        rules.generation.is_some()
+            && (self.resource.group != "autoscaling" || kube_model::release::is_on("HPAGeneration"))
+    }
+
     fn begin(&self, object: &mut Value) {
         let rules = &self.kind.rules;
-        if rules.generation.is_some() {
+        if self.has_generation(rules) {
             PartialObjectMetadataMut::of(object).metadata().generation().set(1);
         }
         if rules.resets.contains(&"status") && !rules.reported {

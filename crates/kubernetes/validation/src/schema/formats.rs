@@ -42,6 +42,9 @@ const FORMATS: [(&str, Fits); 26] = [
 ];
 
 fn named(format: &str) -> Option<fn(&str) -> bool> {
+    if format.starts_with("k8s") && !release::is_at_least(35) {
+        return None;
+    }
     let letters = || format.bytes().filter(|byte| *byte != b'-');
     FORMATS.iter().find(|(name, _)| name.bytes().eq(letters())).map(|(_, fits)| *fits)
 }

@@ -34,7 +34,7 @@ impl Strategy for StatefulSets {
         }
         if strategy.rolling_update().is_set() {
             strategy.rolling_update().partition().set_default(0);
-            if strategy.read().r#type() == "RollingUpdate" {
+            if strategy.read().r#type() == "RollingUpdate" && release::is_on("MaxUnavailableStatefulSet") {
                 strategy.rolling_update().max_unavailable().set_default(1);
             }
         }

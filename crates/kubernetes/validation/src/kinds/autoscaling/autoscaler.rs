@@ -70,7 +70,11 @@ impl Strategy for Autoscalers {
         {
             rules(direction, e);
         }
-        e.check(min).not_negative();
+        if release::is_on("HPAScaleToZero") {
+            e.check(min).not_negative();
+        } else {
+            e.check(min).at_least(1);
+        }
         e.check(max).required().at_least(1);
     }
 

@@ -155,9 +155,11 @@ fn with_selector(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
 /// Whether a job is suspended and has no running pods.
 fn is_at_rest(job: Job<'_>) -> bool {
     let status = job.status();
+    let was_suspended =
+        status::has(status, "Suspended") && release::is_on("MutableSchedulingDirectivesForSuspendedJobs");
     job.spec().suspend().get()
         && status.active().get() == 0
-        && (!status.start_time().is_set() || status::has(status, "Suspended"))
+        && (!status.start_time().is_set() || was_suspended)
 }
 
 /// A suspended job without running pods can be given different nodes and resources.
@@ -174,8 +176,13 @@ fn rescheduled(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     rest.node_selector().copy_from(old.node_selector());
     rest.tolerations().copy_from(old.tolerations());
     rest.scheduling_gates().copy_from(old.scheduling_gates());
-    rest.containers().into_iter().zip(old.containers()).for_each(|(now, old)| restore(now, old));
-    rest.init_containers().into_iter().zip(old.init_containers()).for_each(|(now, old)| restore(now, old));
+    if release::is_on("MutablePodResourcesForSuspendedJobs") {
+        rest.containers().into_iter().zip(old.containers()).for_each(|(now, old)| restore(now, old));
+        rest.init_containers()
+            .into_iter()
+            .zip(old.init_containers())
+            .for_each(|(now, old)| restore(now, old));
+    }
     if !rest.read().same(old) {
         internal::invalid(e, spec, "field is immutable");
     }

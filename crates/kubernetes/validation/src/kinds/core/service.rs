@@ -31,7 +31,7 @@ pub(super) struct Services;
 impl Strategy for Services {
     type Object<'a> = Service<'a>;
     type Mut<'a> = ServiceMut<'a>;
-    const RULES: Rules = Rules::named(Format::DnsLabel)
+    const RULES: Rules = Rules::named(Format::ServiceName)
         .standard_finalizers()
         .loose_prefix()
         .resets(&["status"])
@@ -125,7 +125,7 @@ impl Strategy for Services {
             ),
             (named && has_ips, "spec.externalIPs is ignored when spec.type is \"ExternalName\""),
             (
-                !headless && !named && has_ips,
+                !headless && !named && has_ips && release::is_at_least(36),
                 "spec.externalIPs is deprecated and may no longer be implemented in some clusters",
             ),
             (
@@ -133,7 +133,7 @@ impl Strategy for Services {
                 "spec.externalName is ignored when spec.type is not \"ExternalName\"",
             ),
             (
-                spec.traffic_distribution() == "PreferClose",
+                spec.traffic_distribution() == "PreferClose" && release::is_at_least(35),
                 "spec.trafficDistribution: \"PreferClose\" is deprecated; use \"PreferSameZone\"",
             ),
         ];

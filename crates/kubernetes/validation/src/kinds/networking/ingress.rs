@@ -102,7 +102,7 @@ fn backend(backend: IngressBackend<'_>, e: &mut Errors) {
             reference::validate(resource.api_group(), resource.kind(), resource.name(), e);
         }
         (None, Some(service)) => {
-            e.check(service.name()).required().format(Format::DnsLabel);
+            e.check(service.name()).required().format(Format::ServiceName);
             let name = service.port().name();
             let number = service.port().number();
             if name.is_set() && number.is_set() {

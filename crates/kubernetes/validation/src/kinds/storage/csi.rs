@@ -65,7 +65,9 @@ impl Strategy for Drivers {
     fn warnings(driver: CSIDriver<'_>, old: Option<CSIDriver<'_>>, _: &Context<'_>, w: &mut Warnings) {
         let spec = driver.spec();
         let is_changed = old.is_none_or(|old| !spec.token_requests().same(old.spec().token_requests()));
-        if is_changed && spec.token_requests().is_set() && !spec.service_account_token_in_secrets().is_set() {
+        let is_unset = !spec.service_account_token_in_secrets().is_set()
+            && release::is_on("CSIServiceAccountTokenSecrets");
+        if is_changed && spec.token_requests().is_set() && is_unset {
             w.add("spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes");
         }
     }

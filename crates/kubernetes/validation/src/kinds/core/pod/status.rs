@@ -66,7 +66,7 @@ impl Subresource for Status {
         let nominated = status.nominated_node_name();
         if nominated.is_set() && !nominated.same(old.status().nominated_node_name()) {
             e.check(nominated).format(Format::DnsSubdomain);
-            if old.spec().node_name().is_set() {
+            if old.spec().node_name().is_set() && release::is_on("ClearingNominatedNodeNameAfterBinding") {
                 e.forbidden(nominated, "may not be set on pods that are already bound to a node");
             }
         }

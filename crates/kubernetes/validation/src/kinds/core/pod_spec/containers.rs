@@ -30,7 +30,10 @@ pub(super) fn validate(scope: &Scope<'_>, e: &mut Errors) {
     for container in spec.init_containers() {
         common(container, scope, e);
         restart_policy(container, e);
-        if container.restart_policy().is_set() {
+        if is_sidecar(container) && !release::is_on("RestartAllContainersOnContainerExits") {
+            let why = "restartPolicyRules are not allowed for init containers with restart policy Always";
+            e.check(container.restart_policy_rules()).forbidden(why);
+        } else if container.restart_policy().is_set() {
             restart_rules(container, e);
         }
         if names.contains(container.name().get()) {
@@ -122,7 +125,11 @@ fn restart_rules(container: Container<'_>, e: &mut Errors) {
     let rules = container.restart_policy_rules();
     e.check(rules).max_items(RESTART_RULES_MAX);
     for rule in rules {
-        e.check(rule.action()).one_of(&["Restart", "RestartAllContainers"]);
+        if release::is_on("RestartAllContainersOnContainerExits") {
+            e.check(rule.action()).one_of(&["Restart", "RestartAllContainers"]);
+        } else {
+            e.check(rule.action()).one_of(&["Restart"]);
+        }
         if e.check(rule.exit_codes()).required_because("must be specified").ok() {
             e.check(rule.exit_codes().operator()).one_of(&["In", "NotIn"]);
             e.check(rule.exit_codes().values()).max_items(EXIT_CODES_MAX);

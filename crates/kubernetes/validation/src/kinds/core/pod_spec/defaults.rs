@@ -98,9 +98,50 @@ pub(crate) fn drop_disabled(spec: PodSpecMut<'_>, old: Option<PodSpec<'_>>) {
     }
 }
 
+/// Their mounts go with them.
+fn drop_image_volumes(mut spec: PodSpecMut<'_>) {
+    let images = spec.read().volumes().iter().filter(|volume| volume.image().is_set());
+    let names: Vec<String> = images.map(|volume| volume.name().get().to_owned()).collect();
+    if names.is_empty() {
+        return;
+    }
+    spec.volumes().retain(|volume| !volume.image().is_set());
+    let is_kept = |name: &str| !names.iter().any(|image| image == name);
+    for mut container in spec.containers() {
+        container.volume_mounts().retain(|mount| is_kept(mount.name().get()));
+    }
+    for mut container in spec.init_containers() {
+        container.volume_mounts().retain(|mount| is_kept(mount.name().get()));
+    }
+    for mut container in spec.ephemeral_containers() {
+        container.volume_mounts().retain(|mount| is_kept(mount.name().get()));
+    }
+}
+
+/// Only the policy that makes a sidecar is older than the gate.
+fn drop_restart_policies(mut spec: PodSpecMut<'_>) {
+    for mut container in spec.containers() {
+        container.restart_policy().clear();
+    }
+    for mut container in spec.init_containers() {
+        if container.read().restart_policy() != "Always" {
+            container.restart_policy().clear();
+        }
+    }
+    for mut container in spec.ephemeral_containers() {
+        container.restart_policy().clear();
+    }
+}
+
 fn drop_from_spec(mut spec: PodSpecMut<'_>) {
     spec.scheduling_group().clear();
     spec.eviction_responders().clear();
+    if !release::is_on("ImageVolume") {
+        drop_image_volumes(spec.reborrow());
+    }
+    if !release::is_on("ContainerRestartRules") {
+        drop_restart_policies(spec.reborrow());
+    }
     spec.volumes().into_iter().for_each(drop_from_volume);
     each_container(spec, |mut container| {
         if container.lifecycle().stop_signal().is_set() {

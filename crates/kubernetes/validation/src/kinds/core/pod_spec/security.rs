@@ -34,7 +34,9 @@ pub(super) fn of_pod(spec: PodSpec<'_>, e: &mut Errors) {
     operating_system::windows_options(context.windows_options(), e);
     app_armor(context.app_armor_profile(), e);
     e.check(context.supplemental_groups_policy()).one_of(&["Merge", "Strict"]);
-    e.check(context.se_linux_change_policy()).one_of(&["MountOption", "Recursive"]);
+    let policies: &[&str] =
+        if release::is_on("SELinuxMount") { &["MountOption", "Recursive"] } else { &["Recursive"] };
+    e.check(context.se_linux_change_policy()).one_of(policies);
 }
 
 pub(super) fn of_container(context: SecurityContext<'_>, scope: &Scope<'_>, e: &mut Errors) {
