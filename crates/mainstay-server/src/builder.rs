@@ -163,7 +163,7 @@ impl Config {
 }
 
 /// The reason for a refusal, taken from the last notice that has an error.
-fn reason(notices: &[Notice]) -> String {
+pub(crate) fn reason(notices: &[Notice]) -> String {
     let error = |notice: &Notice| {
         let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;
         text.as_str().map(str::to_owned)

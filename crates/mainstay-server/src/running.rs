@@ -11,7 +11,8 @@ use serve::Routes;
 use telemetry::{log, span::Tracer};
 
 use crate::{
-    corruption,
+    backups::{self, Backup, Known},
+    builder, corruption,
     findings::{self, Certificates, Findings},
     housekeeping::Housekeeping,
     lookout::{Lookout, Phase},
@@ -56,6 +57,8 @@ pub struct Running {
     /// `None` if the directory is unencrypted.
     keys: Option<KeyThread>,
     exposure: Arc<Exposure>,
+    /// Only for [`Running::alone_with`]. Other members keep their backup across restarts.
+    backup: Option<Backup>,
 }
 
 impl Running {
@@ -65,6 +68,52 @@ impl Running {
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
     pub fn alone(config: node::Config, ui: bool, stop: &Stop) -> Result<Option<Running>> {
+        Running::alone_on(config, ui, Storage::clear(), None, stop)
+    }
+
+    /// Like [`Running::alone`], with a member's flags for encryption and backups.
+    ///
+    /// # Errors
+    /// Also fails if a flag is invalid, or if the key does not fit.
+    pub fn alone_with(config: node::Config, flags: &[String], stop: &Stop) -> Result<Option<Running>> {
+        let url = config.advertise_client_urls.join(",");
+        let own = [
+            "mainstay".to_owned(),
+            format!("--data-dir={}", config.data_dir.display()),
+            format!("--listen-client-urls={url}"),
+            format!("--advertise-client-urls={url}"),
+        ];
+        let sources = config::Sources {
+            args: &[&own, flags].concat(),
+            variables: &[],
+            read: &usertext::read_file,
+            default_host: &|| Err("the store has no port".to_owned()),
+        };
+        let settings = match config::load(&sources) {
+            Ok(config::Command::Start(settings)) => settings,
+            Ok(config::Command::Help | config::Command::Version) => bail!("these flags start no store"),
+            Err(config::LoadError::Logged { notices, .. }) => bail!("{}", builder::reason(&notices)),
+            Err(error) => return Err(error.into()),
+        };
+        let backup = backups::plan(&settings)?;
+        let Some(storage) = Storage::open(&config, &settings, |pause| stop.comes_within(pause))? else {
+            return Ok(None);
+        };
+        let known = backup.as_ref().map(backups::Plan::known);
+        let Some(mut running) = Running::alone_on(config, false, storage, known, stop)? else {
+            return Ok(None);
+        };
+        running.backup = backup.map(Backup::start).transpose()?;
+        Ok(Some(running))
+    }
+
+    fn alone_on(
+        config: node::Config,
+        ui: bool,
+        storage: Storage,
+        backup: Option<Arc<Known>>,
+        stop: &Stop,
+    ) -> Result<Option<Running>> {
         let listeners =
             config.advertise_client_urls.iter().map(|url| rpc::Listener::parse(url, rpc::Traffic::All));
         let listen =
@@ -72,9 +121,8 @@ impl Running {
         let network = Network { listen, ui, ..plan::network_defaults() };
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
         let command_line = config::command_line();
-        let storage = Storage::clear();
         let setup =
-            Setup { command_line, storage, backup: None, ignored: Vec::new(), embedded: Embedded::default() };
+            Setup { command_line, storage, backup, ignored: Vec::new(), embedded: Embedded::default() };
         Running::from_plan(plan, &setup, stop)
     }
 
@@ -277,6 +325,7 @@ impl Running {
             traces,
             keys,
             exposure,
+            backup: None,
         }))
     }
 
@@ -320,6 +369,8 @@ impl Running {
 
     fn end(self, is_kill: bool) -> Result<()> {
         let has_lost_server = self.has_lost_server();
+        // The backup is a client.
+        self.backup.into_iter().for_each(Backup::stop);
         self.clients.shutdown(if is_kill { Duration::ZERO } else { self.grace });
         self.metrics.into_iter().for_each(|metrics| metrics.shutdown(Duration::ZERO));
         if let Some(audit) = &self.audit {

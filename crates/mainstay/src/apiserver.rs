@@ -23,8 +23,9 @@ const SOCKET_PATH_MAX: usize = 100;
 /// Fails if the store or the server does not start, or if the store cannot continue.
 pub fn run(mut settings: Settings) -> Result<()> {
     crate::demo::end_with_demo()?;
-    let controllers = std::env::var_os(apiserver::CONTROLLERS_VARIABLE).unwrap_or_default();
-    settings.choose_controllers(&controllers.to_string_lossy()).map_err(anyhow::Error::msg)?;
+    let variable = |name: &str| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
+    settings.apply_environment(variable).map_err(anyhow::Error::msg)?;
+    settings.select_release().map_err(anyhow::Error::msg)?;
     settings.memory_limit = memory_limit();
     memory::use_small_pages();
     use_all_files();
@@ -69,7 +70,11 @@ fn start_store(dir: &Path, settings: &Settings, stop: &StopSignal) -> Result<Opt
         node.quota_reported = settings.quota_bytes;
     }
     let request_bytes_max = node.request_bytes_max as u64;
-    let running = Running::alone(node, false, &stop.stop).context("cannot start the store")?;
+    let running = match &settings.store_flags[..] {
+        [] => Running::alone(node, false, &stop.stop),
+        flags => Running::alone_with(node, flags, &stop.stop),
+    };
+    let running = running.context("cannot start the store")?;
     let Some(running) = running else { return Ok(None) };
     maintain_own_store(&running, request_bytes_max, !settings.compaction.is_zero())
         .context("cannot start the maintenance of the store")?;

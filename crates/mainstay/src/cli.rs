@@ -120,7 +120,8 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Ok(apiserver::Command::Version) => {
-            print(&format!("Kubernetes {}\n", apiserver::KUBERNETES_VERSION));
+            let wanted = std::env::var(apiserver::VERSION_VARIABLE).unwrap_or_default();
+            print(&format!("Kubernetes {}\n", apiserver::Release::of(&wanted).unwrap_or_default().version()));
             return ExitCode::SUCCESS;
         }
         Err(text) => {

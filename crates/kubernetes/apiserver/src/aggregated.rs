@@ -9,12 +9,11 @@ use std::{
 };
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use kube_access::outbound::{Trust, service};
+use kube_access::outbound::{Client, Route, Tls, Trust, service};
 use kube_model::{
     api::apiregistration_v1::APIService, object::meta, user::User, view::View, webhook::Wanted,
 };
 use kube_validation::kinds::Availability;
-use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::sync::Notify;
 
@@ -28,8 +27,8 @@ use crate::{
 pub(crate) struct Remote {
     /// The `APIService`.
     pub(crate) object: Value,
-    /// The TLS configuration, or an error if the object's CA bundle is invalid.
-    tls: Result<Arc<ClientConfig>, String>,
+    /// An error if the object's CA bundle is invalid.
+    client: Result<Client, String>,
     /// The server's most recent discovery response. It is kept when the object changes.
     documents: Arc<Mutex<Option<Arc<Documents>>>>,
 }
@@ -76,7 +75,7 @@ impl Aggregated {
     }
 
     /// Replaces the API services. `identity` is this server's proxy client certificate.
-    pub(crate) fn serve(&self, objects: Vec<Value>, identity: Option<&(PathBuf, PathBuf)>) {
+    pub(crate) fn serve(&self, objects: Vec<Value>, identity: Option<&(PathBuf, PathBuf)>, route: &Route) {
         let before = self.all();
         let mut remotes = Remotes::new();
         for object in objects.into_iter().filter(|object| wanted(object).is_some()) {
@@ -92,7 +91,11 @@ impl Aggregated {
                         Trust::Pem(&bundle)
                     };
                     let documents = earlier.map(|own| Arc::clone(&own.documents)).unwrap_or_default();
-                    Arc::new(Remote { tls: trust.config(identity), documents, object })
+                    let name = format!("{}.{}.svc", spec.service().name(), spec.service().namespace());
+                    let client = trust
+                        .config(identity)
+                        .map(|config| Client::new(route.clone(), Some(Tls { config, name })));
+                    Arc::new(Remote { client, documents, object })
                 }
             };
             remotes.insert(key, remote);
@@ -123,9 +126,8 @@ impl Remote {
 
     pub(crate) fn backend(&self, cluster: &ClusterView, path: String) -> Result<Backend, String> {
         let wanted = wanted(&self.object).ok_or("the API service is local")?;
-        let (host, port) = service::find(cluster, &wanted).map_err(|missing| missing.why)?;
-        let name = format!("{}.{}.svc", wanted.name, wanted.namespace);
-        Ok(Backend { host, port, tls: Some((self.tls.clone()?, name)), path })
+        let sockets = service::find(cluster, &wanted).map_err(|missing| missing.why)?;
+        Ok(Backend { sockets, client: self.client.clone()?, path, is_shared: true })
     }
 }
 

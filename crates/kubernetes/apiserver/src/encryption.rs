@@ -130,20 +130,45 @@ impl Encryption {
                 ));
             }
             match self.rules.iter_mut().find(|(known, _)| known == pattern) {
-                Some((_, cipher)) => Arc::make_mut(cipher).providers.extend_from_slice(&providers),
-                None => self.rules.push((pattern.clone(), Arc::new(Cipher { providers: providers.clone() }))),
+                Some((_, cipher)) => cipher.set([&cipher.providers()[..], &providers].concat()),
+                None => self.rules.push((pattern.clone(), Arc::new(Cipher::new(providers.clone())))),
             }
         }
         Ok(())
     }
 
+    /// Takes the providers of a changed file. Open watches and cached objects use them at once.
+    ///
+    /// # Errors
+    /// When the file names other resources, or other KMS plugins. Nothing changes then.
+    pub(crate) fn take_keys(&self, new: &Encryption) -> Result<(), &'static str> {
+        if !self.rules.iter().map(|(pattern, _)| pattern).eq(new.rules.iter().map(|(pattern, _)| pattern)) {
+            return Err("the list of resources can only be changed by a restart");
+        }
+        let running = self.plugins().envelopes;
+        if !running.iter().map(|own| &own.name).eq(new.plugins().envelopes.iter().map(|own| &own.name)) {
+            return Err("kms providers can only be added or removed by a restart");
+        }
+        for ((_, cipher), (_, changed)) in self.rules.iter().zip(&new.rules) {
+            let mut providers = changed.providers().to_vec();
+            for provider in &mut providers {
+                if let Provider::Kms(envelope) = provider
+                    && let Some(same) = running.iter().find(|own| own.name == envelope.name)
+                {
+                    *envelope = Arc::clone(same);
+                }
+            }
+            cipher.set(providers);
+        }
+        self.recoveries.send_modify(Recoveries::add_one);
+        Ok(())
+    }
+
     /// The `kms` providers, sorted by name.
     pub(crate) fn plugins(&self) -> Plugins {
-        let providers = self.rules.iter().flat_map(|(_, cipher)| &cipher.providers);
+        let providers = self.rules.iter().flat_map(|(_, cipher)| cipher.providers().to_vec());
         let mut plugins: Vec<_> = providers
-            .filter_map(|provider| {
-                if let Provider::Kms(envelope) = provider { Some(Arc::clone(envelope)) } else { None }
-            })
+            .filter_map(|provider| if let Provider::Kms(envelope) = provider { Some(envelope) } else { None })
             .collect();
         plugins.sort_by_key(|envelope| (envelope.name.clone(), Arc::as_ptr(envelope)));
         plugins.dedup_by(|one, other| Arc::ptr_eq(one, other));

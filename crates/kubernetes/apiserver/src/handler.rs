@@ -315,7 +315,9 @@ async fn page(
     let own = Arc::clone(engine);
     engine
         .workers
-        .run_in(lanes, 0, async move || pages::answer(&own, &parts, &query, &path))
+        .run_in(lanes, 0, async move || {
+            Ok(pages::answer(&own, &parts, &query, &path)?.compressed_for(&parts.headers))
+        })
         .await
         .map(Answer::from)
 }
@@ -360,7 +362,7 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     let engine = &request.engine;
     let catalog = engine.registry.catalog();
     // An update that creates its object needs another permission check, as does an unsafe deletion.
-    let may_block = engine.access.authorizers.may_block
+    let may_block = engine.access.authorizers.may_block()
         && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
     let is_light = !may_block && weigh(request, &catalog).is_light(body.len());
     request.memory.set_access(weigh(request, &catalog).access(is_light));
@@ -371,7 +373,10 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     request.memory.charge(2 * weigh(request, &catalog).stored_bytes().max(body.len()))?;
     let own = Arc::clone(request);
     let body = body.clone();
-    engine.workers.run_in(lanes.to_vec(), 0, async move || own.run(&body).await).await
+    engine
+        .workers
+        .run_in(lanes.to_vec(), 0, async move || Ok(own.run(&body).await?.compressed_for(&own.headers)))
+        .await
 }
 
 fn weigh<'a>(request: &'a Incoming, catalog: &'a Catalog) -> Weighed<'a> {

@@ -17,6 +17,7 @@ mod background;
 mod cells;
 mod cluster;
 mod discovery;
+mod documents;
 mod encryption;
 mod engine;
 mod expiry;
@@ -46,10 +47,10 @@ mod testing;
 mod view;
 mod workers;
 
-pub use kube_model::version::KUBERNETES_VERSION;
+pub use kube_model::release::Release;
 pub use kube_storage::Frozen;
 pub use server::{ApiServer, StartError, start};
-pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings};
+pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings, VERSION_VARIABLE};
 
 /// Reads the tables of the built-in kinds. [`start`] does this, too. To start faster, a program can call this on another
 /// thread while it does other work.

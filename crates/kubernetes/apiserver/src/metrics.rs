@@ -4,6 +4,7 @@
 
 mod admission;
 pub(crate) mod flows;
+pub(crate) mod reloads;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,6 +39,7 @@ pub(crate) struct Metrics {
     paths: BTreeMap<String, (String, String)>,
     pub(crate) admission: admission::Admission,
     pub(crate) flows: flows::Flows,
+    pub(crate) reloads: reloads::Reloads,
     requests: Declared<Counter>,
     request_times: Declared<Histogram>,
     terminations: Declared<Counter>,
@@ -182,6 +184,7 @@ impl Metrics {
         let metrics = Metrics {
             paths,
             admission: admission::Admission::new(),
+            reloads: reloads::Reloads::default(),
             flows: flows::Flows::new(),
             requests: Declared::counter("apiserver_request_total", by_code, "Finished requests."),
             request_times: Declared::histogram(
@@ -314,6 +317,7 @@ impl Metrics {
         self.long_running.write(&mut page);
         self.admission.write(&mut page);
         self.flows.write(&mut page);
+        self.reloads.write(&mut page);
         self.write_caches(catalog, store, &mut page);
         // Only the process metrics are taken: the rest of the telemetry page describes an etcd member.
         let is_name = |word: &str| word.starts_with("process_") || word == telemetry::panics::METRIC;

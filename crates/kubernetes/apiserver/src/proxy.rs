@@ -1,12 +1,12 @@
 //! Passes a request on to another server, and its response back. After `101 Switching Protocols`, as for WebSocket and
 //! SPDY, bytes are copied in both directions.
 //!
-//! Each request uses a dedicated connection, so a client can never send a second request with this server's
-//! certificate.
+//! A request with a body or an upgrade has a connection of its own, so a client can never send a second request with this
+//! server's certificate.
 
 pub(crate) mod links;
 
-use std::{any::Any, io, sync::Arc, time::Duration};
+use std::{any::Any, io};
 
 use bytes::Bytes;
 use http::{
@@ -17,18 +17,12 @@ use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use kube_access::{
     authentication::FrontProxy,
-    outbound::{Stream, connect},
+    outbound::{Client, Socket},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rustls::ClientConfig;
 use serve::{Answer, Streamed};
-use tokio::{
-    io::{AsyncWriteExt, copy_bidirectional},
-    time::timeout,
-};
+use tokio::io::{AsyncWriteExt, copy_bidirectional};
 
-/// Timeout for opening a connection, including its handshake.
-const CONNECT_TIME: Duration = Duration::from_secs(30);
 /// Hop-by-hop headers (RFC 9110, 7.6.1).
 const OF_CONNECTION: [&str; 9] = [
     "connection",
@@ -46,18 +40,18 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 /// Where a request goes.
 #[derive(Clone, Debug)]
 pub(crate) struct Backend {
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    /// The TLS configuration, and the name that the backend's certificate must have.
-    pub(crate) tls: Option<(Arc<ClientConfig>, String)>,
+    /// Those of an aggregated server are equal, and any other backend has one.
+    pub(crate) sockets: Vec<Socket>,
+    pub(crate) client: Client,
     /// Escaped, and including the query.
     pub(crate) path: String,
+    /// Whether the client outlives this request, so that its connections are worth keeping.
+    pub(crate) is_shared: bool,
 }
 
 impl Backend {
     pub(crate) fn authority(&self) -> String {
-        let Backend { host, port, .. } = self;
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        self.sockets.first().map(Socket::to_string).unwrap_or_default()
     }
 
     /// Sends a request, and returns once the response headers have arrived.
@@ -67,12 +61,22 @@ impl Backend {
         headers: HeaderMap,
         body: Streamed,
     ) -> Result<Response<Incoming>, String> {
-        let (mut sender, connection) =
-            http1::handshake(self.open().await?).await.map_err(|error| error.to_string())?;
-        // The task ends when the response is complete or dropped. Its errors surface through the response.
-        tokio::task::spawn_local(connection.with_upgrades());
-        let request = self.request(method, headers, body)?;
-        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let only_reads =
+            method == Method::GET && !is_upgrade(&headers) && !headers.contains_key(header::CONTENT_LENGTH);
+        let response = match self.is_shared && only_reads {
+            true => self.read_only(headers).await?,
+            false => {
+                let stream = TokioIo::new(self.client.connect(self.sockets.clone()).await?);
+                let (mut sender, connection) =
+                    http1::handshake(stream).await.map_err(|error| error.to_string())?;
+                // The task ends when the response is complete or dropped. Its errors surface through the response.
+                tokio::task::spawn_local(connection.with_upgrades());
+                sender
+                    .send_request(self.request(method, headers, body)?)
+                    .await
+                    .map_err(|error| error.to_string())?
+            }
+        };
         // hyper compares the lengths only if the status allows a body, and the client would get all of them.
         let first = response.headers().get(header::CONTENT_LENGTH);
         if response.headers().get_all(header::CONTENT_LENGTH).iter().any(|length| Some(length) != first) {
@@ -83,21 +87,16 @@ impl Backend {
 
     /// Reads a small document. Unlike [`Backend::send`], this works on any thread.
     pub(crate) async fn get(&self, headers: HeaderMap, bytes_max: usize) -> Result<Bytes, String> {
-        let (mut sender, connection) =
-            http1::handshake(self.open().await?).await.map_err(|error| error.to_string())?;
-        tokio::spawn(connection);
-        let request = self.request(Method::GET, headers, String::new())?;
-        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let response = self.read_only(headers).await?;
         match response.status() {
             status if status.is_success() => read(response, bytes_max).await,
             status => Err(format!("bad status: {}", status.as_u16())),
         }
     }
 
-    async fn open(&self) -> Result<TokioIo<Box<dyn Stream>>, String> {
-        let tls = self.tls.as_ref().map(|(config, name)| (Arc::clone(config), name.as_str()));
-        let stream = timeout(CONNECT_TIME, connect(&self.host, self.port, tls)).await;
-        Ok(TokioIo::new(stream.map_err(|_| format!("dial tcp {}: i/o timeout", self.authority()))??))
+    async fn read_only(&self, headers: HeaderMap) -> Result<Response<Incoming>, String> {
+        let request = self.request(Method::GET, headers, Bytes::new())?;
+        self.client.send(self.sockets.clone(), request).await.map_err(|failure| failure.why)
     }
 
     fn request<B>(&self, method: Method, mut headers: HeaderMap, body: B) -> Result<Request<B>, String> {

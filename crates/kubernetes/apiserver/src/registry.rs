@@ -20,7 +20,7 @@ use crate::{
 };
 
 pub(crate) struct Registry {
-    encryption: Encryption,
+    pub(crate) encryption: Encryption,
     pub(crate) plugins: Plugins,
     config: RuntimeConfig,
     built_in: Catalog,

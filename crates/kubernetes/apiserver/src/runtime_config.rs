@@ -1,19 +1,18 @@
-//! `--runtime-config`: the built-in APIs that are turned off.
+//! `--runtime-config`: the built-in APIs that are turned off, beside those that the release does not have yet.
 
 use std::collections::BTreeMap;
 
 use golang::parse_bool;
 
-use kube_model::catalog::{Catalog, Resource};
+use kube_model::{catalog::Catalog, release::Release, tables};
 
 /// Whether APIs are on, by keys such as `api/all`, `batch/v1` and `batch/v1/jobs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RuntimeConfig(BTreeMap<String, bool>);
 
 /// The keys that apply to a resource, the most specific one first. All built-in versions here are stable.
-fn keys(resource: &Resource) -> [String; 4] {
-    let version = resource.api_version();
-    [format!("{version}/{}", resource.plural), version, "api/ga".to_owned(), "api/all".to_owned()]
+fn keys(version: &str, plural: &str) -> [String; 4] {
+    [format!("{version}/{plural}"), version.to_owned(), "api/ga".to_owned(), "api/all".to_owned()]
 }
 
 impl RuntimeConfig {
@@ -23,10 +22,12 @@ impl RuntimeConfig {
             return Ok(RuntimeConfig::default());
         }
         let mut config = BTreeMap::new();
-        let catalog = Catalog::built_in();
-        let versions = catalog.groups.iter().flat_map(|group| &group.versions);
-        let known: Vec<String> =
-            versions.flat_map(|version| &version.resources).flat_map(|resource| keys(resource)).collect();
+        // The catalog cannot be used before the release is selected.
+        let resources = tables::rows(tables::RESOURCES).filter(|row| !row.get(2).contains('/'));
+        let keys_of = |row: tables::Row| {
+            keys(format!("{}/{}", row.get(0), row.get(1)).trim_start_matches('/'), row.get(2))
+        };
+        let known: Vec<String> = resources.flat_map(keys_of).collect();
         for entry in entries {
             let (key, value) = entry.split_once('=').unwrap_or((entry, ""));
             let is_on = if value.is_empty() { Some(true) } else { parse_bool(value.trim()) };
@@ -45,8 +46,9 @@ impl RuntimeConfig {
         Ok(RuntimeConfig(config))
     }
 
+    /// Whether [`RuntimeConfig::filter`] keeps everything.
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.is_empty() && Release::current().later_resources().is_empty()
     }
 
     /// The built-in resources that clients may use.
@@ -55,11 +57,21 @@ impl RuntimeConfig {
         if self.is_empty() {
             return catalog;
         }
+        let later = Release::current().later_resources();
+        catalog.change(|resource| {
+            let (version, plural) = (resource.api_version(), resource.plural.clone());
+            resource
+                .subresources
+                .retain(|part| !later.contains(&(&version, &format!("{plural}/{}", part.name))));
+        });
         for group in &mut catalog.groups {
             for version in &mut group.versions {
-                version
-                    .resources
-                    .retain(|resource| keys(resource).iter().find_map(|key| self.0.get(key)) != Some(&false));
+                version.resources.retain(|resource| {
+                    let (version, plural) = (resource.api_version(), &resource.plural);
+                    let is_off =
+                        keys(&version, plural).iter().find_map(|key| self.0.get(key)) == Some(&false);
+                    !is_off && !later.contains(&(&version, plural))
+                });
             }
             group.versions.retain(|version| !version.resources.is_empty());
         }

@@ -2,6 +2,7 @@
 
 mod identity;
 mod notices;
+mod reload;
 mod stores;
 
 use std::{
@@ -21,6 +22,7 @@ use kube_access::{
     authorization::Authorizers,
     certificates::CertificateError,
     files,
+    outbound::{Egress, Outbound},
 };
 use kube_storage::Options;
 use serve::{Address, Listen, Listener, Traffic};
@@ -134,6 +136,7 @@ impl ApiServer {
             thread::sleep(STOP_PAUSE);
         }
         self.end(GRACE);
+        self.engine.access.audit.iter().for_each(|audit| audit.flush());
     }
 
     /// A client that begins at once must find the namespace `default` and the default roles.
@@ -187,6 +190,8 @@ pub fn start(
     if settings.write_kubeconfig.is_some() && settings.client_ca.is_some() {
         return Err(StartError::ForeignAuthority);
     }
+    // Before the files are used, so that no change in between is missed.
+    let followed = reload::files(&settings);
     let encryption = settings.encryption.as_deref().map(Encryption::read).transpose();
     let encryption =
         encryption.map_err(|error| StartError::Encryption(error.to_string()))?.unwrap_or_default();
@@ -204,7 +209,7 @@ pub fn start(
         true => format!("127.0.0.1:{}", port_of(&sockets)),
         false => std::net::SocketAddr::new(settings.bind_address, port_of(&sockets)).to_string(),
     };
-    let secrets = Secrets { access, backends, encryption, created: SystemTime::now() };
+    let secrets = Secrets { access, backends, encryption, followed, created: SystemTime::now() };
     let (engine, stop, background) = begin(settings, endpoints, secrets, address, is_interrupted)?;
     let mut server = ApiServer {
         engine: Arc::clone(&engine),
@@ -247,9 +252,10 @@ pub fn start(
 pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartError> {
     let tokens = settings.token_file.as_deref().map(TokenFile::read).transpose();
     let tokens = tokens.map_err(|error| StartError::Tokens(error.to_string()))?.unwrap_or_default();
-    let audit = Audit::open(&settings.audit).map_err(|error| StartError::Audit(error.to_string()))?;
+    let egress = &egress(settings)?;
+    let audit = Audit::open(&settings.audit, egress).map_err(|error| StartError::Audit(error.to_string()))?;
     let accounts = ServiceAccounts::open(dir, &settings.accounts).map_err(CertificateError::from)?;
-    let outbound = Arc::default();
+    let outbound = Arc::new(Outbound::new(egress.clone()));
     let mut authenticators = Authenticators::new(tokens, accounts, settings.anonymous);
     authenticators.trust(settings.front_proxy.clone());
     if settings.bootstrap_tokens {
@@ -258,20 +264,20 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
     let unusable = |error: files::FileError| StartError::File(error.to_string());
     match &settings.issuers {
         Some(Issuers::File(path)) => {
-            authenticators.configure(AuthenticationConfig::read(path).map_err(unusable)?);
+            authenticators.configure(AuthenticationConfig::read(path, egress).map_err(unusable)?);
         }
         Some(Issuers::Flags(flags)) => {
-            let config = AuthenticationConfig::of_flags(flags);
+            let config = AuthenticationConfig::of_flags(flags, egress);
             authenticators.configure(config.map_err(|why| StartError::File(format!("--oidc-*: {why}")))?);
         }
         None => {}
     }
     if let Some(webhook) = &settings.token_webhook {
-        authenticators.add_webhook(webhook).map_err(unusable)?;
+        authenticators.add_webhook(webhook, egress).map_err(unusable)?;
     }
     let authorizers = match &settings.authorization_config {
-        Some(path) => Authorizers::read(path),
-        None => Authorizers::new(&settings.authorization),
+        Some(path) => Authorizers::read(path, egress),
+        None => Authorizers::new(&settings.authorization, egress),
     };
     let is_enabled =
         |plugin: &str| admission::is_known(plugin) && !settings.plugins_off.iter().any(|off| off == plugin);
@@ -293,6 +299,15 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
         outbound,
         audit: audit.map(Arc::new),
     })
+}
+
+fn egress(settings: &Settings) -> Result<Egress, StartError> {
+    let read = settings.egress_config.as_deref().map(Egress::read).transpose();
+    let mut egress = read
+        .map_err(|error| StartError::File(format!("--egress-selector-config-file: {error}")))?
+        .unwrap_or_default();
+    egress.set_proxy(&settings.proxy.https_proxy, &settings.proxy.no_proxy).map_err(StartError::File)?;
+    Ok(egress)
 }
 
 /// How long a connection without a login may stay while others wait to be accepted.
@@ -341,6 +356,7 @@ struct Secrets {
     access: Access,
     backends: BackendTls,
     encryption: Encryption,
+    followed: Vec<reload::Followed>,
     /// When the server created its certificates.
     created: SystemTime,
 }
@@ -406,6 +422,7 @@ fn begin(
             let url = format!("https://{}", engine.address);
             tokio::select! {
                 () = identity::renew(&engine.settings, &url, secrets.created) => {}
+                () = reload::run(&engine, secrets.followed) => {}
                 () = crate::expiry::announce(&engine.settings) => {}
                 // An error means that the server was dropped.
                 _ = stopped => {}

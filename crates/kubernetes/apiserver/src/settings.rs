@@ -2,9 +2,11 @@
 //! restrict access or configure encryption. Other unsupported flags are accepted with a warning.
 
 mod access;
+mod audit;
 mod given;
 mod network;
 mod overrides;
+mod release;
 mod serving;
 mod words;
 
@@ -17,9 +19,9 @@ use kube_access::{
     audit::AuditSettings,
     authentication::{AccountSettings, FrontProxy},
 };
-use telemetry::log::Rotation;
 
 pub(crate) use self::access::Issuers;
+pub use self::release::VERSION_VARIABLE;
 use self::{
     given::Given,
     network::{Handshakes, Kubelets},
@@ -56,6 +58,8 @@ pub struct Settings {
     /// `--quota-backend-bytes`: the quota of that store. As in etcd, zero is the default, and a negative value is no
     /// limit.
     pub quota_bytes: i64,
+    /// The flags for the encryption and the backup of that store, as a member takes them.
+    pub store_flags: Vec<String>,
     /// `--etcd-servers`.
     pub etcd_servers: Vec<String>,
     /// `--etcd-servers-overrides`.
@@ -118,6 +122,12 @@ pub struct Settings {
     pub node_ports: PortRange,
     /// `--encryption-provider-config`: how objects are encrypted in the store.
     pub encryption: Option<PathBuf>,
+    /// `--encryption-provider-config-automatic-reload`.
+    pub reloads_encryption: bool,
+    /// `--egress-selector-config-file`.
+    pub egress_config: Option<PathBuf>,
+    /// The proxy for webhooks with a URL, and for issuers.
+    pub proxy: ProxyVariables,
     /// The audit log.
     pub audit: AuditSettings,
     /// `--event-ttl`.
@@ -132,6 +142,8 @@ pub struct Settings {
     pub toleration_seconds: [i64; 2],
     /// `--allow-privileged`.
     pub allow_privileged: bool,
+    /// The release of Kubernetes; see [`Settings::select_release`].
+    pub release: release::Wanted,
     /// `--runtime-config`.
     pub runtime_config: RuntimeConfig,
     /// `--max-requests-inflight`; zero for no limit.
@@ -154,6 +166,15 @@ pub struct Settings {
     pub request_timeout: Duration,
     /// Flags that were specified but have no effect.
     pub ignored: Vec<String>,
+}
+
+/// The values of the usual environment variables; empty if they are not set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProxyVariables {
+    /// `HTTPS_PROXY`.
+    pub https_proxy: String,
+    /// `NO_PROXY`.
+    pub no_proxy: String,
 }
 
 /// The action that the command line requests.
@@ -221,11 +242,29 @@ impl Settings {
         endpoints.tls(tls)
     }
 
-    /// Applies the value of [`CONTROLLERS_VARIABLE`]. An empty value changes nothing.
+    /// Makes the release that the flags or [`VERSION_VARIABLE`] name that of the process. This must precede any use of
+    /// the built-in kinds.
     ///
     /// # Errors
-    /// When it is neither true nor false.
-    pub fn choose_controllers(&mut self, value: &str) -> Result<(), String> {
+    /// If there is no such release.
+    pub fn select_release(&mut self) -> Result<(), String> {
+        let variable = std::env::var_os(VERSION_VARIABLE).unwrap_or_default();
+        self.release.release(&variable.to_string_lossy(), &mut self.ignored)?.select()
+    }
+
+    /// Applies the environment variables, which `variable` returns by name. An empty value changes nothing.
+    ///
+    /// # Errors
+    /// When a value is invalid.
+    pub fn apply_environment(&mut self, variable: impl Fn(&str) -> String) -> Result<(), String> {
+        let either_case = |name: &str| {
+            Some(variable(name))
+                .filter(|value| !value.is_empty())
+                .unwrap_or_else(|| variable(&name.to_lowercase()))
+        };
+        self.proxy =
+            ProxyVariables { https_proxy: either_case("HTTPS_PROXY"), no_proxy: either_case("NO_PROXY") };
+        let value = variable(CONTROLLERS_VARIABLE);
         if !value.trim().is_empty() {
             self.controllers = parse_bool(value.trim())
                 .ok_or_else(|| format!("{CONTROLLERS_VARIABLE} must be true or false, not {value:?}"))?;
@@ -246,6 +285,7 @@ impl Given {
             program,
             data_dir: self.path("data-dir"),
             quota_bytes: self.size("quota-backend-bytes", "0")?,
+            store_flags: self.store_flags(),
             etcd_servers: self.list("etcd-servers"),
             etcd_overrides: overrides::read(&mut self, &mut ignored)?,
             etcd_ca: self.path("etcd-cafile"),
@@ -295,18 +335,10 @@ impl Given {
             )?,
             node_ports: self.parsed("service-node-port-range", "30000-32767", "ports such as 30000-32767")?,
             encryption: self.path("encryption-provider-config"),
-            audit: AuditSettings {
-                policy: self.path("audit-policy-file"),
-                log: self.path("audit-log-path"),
-                rotation: Rotation {
-                    megabytes_max: self.parsed("audit-log-maxsize", "100", "a number of megabytes")?,
-                    backups_max: self.parsed("audit-log-maxbackup", "0", "a number of files")?,
-                    days_max: self.parsed("audit-log-maxage", "0", "a number of days")?,
-                    compress: self.switch("audit-log-compress", false)?,
-                    local_time: false,
-                },
-                strict: self.text("audit-log-mode", "blocking") == "blocking-strict",
-            },
+            reloads_encryption: self.switch("encryption-provider-config-automatic-reload", false)?,
+            egress_config: self.path("egress-selector-config-file"),
+            proxy: ProxyVariables::default(),
+            audit: audit::read(&mut self, &mut ignored)?,
             event_ttl: self.time("event-ttl", "1h0m0s")?,
             compaction: self.time("etcd-compaction-interval", "5m0s")?,
             plugins_off: self.plugins_off()?,
@@ -316,6 +348,7 @@ impl Given {
                 self.parsed("default-unreachable-toleration-seconds", "300", "a number")?,
             ],
             allow_privileged: self.switch("allow-privileged", is_ours)?,
+            release: release::Wanted::read(&mut self),
             runtime_config: RuntimeConfig::parse(&self.list("runtime-config"), &mut ignored)?,
             reads_in_flight_max: self.parsed("max-requests-inflight", "400", "a number")?,
             writes_in_flight_max: self.parsed("max-mutating-requests-inflight", "200", "a number")?,
@@ -330,18 +363,29 @@ impl Given {
         };
         // As in Kubernetes: with `AlwaysAllow`, anonymous requests would have all rights.
         settings.anonymous &= !settings.authorization.contains(&Authorization::AlwaysAllow);
-        if settings.audit.policy.is_some() != settings.audit.log.is_some() {
-            return Err("--audit-policy-file and --audit-log-path must be used together".to_owned());
-        }
         match (&settings.data_dir, settings.etcd_servers.is_empty()) {
             (None, true) => Err("no store: specify --etcd-servers or --data-dir".to_owned()),
             (None, false) if settings.quota_bytes != 0 => {
                 Err("--quota-backend-bytes needs --data-dir: set the quota of --etcd-servers on its members"
                     .to_owned())
             }
+            (None, false) if !settings.store_flags.is_empty() => {
+                Err("the flags for backups and for encryption of the store need --data-dir: with --etcd-servers, give them to its members".to_owned())
+            }
             (Some(_), false) => Err("--etcd-servers and --data-dir are mutually exclusive".to_owned()),
             _ => Ok(settings),
         }
+    }
+
+    fn store_flags(&mut self) -> Vec<String> {
+        let is_of_store = |name: &str| {
+            name.starts_with("backup-")
+                || name.starts_with("encryption-") && !name.starts_with("encryption-provider-")
+        };
+        let given = self.0.extract_if(.., |name, _| is_of_store(name));
+        given
+            .flat_map(|(name, values)| values.into_iter().map(move |value| format!("--{name}={value}")))
+            .collect()
     }
 
     /// As in Kubernetes, all non-zero sizes have the same effect.
@@ -414,6 +458,7 @@ fn help(program: Program) -> String {
         "\nEnvironment:\n      {CONTROLLERS_VARIABLE:<30} collect garbage, empty deleted namespaces, release claims, count quotas (default {})\n",
         program == Program::Mainstay
     ));
+    text.push_str("      MAINSTAY_KUBERNETES_VERSION    the default of --kubernetes-version\n");
     text.push_str("      MAINSTAY_MEMORY_LIMIT_MIB      the memory to divide among requests (default: the limit of the control group)\n");
     text.push_str("\nOther flags of kube-apiserver have no effect here and are accepted with a warning. Flags that would restrict\nor protect something are refused.\n");
     text
@@ -492,7 +537,11 @@ mod tests {
     fn unsupported_and_invalid_flags_are_refused() {
         for (words, part) in [
             ("--data-dir d --oidc-issuer-url https://x", "need --oidc-issuer-url and --oidc-client-id"),
-            ("--data-dir d --audit-webhook-config-file=f", "ignoring it would be unsafe"),
+            ("--data-dir d --authorization-policy-file=f", "ignoring it would be unsafe"),
+            (
+                "--data-dir d --audit-webhook-config-file=f --audit-webhook-mode=blocking-strict",
+                "must be batch",
+            ),
             ("--data-dir d --authorization-mode ABAC", "use RBAC"),
             ("--data-dir d --authorization-config f --authorization-mode RBAC", "mutually exclusive"),
             ("--data-dir d --authorization-mode Webhook", "needs --authorization-webhook-config-file"),
@@ -508,6 +557,7 @@ mod tests {
             ("--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2", "cannot have its own store"),
             ("--data-dir d --runtime-config=batch/v1=off", "true or false"),
             ("--etcd-servers e:1 --quota-backend-bytes 1000", "needs --data-dir"),
+            ("--etcd-servers e:1 --backup-to /b", "need --data-dir"),
             ("--data-dir d --quota-backend-bytes 2X", "is not a size"),
             ("--data-dir d --no-such-flag", "unknown flag: --no-such-flag"),
             ("--data-dir d --etcd-servers e:1", "mutually exclusive"),

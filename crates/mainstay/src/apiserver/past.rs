@@ -115,6 +115,7 @@ impl Request {
         let Loaded { revision, time, pairs } = loaded;
         crate::demo::end_with_demo()?;
         let mut settings = self.settings;
+        settings.select_release().map_err(anyhow::Error::msg)?;
         memory::use_small_pages();
         use_all_files();
         std::thread::spawn(apiserver::read_tables);

@@ -73,7 +73,11 @@ fn refresh(engine: &Engine) {
         Ok(())
     });
     if engine.settings.past.is_none() {
-        engine.aggregated.serve(remote, engine.settings.proxy_identity.as_ref());
+        engine.aggregated.serve(
+            remote,
+            engine.settings.proxy_identity.as_ref(),
+            &engine.access.outbound.egress.cluster,
+        );
     }
     engine.registry.serve(custom, UnreadableApis { definitions, services });
 }

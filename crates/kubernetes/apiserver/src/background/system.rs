@@ -21,9 +21,9 @@ use kube_model::{
     codec::Body,
     object::{kind_of, list, meta},
     query::Query,
+    release::Release,
     request::{Target, Verb},
     status::{Result, Status},
-    tables,
 };
 
 const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-node-lease"];
@@ -65,7 +65,7 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     }
     let mut plurals = Vec::new();
     let mut roles = Vec::new();
-    for line in tables::DEFAULT_RBAC.lines().filter(|line| !line.is_empty()) {
+    for line in Release::current().default_rbac() {
         let mut object: Value = serde_json::from_str(line).map_err(Status::internal)?;
         plurals.push(plural(kind_of(&object)));
         roles.push(role(&mut object));
@@ -178,7 +178,7 @@ fn plural(kind: &str) -> &'static str {
     }
 }
 
-/// Converts a row of `tables::DEFAULT_RBAC` to an object.
+/// Converts a row of [`Release::default_rbac`] to an object.
 fn role(row: &mut Value) -> Value {
     let Value::Object(map) = row else { return Value::Null };
     map.remove("kind");
@@ -311,8 +311,11 @@ mod tests {
 
     #[test]
     fn default_roles_are_objects() {
-        let rows: Vec<Value> =
-            tables::DEFAULT_RBAC.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let rows: Vec<Value> = Release::current()
+            .default_rbac()
+            .into_iter()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
         assert!(rows.len() > 100);
         for mut row in rows {
             let kind = kind_of(&row).to_owned();

@@ -17,10 +17,16 @@ const SHORT_PAUSE: Duration = Duration::from_secs(1);
 /// A refused secret is retried after this fraction of the time that it has been refused for.
 const BACKOFF_DIVISOR: u32 = 10;
 
-/// How often unreadable objects have become readable without a change in the store. Whatever was derived from them must
+/// How often unreadable objects may have become readable without a change in the store. Whatever was derived from them must
 /// then be rebuilt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Recoveries(u64);
+
+impl Recoveries {
+    pub(super) fn add_one(&mut self) {
+        self.0 += 1;
+    }
+}
 
 /// The `kms` providers of a file.
 #[derive(Clone, Debug, Default)]
@@ -46,7 +52,7 @@ impl Plugins {
                     probe(&envelope, envelope.problem()).await;
                     if envelope.take_recovery() {
                         log!(Info, "the KMS plugin has decrypted a key that it refused before", "provider" => envelope.name.as_str());
-                        recoveries.send_modify(|recoveries| recoveries.0 += 1);
+                        recoveries.send_modify(Recoveries::add_one);
                     }
                 }
             });

@@ -1,6 +1,9 @@
 //! The providers of an encryption file, which encrypt and decrypt stored values.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, PoisonError, RwLock},
+};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use kube_access::files::check_fields;
@@ -14,9 +17,21 @@ use serde_json::Value;
 use super::{envelope::Envelope, modes::Mode};
 
 /// The providers of a resource. The first one encrypts, and all of them decrypt.
-#[derive(Clone, Debug)]
-pub(super) struct Cipher {
-    pub(super) providers: Vec<Provider>,
+#[derive(Debug)]
+pub(super) struct Cipher(RwLock<Arc<[Provider]>>);
+
+impl Cipher {
+    pub(super) fn new(providers: Vec<Provider>) -> Cipher {
+        Cipher(RwLock::new(providers.into()))
+    }
+
+    pub(super) fn providers(&self) -> Arc<[Provider]> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn set(&self, providers: Vec<Provider>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = providers.into();
+    }
 }
 
 #[derive(Clone)]
@@ -84,7 +99,7 @@ impl Provider {
 
 impl catalog::Cipher for Cipher {
     fn seal(&self, key: &[u8], plain: Vec<u8>) -> Result<Vec<u8>, String> {
-        match self.providers.first() {
+        match self.providers().first() {
             Some(Provider::Key { prefix, mode, secret }) => {
                 Ok([&prefix[..], &mode.seal(secret, key, &plain)?].concat())
             }
@@ -94,7 +109,7 @@ impl catalog::Cipher for Cipher {
     }
 
     fn is_current(&self, stored: &[u8]) -> bool {
-        match self.providers.first() {
+        match self.providers().first() {
             Some(Provider::Key { prefix, .. }) => stored.starts_with(prefix),
             Some(Provider::Kms(envelope)) => envelope.is_current(stored),
             Some(Provider::Identity) | None => !is_sealed(stored),
@@ -104,7 +119,7 @@ impl catalog::Cipher for Cipher {
     fn open(&self, key: &[u8], stored: &[u8]) -> Result<Vec<u8>, String> {
         let mut failure = None;
         // Several keys can have the same name.
-        for provider in &self.providers {
+        for provider in self.providers().iter() {
             let opened = match provider {
                 Provider::Identity if !is_sealed(stored) => Ok(stored.to_vec()),
                 Provider::Key { prefix, mode, secret } if stored.starts_with(prefix) => {

@@ -3,7 +3,10 @@
 use std::{net::IpAddr, sync::Arc};
 
 use golang::quote;
-use kube_access::Cluster;
+use kube_access::{
+    Cluster,
+    outbound::{Client, Socket, Tls},
+};
 use kube_model::{
     api::{
         core_v1::{Node, Pod, Service},
@@ -59,7 +62,10 @@ pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backen
     let pod = Pod::of(&pod);
     let path = kubelet_path(call, pod, &options)?;
     match pod.spec().node_name().opt() {
-        Some(node) => kubelet(call, &read(call, "nodes", "", node).await?, path).map(Some),
+        Some(node) => {
+            let (socket, tls) = kubelet(call, &read(call, "nodes", "", node).await?)?;
+            Ok(Some(backend_at(call, socket, Some(tls), path)))
+        }
         None if subresource == "log" => Ok(None),
         None => Err(Status::bad_request(format!("pod {} does not have a host assigned", call.target.name))),
     }
@@ -102,7 +108,12 @@ fn container(call: &Call<'_>, pod: Pod<'_>) -> Result<String> {
     }
 }
 
-fn kubelet(call: &Call<'_>, node: &Value, path: String) -> Result<Backend> {
+fn backend_at(call: &Call<'_>, socket: Socket, tls: Option<Tls>, path: String) -> Backend {
+    let client = Client::new(call.engine.access.outbound.egress.cluster.clone(), tls);
+    Backend { sockets: vec![socket], client, path, is_shared: false }
+}
+
+fn kubelet(call: &Call<'_>, node: &Value) -> Result<(Socket, Tls)> {
     let settings = &call.engine.settings.kubelets;
     let configs = &call.engine.backends;
     let status = Node::of(node).status();
@@ -120,12 +131,8 @@ fn kubelet(call: &Call<'_>, node: &Value, path: String) -> Result<Backend> {
         .filter(|port| *port > 0);
     let is_unchecked = call.target.subresource == "log" && call.query.flag("insecureSkipTLSVerifyBackend");
     let config = if is_unchecked { &configs.unchecked_kubelets } else { &configs.kubelets };
-    Ok(Backend {
-        tls: Some((Arc::clone(config), host.clone())),
-        host,
-        port: port.unwrap_or(settings.port),
-        path,
-    })
+    let tls = Tls { config: Arc::clone(config), name: host.clone() };
+    Ok((Socket { host, port: port.unwrap_or(settings.port) }, tls))
 }
 
 /// The name in the path is `[SCHEME:]NAME[:PORT]`.
@@ -143,10 +150,14 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
     let number = || port.parse::<u16>().map_err(|_| invalid());
     let (host, port) = match plural {
         "nodes" => {
-            let kubelet = kubelet(call, &read(call, plural, "", name).await?, path.clone())?;
-            let host = allowed(&kubelet.host).await?;
+            let (kubelet, tls) = kubelet(call, &read(call, plural, "", name).await?)?;
+            // Behind a proxy, only the proxy can resolve a name.
+            let is_remote_name = !call.engine.access.outbound.egress.cluster.is_direct()
+                && kubelet.host.parse::<IpAddr>().is_err()
+                && kubelet.host != "localhost";
+            let host = if is_remote_name { kubelet.host } else { allowed(&kubelet.host).await? };
             if port.is_empty() || number()? == kubelet.port {
-                return Ok(Backend { host, ..kubelet });
+                return Ok(backend_at(call, Socket { host, port: kubelet.port }, Some(tls), path));
             }
             (host, number()?)
         }
@@ -165,8 +176,9 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
         _ => endpoint(call, name, port).await?,
     };
     // This server sends no client certificate to pods, and does not verify their certificates.
-    let tls = (scheme == "https").then(|| (Arc::clone(&call.engine.backends.pods), host.clone()));
-    Ok(Backend { host, port, tls, path })
+    let tls = (scheme == "https")
+        .then(|| Tls { config: Arc::clone(&call.engine.backends.pods), name: host.clone() });
+    Ok(backend_at(call, Socket { host, port }, tls, path))
 }
 
 /// An endpoint must be the address of a pod in the service's namespace. Otherwise, write access to endpoints would give

@@ -58,7 +58,9 @@ fn obstacle(pod: &Value) -> Option<String> {
 
 fn assign(mut pod: PodMut<'_>, binding: Binding<'_>) {
     pod.spec().node_name().copy_from(binding.target().name());
-    pod.status().nominated_node_name().clear();
+    if kube_model::release::is_on("ClearingNominatedNodeNameAfterBinding") {
+        pod.status().nominated_node_name().clear();
+    }
     for (key, value) in binding.metadata().labels() {
         pod.metadata().labels().insert(key, value.get());
     }

@@ -12,9 +12,11 @@
 
 use kube_access::authorization::Submission;
 use kube_model::{
+    catalog::Schema,
     clock::Moment,
     codec::{Body, BodyKind},
     fields::unreadable_owners,
+    gated,
     object::{check_depth, is_deleting, kind_of, meta, meta_mut},
     status::{Cause, Named, Result, Status},
     view::View,
@@ -167,6 +169,9 @@ pub(super) fn complete(
     // Kubernetes drops the self link only when it stores an update.
     if !call.dry_run {
         meta_mut(object).self_link().clear();
+    }
+    if let Schema::BuiltIn(id) = call.resource.schema {
+        gated::drop_fields(id, object, old).iter().for_each(|warning| call.warn(warning));
     }
     strategy.prepare(object, old, &cx);
     let mut causes = strategy.validate(object, old, &cx);

@@ -41,6 +41,7 @@ pub(crate) struct Engine {
     pub(crate) memory: Memory,
     pub(crate) backends: BackendTls,
     pub(crate) aggregated: Aggregated,
+    pub(crate) documents: crate::documents::Documents,
     pub(crate) flow_control: Option<FlowControl>,
     /// Notified when flow schemas or priority levels have changed.
     pub(crate) flows_changed: Notify,
@@ -80,6 +81,7 @@ impl Engine {
             memory,
             backends,
             aggregated: Aggregated::default(),
+            documents: Default::default(),
             flow_control,
             flows_changed: Notify::new(),
             roles: Indexed::default(),

@@ -1,5 +1,7 @@
 //! Paths that are not resources: discovery, OpenAPI, version and metrics.
 
+use std::sync::Arc;
+
 use http::{HeaderMap, Method, header, request::Parts};
 use serde_json::{Value, json};
 
@@ -7,6 +9,7 @@ use super::reply::Reply;
 use crate::{
     aggregated::Aggregated,
     discovery::{self, remotes},
+    documents::{Document, Listing},
     engine::Engine,
     media::{self, Form, Media, Offer, View},
 };
@@ -15,8 +18,8 @@ use kube_model::{
     codec,
     openapi::{v2, v3},
     query::Query,
+    release::Release,
     status::{Result, Status},
-    version,
 };
 
 /// The name of a page in metrics. `None` for pages that are not counted.
@@ -71,6 +74,12 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
         ["metrics"] => {
             let mut page = engine.cluster.metrics.page(&engine.cluster, &engine.store);
             crate::expiry::write(&engine.settings, &mut page);
+            if let Some(dropped) = engine.access.audit.as_ref().and_then(|audit| audit.dropped_events()) {
+                const NAME: &str = "apiserver_audit_error_total";
+                page += &format!(
+                    "# HELP {NAME} Audit events that were dropped.\n# TYPE {NAME} counter\n{NAME}{{plugin=\"webhook\"}} {dropped}\n"
+                );
+            }
             if engine.settings.data_dir.is_some() {
                 crate::metrics::Metrics::write_own_store(&mut page);
             }
@@ -79,45 +88,78 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
         [".well-known", "openid-configuration"] | ["openid", "v1", "jwks"] => {
             return issuer(engine, words[0] == "openid");
         }
-        ["openapi", "v2"] => return Ok(old_schemas(&catalog, headers)),
+        ["openapi", "v2"] => return old_schemas(engine, &catalog, headers),
         ["api"] | ["apis"] => Offer { protobuf: false, views: &[View::Whole, View::Discovery] },
         _ => Offer::PLAIN,
     };
     let form = media::negotiate(headers, query, offer)?;
     let version_of = |group: &str, version: &str| catalog.version(group, version).ok_or_else(Status::nowhere);
-    let with = |mut document: Value, add: fn(&Aggregated, &mut Value)| {
-        add(&engine.aggregated, &mut document);
-        document
+    let listing = match words[..] {
+        ["api"] if form.view == View::Discovery => Some(Listing::CoreResources),
+        ["apis"] if form.view == View::Discovery => Some(Listing::Resources),
+        ["apis"] => Some(Listing::Groups),
+        ["openapi", "v3"] => Some(Listing::Schemas),
+        _ => None,
     };
-    let groups = || with(discovery::groups(&catalog), remotes::add_groups);
+    if let Some(listing) = listing {
+        return listed(engine, &catalog, listing, form, headers);
+    }
     let object = match words[..] {
         [] => paths(&catalog),
-        ["version"] => version::version(),
-        ["api"] if form.view == View::Discovery => discovery::aggregated(&catalog, true),
-        ["apis"] if form.view == View::Discovery => {
-            with(discovery::aggregated(&catalog, false), remotes::add_resources)
-        }
+        ["version"] => Release::current().page(),
         ["api"] => discovery::core_versions(&engine.address),
-        ["apis"] => groups(),
         ["api", version] => resources(&catalog, "", version)?,
-        ["apis", group] => discovery::group(&groups(), group).ok_or_else(Status::nowhere)?,
+        ["apis", group] => {
+            discovery::group(&build(engine, &catalog, Listing::Groups), group).ok_or_else(Status::nowhere)?
+        }
         ["apis", group, version] => resources(&catalog, group, version)?,
-        ["openapi", "v3"] => with(v3::index(&catalog), remotes::add_schemas),
-        ["openapi", "v3", "api", version] => return schemas(form, "", version_of("", version)?),
+        ["openapi", "v3", "api", version] => return schemas(form, headers, "", version_of("", version)?),
         ["openapi", "v3", "apis", group, version] => {
-            return schemas(form, group, version_of(group, version)?);
+            return schemas(form, headers, group, version_of(group, version)?);
         }
         _ => return Err(Status::nowhere()),
     };
     // As upstream, the version is always pretty-printed.
     let bytes = codec::write(form.media, &object, form.pretty || words == ["version"])?;
-    Ok(match form.view {
-        View::Discovery => {
-            let kind = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-            Reply::new(200, kind, bytes).with(header::VARY, "Accept")
-        }
-        _ => Reply::new(200, form.media.name(), bytes),
-    })
+    Ok(Reply::new(200, form.media.name(), bytes))
+}
+
+fn build(engine: &Engine, catalog: &Catalog, listing: Listing) -> Value {
+    let with = |mut document: Value, add: fn(&Aggregated, &mut Value)| {
+        add(&engine.aggregated, &mut document);
+        document
+    };
+    match listing {
+        Listing::CoreResources => discovery::aggregated(catalog, true),
+        Listing::Resources => with(discovery::aggregated(catalog, false), remotes::add_resources),
+        Listing::Groups => with(discovery::groups(catalog), remotes::add_groups),
+        Listing::Schemas => with(v3::index(catalog), remotes::add_schemas),
+    }
+}
+
+fn kept(engine: &Engine, catalog: &Arc<Catalog>, listing: Listing) -> Result<Document> {
+    let text = || codec::write(Media::Json, &build(engine, catalog, listing), false);
+    engine.documents.get(listing, catalog, &engine.aggregated, text)
+}
+
+/// A document that lists all APIs. Only the form that programs ask for is kept.
+fn listed(
+    engine: &Engine,
+    catalog: &Arc<Catalog>,
+    listing: Listing,
+    form: Form,
+    headers: &HeaderMap,
+) -> Result<Reply> {
+    let kind = match form.view {
+        View::Discovery => "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList",
+        _ => form.media.name(),
+    };
+    if form.media != Media::Json || form.pretty {
+        let bytes = codec::write(form.media, &build(engine, catalog, listing), form.pretty)?;
+        return Ok(Reply::new(200, kind, bytes).with(header::VARY, "Accept"));
+    }
+    let Document { text, tag } = kept(engine, catalog, listing)?;
+    Reply::tagged(headers, &tag, || Ok(Reply::new(200, kind, text)))
 }
 
 /// The documents that third parties need to verify service account tokens: the discovery document, or the keys.
@@ -135,22 +177,25 @@ fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
 }
 
 /// A document of `/openapi/v3`. Compact JSON, which programs ask for, is sent without being parsed into a tree.
-fn schemas(form: Form, group: &str, version: &Version) -> Result<Reply> {
-    let mut bytes = v3::document(group, version);
-    if form.media != Media::Json || form.pretty {
-        let document: Value = kube_model::json::value(&bytes, kube_model::object::STORED_DEPTH_MAX)
-            .map_err(Status::internal)?;
-        bytes = codec::write(form.media, &document, form.pretty)?;
+fn schemas(form: Form, headers: &HeaderMap, group: &str, version: &Version) -> Result<Reply> {
+    let text = || v3::document(group, version);
+    if form.media == Media::Json && !form.pretty {
+        return Reply::tagged(headers, &v3::hash(version), || Ok(Reply::new(200, media::JSON, text())));
     }
-    Ok(Reply::new(200, form.media.name(), bytes))
+    let document: Value =
+        kube_model::json::value(&text(), kube_model::object::STORED_DEPTH_MAX).map_err(Status::internal)?;
+    Ok(Reply::new(200, form.media.name(), codec::write(form.media, &document, form.pretty)?))
 }
 
-/// `/openapi/v2`, which has special media types.
-fn old_schemas(catalog: &Catalog, headers: &HeaderMap) -> Reply {
+/// `/openapi/v2`, which has special media types. It is too large to keep, and changes only with the index of version 3.
+fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> Result<Reply> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let tag = kept(engine, catalog, Listing::Schemas)?.tag;
     match v2::wants_protobuf(accept) {
-        true => Reply::new(200, v2::PROTOBUF, v2::encoded(catalog)),
-        false => Reply::new(200, media::JSON, v2::document(catalog)),
+        true => Reply::tagged(headers, &format!("{tag}-protobuf"), || {
+            Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog)))
+        }),
+        false => Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog)))),
     }
 }
 

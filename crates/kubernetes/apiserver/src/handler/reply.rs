@@ -2,13 +2,14 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    io,
+    io::{self, Write},
     pin::{Pin, pin},
     rc::Rc,
     task::{Context, Poll, ready},
 };
 
 use bytes::Bytes;
+use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::{Body, Frame, SizeHint};
 use kube_access::audit::Record;
@@ -20,11 +21,14 @@ use crate::{
     memory::compact,
     metrics::MeasuredWatch,
 };
-use kube_model::status::Status;
+use kube_model::status::{Result, Status};
 
 /// Limits for `Warning` headers, in characters: their total length, and the length of each if the total is exceeded.
 const WARNINGS_LENGTH_MAX: usize = 4 << 10;
 const WARNING_MAX: usize = 256;
+
+/// Smaller responses are not worth compressing, as in Kubernetes.
+const COMPRESSED_FROM: usize = 128 << 10;
 
 /// A long response yields to the other requests on its thread after this many bytes.
 const BURST_BYTES: usize = 256 << 10;
@@ -71,6 +75,45 @@ impl Reply {
     pub(super) fn warn(mut self, warnings: &[String]) -> Reply {
         add_warnings(self.0.headers_mut(), warnings);
         self
+    }
+
+    /// Compresses a large response for a client that accepts it. Each piece is freed once it is compressed.
+    pub(super) fn compressed_for(self, request: &HeaderMap) -> Reply {
+        let mut codings =
+            request.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+        let is_accepted = codings.any(|list| list.split(',').any(|coding| coding.trim() == "gzip"));
+        if !is_accepted || self.0.body().iter().map(Bytes::len).sum::<usize>() < COMPRESSED_FROM {
+            return self;
+        }
+        let compress = |pieces: Vec<Bytes>| {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+            let mut compressed = Vec::new();
+            for piece in pieces {
+                encoder.write_all(&piece).expect("a vector takes all bytes");
+                compressed.push(compact(std::mem::take(encoder.get_mut()).into()));
+            }
+            compressed.push(encoder.finish().expect("a vector takes all bytes").into());
+            compressed.retain(|piece| !piece.is_empty());
+            compressed
+        };
+        let mut reply = Reply(self.0.map(compress)).with(header::CONTENT_ENCODING, "gzip");
+        reply.0.headers_mut().append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+        reply
+    }
+
+    /// A document that changes only with `tag`. `build` is not called if the client has it.
+    pub(super) fn tagged(
+        request: &HeaderMap,
+        tag: &str,
+        build: impl FnOnce() -> Result<Reply>,
+    ) -> Result<Reply> {
+        let quoted = format!("\"{tag}\"");
+        let mut known = request.get_all(header::IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
+        let is_known =
+            known.any(|list| list.split(',').any(|own| own.trim().trim_start_matches("W/") == quoted));
+        let mut reply = if is_known { Reply::of_pieces(304, media::JSON, Vec::new()) } else { build()? };
+        reply.0.headers_mut().extend(HeaderValue::try_from(quoted).ok().map(|tag| (header::ETAG, tag)));
+        Ok(reply.with(header::VARY, "Accept"))
     }
 
     /// The status and headers of the response to a watch.
@@ -196,6 +239,30 @@ impl Body for Events {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_large_responses_are_compressed_and_only_on_request() {
+        let sent = |bytes: usize, accepted: &'static str| {
+            let request =
+                HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_static(accepted))]);
+            let pieces = vec![Bytes::from(vec![b'a'; bytes - 1]), Bytes::from_static(b"z")];
+            let Reply(response) = Reply::of_pieces(200, media::JSON, pieces).compressed_for(&request);
+            let body = response.body().concat();
+            let is_compressed = response.headers().contains_key(header::CONTENT_ENCODING);
+            let text = match is_compressed {
+                true => io::read_to_string(flate2::read::GzDecoder::new(&body[..])).unwrap(),
+                false => String::from_utf8(body).unwrap(),
+            };
+            assert!(text.len() == bytes && text.ends_with("az"));
+            is_compressed
+        };
+        assert!(sent(COMPRESSED_FROM, "br, gzip"));
+        assert!(
+            !sent(COMPRESSED_FROM - 1, "gzip")
+                && !sent(COMPRESSED_FROM, "gzip;q=0")
+                && !sent(COMPRESSED_FROM, "br")
+        );
+    }
 
     #[test]
     fn warnings_are_cut_only_if_they_are_too_long_together() {

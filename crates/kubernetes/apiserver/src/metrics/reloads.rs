@@ -1,0 +1,48 @@
+//! The series about files that are read again. Distributions wait for them during a rotation of keys.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write,
+    sync::{Mutex, PoisonError},
+};
+
+use kube_model::clock::Moment;
+
+/// A file that is read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Config {
+    Authentication,
+    Authorization,
+    Encryption,
+}
+
+/// For each file and outcome: how often it has occurred, and when last.
+#[derive(Debug, Default)]
+pub(crate) struct Reloads(Mutex<BTreeMap<Config, BTreeMap<&'static str, (u64, i64)>>>);
+
+impl Reloads {
+    pub(crate) fn count(&self, config: Config, has_succeeded: bool) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let status = if has_succeeded { "success" } else { "failure" };
+        let (count, time) = all.entry(config).or_default().entry(status).or_default();
+        *count += 1;
+        *time = Moment::now().seconds;
+    }
+
+    pub(super) fn write(&self, page: &mut String) {
+        for (config, outcomes) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            let prefix = format!("apiserver_{config:?}_config_controller_automatic_reload").to_lowercase();
+            // Writing to a string cannot fail.
+            let _ =
+                writeln!(page, "# HELP {prefix}s_total Reloads of the file.\n# TYPE {prefix}s_total counter");
+            for (status, (count, _)) in outcomes {
+                let _ = writeln!(page, "{prefix}s_total{{status=\"{status}\"}} {count}");
+            }
+            let name = format!("{prefix}_last_timestamp_seconds");
+            let _ = writeln!(page, "# HELP {name} When the file was last reloaded.\n# TYPE {name} gauge");
+            for (status, (_, time)) in outcomes {
+                let _ = writeln!(page, "{name}{{status=\"{status}\"}} {time}");
+            }
+        }
+    }
+}
