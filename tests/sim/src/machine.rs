@@ -177,10 +177,10 @@ impl Machine {
             tokens: TokenKind::Signed,
             reserve_bytes: options.reserve_bytes,
             // Some members commit often, so that more crashes hit a commit.
-            backend_batch_age: if machine_index % 3 == 0 {
+            backend_batch_age: if machine_index.is_multiple_of(3) {
                 Config::BATCH_AGE
             } else {
-                Duration::from_millis(100)
+                std::time::Duration::from_millis(100)
             },
             ..Config::new(&name, "/data")
         };

@@ -84,6 +84,7 @@ fn quota_findings(seen: &[Seen], report: &quota::Report) -> Vec<Finding> {
     let mut public = quota::Report { rules: report.rules.clone(), ignored: Vec::new() };
     public.rules.iter_mut().flat_map(|rule| &mut rule.gauges).for_each(|gauge| gauge.child = None);
     let mut found = doctor::of_quotas(&[public]);
+    found.extend((!report.ignored.is_empty()).then(doctor::of_unreadable_quotas));
     let is_lax =
         |one: &&Seen| one.error.is_none() && !one.facts.as_ref().is_some_and(|facts| facts.enforces_quotas);
     if !report.rules.is_empty() {

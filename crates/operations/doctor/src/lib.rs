@@ -23,6 +23,6 @@ pub use metrics::Metrics;
 pub use pages::from_metrics;
 pub use peer_port::PeerPort;
 pub use placement::{Layout, Placement, PlacementReport, Zone};
-pub use quotas::{is_filling, of_holders, of_quotas, of_unenforced_quotas};
+pub use quotas::{is_filling, of_holders, of_quotas, of_unenforced_quotas, of_unreadable_quotas};
 pub use seen::{Quorum, Seen, states};
 pub use start::Awaited;

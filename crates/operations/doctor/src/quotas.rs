@@ -93,6 +93,18 @@ pub fn of_unenforced_quotas(member: String) -> Finding {
     }
 }
 
+/// The finding for limits that cannot be read, where their keys may not be named.
+pub fn of_unreadable_quotas() -> Finding {
+    Finding {
+        kind: Kind::LimitUnenforced,
+        weight: Weight::Warn,
+        what: "a limit cannot be read, and is not enforced".into(),
+        at: Vec::new(),
+        why: "what it should limit can fill the database".into(),
+        next: "run `mainstay doctor` as root, which names its key".into(),
+    }
+}
+
 /// Whether a database is so full that it matters who holds its space.
 pub fn is_filling(seen: &[Seen], alarms: &[pb::AlarmMember]) -> bool {
     alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace)

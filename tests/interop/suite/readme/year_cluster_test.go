@@ -29,7 +29,7 @@ const (
 
 var manualPaths = strings.NewReplacer("/etc/", "etc/", "/var/lib/", "var/lib/", "/mnt/backups", mount)
 
-// program stands in for the binary. It has the clock of its machine, and cannot read what its user may not.
+// program stands in for the binary. It has the clock and the disk of its machine, and cannot read what its user may not.
 const program = `#!/bin/sh
 exec setpriv --bounding-set=-dac_override,-dac_read_search env LD_PRELOAD=%s MOVED_CLOCK_FILE=clock %s "$@"
 `
@@ -102,18 +102,24 @@ type year struct {
 	ahead atomic.Int64
 	// shown has the findings that were seen in all places.
 	shown map[string]bool
+	// hasSuffered is set from the first mishap on.
+	hasSuffered bool
 }
 
 func setUp(t *testing.T, target harness.Binary) *year {
 	y := &year{T: t, dir: t.TempDir(), shown: map[string]bool{}}
-	library := y.path("clock.so")
-	rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", library, "tests/e2e/examples/moved_clock.rs")
-	rustc.Dir = repository
-	if out, err := rustc.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	var libraries []string
+	for _, name := range []string{"moved_clock", "stalled_disk"} {
+		library := y.path(name + ".so")
+		rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", library, "tests/e2e/examples/"+name+".rs")
+		rustc.Dir = repository
+		if out, err := rustc.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		libraries = append(libraries, library)
 	}
 	y.check(os.Mkdir(y.path("bin"), 0o755))
-	y.check(os.WriteFile(y.path("bin/mainstay"), fmt.Appendf(nil, program, library, target.Path), 0o755))
+	y.check(os.WriteFile(y.path("bin/mainstay"), fmt.Appendf(nil, program, strings.Join(libraries, ":"), target.Path), 0o755))
 	keeper := command(t, target, y.dir, "trap 'kill -9 0' TERM; sleep 1d & wait")
 	y.check(keeper.Start())
 	y.group = keeper.Process.Pid

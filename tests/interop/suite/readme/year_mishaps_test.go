@@ -1,6 +1,8 @@
 package readme
 
 import (
+	"fmt"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"mainstay.dev/tests/interop/suite/harness"
@@ -35,6 +37,7 @@ var mishaps = []mishap{
 	{name: "power-cut", script: `kill -9 $(cat 10.0.0.?/pid); restart $n`},
 	{name: "lost-disk", script: `wipe $n`},
 	{name: "full-disk", script: `disk=10.0.0.$n/var/lib/mainstay; mount -o remount,size=$(($(du -sm $disk | cut -f1) + 100))M $disk`},
+	{name: "stalled-disk", script: `touch 10.0.0.$n/stalled`},
 	{name: "corruption", act: func(y *year) {
 		client := y.dial(2, "root")
 		defer client.Close()
@@ -69,10 +72,12 @@ mainstay get shop/open`},
 	{name: "filling", script: churn + `churn 27`, afterwards: `mainstay del runaway --yes`},
 	{name: "runaway-writer", script: churn + `churn 40`, afterwards: `mainstay del runaway --yes`},
 	{name: "limit", script: `mainstay quota set batch/ --keys 10; for i in $(seq 9); do mainstay put batch/$i x; done`},
+	{name: "limit-garbled", script: `mainstay put mainstay/quota/prefix/other/ much`},
 	{name: "mount-missing", script: `rm 10.0.0.$n/mnt/backups; mkdir 10.0.0.$n/mnt/backups`},
 	{name: "mount-gone", script: `for n in 1 2 3; do rm 10.0.0.$n/mnt/backups; mkdir 10.0.0.$n/mnt/backups; done`},
-	{name: "backup-unreadable", script: `find backups -type f -name '*.json' -exec chmod 0 {} +`},
-	{name: "backup-deleted", script: `for file in $(cd backups; find . -type f -name 'full-*.db'); do
+	// As after root has copied the files back.
+	{name: "backup-unreadable", script: `find backups -name 'full-*' -exec touch {} + -exec chmod 0 {} +`},
+	{name: "backup-deleted", script: `for file in $(cd backups; find . -type f -name 'full-*.db.age'); do
   mkdir -p trash/$(dirname $file); mv backups/$file trash/$file
 done`},
 	{name: "backup-misspelled", script: `change $n 's|^ETCD_BACKUP_TO=.*|ETCD_BACKUP_TO=s3:/bucket/x|'`},
@@ -97,6 +102,16 @@ rm 10.0.0.$n/etc/mainstay/data.key; restart $n`,
 done`},
 	{name: "key-forgotten", script: `wipe $n; add_flag $n --replace-lost-member; change $n '/^ETCD_ENCRYPTION_KEY_FILE/d'`},
 	{name: "half-a-certificate", script: `truncate -s 300 10.0.0.$n/etc/mainstay/certs/db$n.crt`},
+	{name: "old-authority", act: func(y *year) {
+		y.sh(`mkdir -p past; cp clock past`)
+		y.setClock("past", y.ahead.Load()-lastDay*24*3600)
+		y.sh(fmt.Sprintf(`(cd past; mainstay cert renew ca --days %d --dir ../certs); copy`, lastDay+10))
+	}},
+	{name: "open-peer-port", script: `certs=etc/mainstay/certs
+flags="--name db$n --listen-client-urls https://0.0.0.0:2379 --advertise-client-urls https://10.0.0.$n:2379"
+flags+=" --listen-peer-urls https://0.0.0.0:2380 --initial-advertise-peer-urls https://10.0.0.$n:2380"
+for f in -- --peer-; do flags+=" ${f}cert-file $certs/db$n.crt ${f}key-file $certs/db$n.key ${f}trusted-ca-file $certs/ca.crt ${f}client-cert-auth"; done
+change $n "s|--certs-dir $certs|$flags|"`},
 	{name: "clock-ahead", act: func(y *year) { y.setClock("10.0.0.2", y.ahead.Load()+180) }},
 	{name: "drill-as-root", isHarmless: true, script: `mainstay backup drill --from mnt/backups --key-file backup.key`},
 	{name: "rolling-restart", isHarmless: true, script: `for n in 1 2 3; do mainstay member ok-to-stop db$n --wait; restart $n; await_member $n; done`},

@@ -38,8 +38,10 @@ done`},
 	{"Stop each other member, move its data directory away, and start it with `--join", `wipe 4; start 4 --join 10.0.0.1; await_member 4`},
 	{"^run " + code + "(; it removes old revisions|, or raise)", `$1 --yes`},
 	{"see what it holds with " + code + ", or run " + code, `$1; ${2/ N / 1000 }`},
-	{"^run " + code + ", and set the limit again", `eval "$1"`},
+	{"^run " + code + ", and set the limit again", `eval "$1 --yes"`},
 	{"free space on the disk .* or grow it", `for n in $members; do mount -o remount,size=1G 10.0.0.$n/var/lib/mainstay; done`},
+	{"check the disk of the data directory", `rm 10.0.0.?/stalled`},
+	{"^set `(--certs-dir)`", `for n in $members; do change $n "s|--name .*--peer-client-cert-auth|$1 etc/mainstay/certs|"; done`},
 	{"raise the limit .* and restart the member", `for n in $members; do restart $n; done`},
 	{"set the machine's clock", `for n in $members; do dd if=clock of=10.0.0.$n/clock conv=notrunc; done`},
 	{"put those files back, or prune with (--accept-loss)", `if [ -d trash ]; then cp -rn trash/. backups; rm -r trash
@@ -65,6 +67,7 @@ done`},
 	{"move the setting into the file of `--config-file`", `for n in $members; do
   echo "backup-to: ` + mount + `" >> 10.0.0.$n/etc/mainstay/config.yaml; restart $n
 done`},
+	{"^run " + code + " and " + code + " where ca.key is", `$1; $2; copy`},
 	{"put valid files back", `copy`},
 	{"^run " + code + " where ca.key is, and copy the new certificate", `$1; copy`},
 	{"for example with " + code + ", and let it connect to these members", `$1; copy; start_api
@@ -115,7 +118,10 @@ func (y *year) alerts(state string) []string {
 		if labels["id"] == "" {
 			labels["id"] = labels["alertname"]
 		}
-		names = append(names, labels["id"])
+		// For Prometheus the elections of all mishaps fall into a quarter of an hour.
+		if !y.hasSuffered || labels["id"] != "etcdFrequentElections" {
+			names = append(names, labels["id"])
+		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -201,7 +207,8 @@ func (y *year) follow(found finding) {
 }
 
 const pages = `for n in 1 2 3 4; do
-  curl -sm 3 --noproxy '*' --cacert certs/ca.crt --cert certs/root.crt --key certs/root.key -H 'X-Mainstay-Page: 1' \
+  LD_PRELOAD=./moved_clock.so MOVED_CLOCK_FILE=clock \
+    curl -sm 3 --noproxy '*' --cacert certs/ca.crt --cert certs/root.crt --key certs/root.key -H 'X-Mainstay-Page: 1' \
     https://10.0.0.$n:2379/ui/{,data/checks}
 done`
 

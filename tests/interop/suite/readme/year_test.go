@@ -87,7 +87,13 @@ func live(y *year, plan plan) {
 	done := 0
 	for index, day := range plan.days {
 		y.setDay(day)
-		for _, id := range y.operate(y.awaitAlerts(checkInterval)) {
+		firing := y.awaitAlerts(checkInterval)
+		if len(firing) > 0 {
+			// All certificates end together, and each program notices that at its own check.
+			time.Sleep(checkInterval)
+			firing = y.alerts("firing")
+		}
+		for _, id := range y.operate(firing) {
 			if !strings.HasSuffix(id, "-certificate") {
 				y.Errorf("day %d has the alert %s without a mishap", day, id)
 			}
@@ -113,6 +119,7 @@ func live(y *year, plan plan) {
 
 // suffer lets a mishap happen, and the operator cure it.
 func (y *year) suffer(m mishap) {
+	y.hasSuffered = true
 	// The first member is never chosen, so that scripts can rely on it.
 	y.sh(fmt.Sprintf("n=%d\n%s", 2+(y.day()/stepDays+len(m.name))%2, m.script))
 	if m.act != nil {
