@@ -23,6 +23,7 @@ const RULE_GATES: &[&str] = &[
     "MaxUnavailableStatefulSet",
     "MutablePodResourcesForSuspendedJobs",
     "MutableSchedulingDirectivesForSuspendedJobs",
+    "PodLevelResourcesFixDefaulting",
     "PodTopologyLabelsAdmission",
     "RelaxedServiceNameValidation",
     "RestartAllContainersOnContainerExits",
@@ -35,9 +36,9 @@ const RULE_GATES: &[&str] = &[
 pub struct Release {
     /// Such as `v1.37.2`.
     version: String,
-    /// The minor version whose fields exist.
+    /// The minor version whose fields, subresources and default roles exist.
     minor: u32,
-    /// The minor version whose resources, roles and gates apply.
+    /// The minor version whose resources and gates apply.
     emulated: u32,
     /// The gates that are off here, and on in the newest release.
     off: BTreeSet<&'static str>,
@@ -130,7 +131,7 @@ impl Release {
         Ok(release)
     }
 
-    /// Takes the resources, roles and gates of an older version. Returns false, and takes the nearest version, if there
+    /// Takes the resources and gates of an older version. Returns false, and takes the nearest version, if there
     /// is no such version.
     pub fn emulate(&mut self, version: &str) -> bool {
         let Some((wanted, _)) = numbers(version) else { return false };
@@ -189,12 +190,13 @@ impl Release {
 
     /// The resources and subresources that are not served yet, each with its `apiVersion`.
     pub fn later_resources(&self) -> BTreeSet<(&'static str, &'static str)> {
-        arrivals_after(self.emulated)
+        let resources = arrivals_after(self.emulated).into_iter().filter(|(_, name)| !name.contains('/'));
+        resources.chain(arrivals_after(self.minor)).collect()
     }
 
-    /// The default roles and bindings, as JSON.
+    /// The default roles and bindings, as JSON. Emulation keeps them: the controllers that emulate are newer, too.
     pub fn default_rbac(&self) -> Vec<&'static str> {
-        let minor = self.emulated.to_string();
+        let minor = self.minor.to_string();
         let changes = rows(tables::OLDER_RBAC).filter(|row| row.list(0).contains(&minor.as_str()));
         let (own, absent): (Vec<&str>, Vec<&str>) =
             changes.map(|row| row.get(1)).partition(|change| change.starts_with('{'));
@@ -208,7 +210,7 @@ impl Release {
         json!({
             "major": "1", "minor": self.minor.to_string(),
             "emulationMajor": "1", "emulationMinor": self.emulated.to_string(),
-            "minCompatibilityMajor": "1", "minCompatibilityMinor": (self.emulated - 1).to_string(),
+            "minCompatibilityMajor": "1", "minCompatibilityMinor": (self.emulated - 1).max(self.minor - 3).to_string(),
             "gitVersion": format!("{}+mainstay", self.version),
             "gitCommit": option_env!("GIT_SHA").unwrap_or_default(), "gitTreeState": "clean",
             "buildDate": "", "goVersion": "", "compiler": "rustc",

@@ -35,7 +35,7 @@ impl Fake {
     /// The configuration of a server that encrypts everything with this plugin.
     pub(crate) fn encryption(&self) -> Encryption {
         let providers = vec![Provider::Kms(Arc::new(Envelope::new("p", Box::new(self.clone()))))];
-        let rules = vec![(Pattern::parse("*.*").unwrap(), Arc::new(Cipher { providers }))];
+        let rules = vec![(Pattern::parse("*.*").unwrap(), Arc::new(Cipher::new(providers)))];
         Encryption { rules, ..Encryption::default() }
     }
 }

@@ -112,6 +112,10 @@ impl Reply {
         let is_known =
             known.any(|list| list.split(',').any(|own| own.trim().trim_start_matches("W/") == quoted));
         let mut reply = if is_known { Reply::of_pieces(304, media::JSON, Vec::new()) } else { build()? };
+        if is_known {
+            // A cache would replace the type that it has stored, by which kubectl tells the forms of discovery apart.
+            reply.0.headers_mut().remove(header::CONTENT_TYPE);
+        }
         reply.0.headers_mut().extend(HeaderValue::try_from(quoted).ok().map(|tag| (header::ETAG, tag)));
         Ok(reply.with(header::VARY, "Accept"))
     }

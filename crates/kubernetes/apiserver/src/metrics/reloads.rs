@@ -16,9 +16,11 @@ pub(crate) enum Config {
     Encryption,
 }
 
-/// For each file and outcome: how often it has occurred, and when last.
+/// For each outcome: how often it has occurred, and when last.
+type Outcomes = BTreeMap<&'static str, (u64, i64)>;
+
 #[derive(Debug, Default)]
-pub(crate) struct Reloads(Mutex<BTreeMap<Config, BTreeMap<&'static str, (u64, i64)>>>);
+pub(crate) struct Reloads(Mutex<BTreeMap<Config, Outcomes>>);
 
 impl Reloads {
     pub(crate) fn count(&self, config: Config, has_succeeded: bool) {

@@ -71,7 +71,7 @@ impl Followed {
         match applied {
             Ok(()) => log!(Info, "a changed file is in force", "path" => self.path.display().to_string()),
             Err(why) => {
-                log!(Error, "a changed file cannot be used; the old one stays in force", "error" => why)
+                log!(Error, "a changed file cannot be used; the old one stays in force", "error" => why);
             }
         }
     }
