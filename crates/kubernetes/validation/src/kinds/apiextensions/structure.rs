@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use serde_json::json;
+use serde_json::Value;
 
 use super::{defaults, keywords, rules};
 use crate::{
@@ -130,11 +130,9 @@ impl Walk {
             }
         }
         self.pattern(schema.pattern());
-        // This is how OpenAPI says "a number or a string".
-        let either = json!([{"type": "integer"}, {"type": "string"}]);
         let unions = [schema.any_of(), schema.all_of().first().any_of()]
             .into_iter()
-            .filter(|union| *union.json() == either);
+            .filter(|union| is_int_or_string(union.json()));
         let exempt: Vec<_> = unions.flatten().collect();
         combined(schema).for_each(|part| self.restriction(part, &exempt));
         schema.item_schema().into_iter().for_each(|items| self.schema(items, Subject::Items));
@@ -222,4 +220,13 @@ fn is_covered(restriction: Schema<'_>, schema: Schema<'_>, e: &mut Errors) {
     for (name, field) in restriction.properties() {
         is_covered(field, schema.field_schema(name).unwrap_or(schema.properties().get(name)), e);
     }
+}
+
+/// Whether an `anyOf` is how OpenAPI says "a number or a string". Examples and links do not count.
+fn is_int_or_string(union: &Value) -> bool {
+    let is_only = |part: &Value, kind: &str| {
+        let mut words = part.as_object().into_iter().flat_map(|part| part.keys());
+        part["type"] == kind && words.all(|word| matches!(word.as_str(), "type" | "example" | "externalDocs"))
+    };
+    matches!(union.as_array().map(Vec::as_slice), Some([first, second]) if is_only(first, "integer") && is_only(second, "string"))
 }

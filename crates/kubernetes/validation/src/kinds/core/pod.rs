@@ -46,6 +46,10 @@ impl Strategy for Pods {
             spec.termination_grace_period_seconds().set(1);
         }
         request_limits(spec.reborrow());
+        // Later releases wait for the containers that admission adds.
+        if !release::is_on("PodLevelResourcesFixDefaulting") {
+            pod_resources::complete(spec.reborrow());
+        }
         if spec.read().host_network().get() {
             spec.containers().into_iter().for_each(use_host_ports);
             spec.init_containers().into_iter().for_each(use_host_ports);

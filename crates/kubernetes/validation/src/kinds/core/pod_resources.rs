@@ -129,6 +129,7 @@ pub(super) fn complete(mut spec: PodSpecMut<'_>) {
     // A pod gets a default limit only if all its containers have one.
     for name in CPU_AND_MEMORY {
         if let (Some(request), Some(total)) = (requests.get(name), allowed.get(name))
+            && release::is_on("PodLevelResourcesFixDefaulting")
             && regular_and_init(read).all(|container| container.resources().limits().contains(name))
         {
             let is_more = quantity::billionths(request).is_some_and(|request| request > *total);
