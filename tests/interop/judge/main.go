@@ -44,6 +44,8 @@ var (
 	explained = flag.Bool("explained", false, "also list the differences that testdata/reasons.tsv explains")
 	record    = flag.Bool("record", false, "write the cases, the real server's verdicts and the known differences into testdata")
 	documents = flag.Bool("openapi", false, "compare the OpenAPI documents instead of running cases")
+	release   = flag.String("release", "", "the older release that the real server is, such as 1.34; then only acceptances and refusals have limits")
+	emulate   = flag.String("emulate", "", "like -release, but both servers emulate that release")
 	twice     = flag.Bool("twice", false, "compare the real server with itself, which shows what the masks miss")
 	unreached = flag.Bool("unreached", false, "list the fields that no example has, and exit")
 	workers   = flag.Int("workers", 3, "resources that are judged at the same time")
@@ -109,7 +111,7 @@ func run() error {
 		return err
 	}
 	defer theirs.Server.Stop()
-	ours, err := servers.Start(*binary, "", codec, servers.Isolated)
+	ours, err := servers.Start(*binary, "", codec, append(serverFlags(), "--kubernetes-version="+*release)...)
 	if err != nil {
 		return err
 	}
@@ -145,6 +147,13 @@ func run() error {
 	fmt.Println()
 	report.WriteFigures(os.Stdout)
 	fmt.Printf("%d fields are in no example (-unreached lists them)\n", len(corpus.Unreached(selection.Kinds)))
+	if *release+*emulate != "" {
+		// Some examples are too new for that release, and must be refused by both.
+		if !report.Total().AgreesOnVerdicts() {
+			err = errors.Join(err, errors.New("the acceptances or refusals are outside of the limits"))
+		}
+		return err
+	}
 	if report.Invalid != nil {
 		slices.Sort(report.Invalid)
 		err = errors.Join(err, fmt.Errorf("the real server refuses examples:\n%s", strings.Join(report.Invalid, "\n")))
@@ -153,6 +162,13 @@ func run() error {
 		err = errors.Join(err, errors.New("the figures are outside of the limits"))
 	}
 	return errors.Join(err, withoutExamples(corpus, selection))
+}
+
+func serverFlags() []string {
+	if *emulate == "" {
+		return []string{servers.Isolated}
+	}
+	return []string{servers.Isolated, "--emulated-version=" + *emulate}
 }
 
 func suitesToRun(root string, corpus *cases.Corpus, selection cases.Selection) ([]*cases.Suite, error) {
@@ -174,7 +190,7 @@ func realServer(codec *protobuf.Codec) (theirs servers.Cached, err error) {
 	case strings.HasPrefix(*real, "https://"):
 		theirs.Server = servers.Connect(*real, codec)
 	default:
-		if theirs.Server, err = servers.Start(*binary, *real, codec, servers.Isolated); err != nil {
+		if theirs.Server, err = servers.Start(*binary, *real, codec, serverFlags()...); err != nil {
 			return theirs, err
 		}
 	}
@@ -183,7 +199,7 @@ func realServer(codec *protobuf.Codec) (theirs servers.Cached, err error) {
 	if err = errors.Join(err, tree.Decode(text, &version)); err != nil {
 		theirs.Server.Stop()
 	}
-	theirs.Directory, theirs.Refresh = filepath.Join(*cache, tree.String(version, "gitVersion")), *refresh
+	theirs.Directory, theirs.Refresh = filepath.Join(*cache, tree.String(version, "gitVersion"), *emulate), *refresh
 	return theirs, err
 }
 

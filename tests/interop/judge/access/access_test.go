@@ -99,7 +99,7 @@ func (b *bench) record(t *testing.T, r recording) (string, []record) {
 	all := families(r.Seed, r.Size)
 	real, err := b.start(t, true, tokenFile(all...), r.configs())
 	if err == nil {
-		err = real.aggregate()
+		err = real.runControllers("clusterrole-aggregation-controller")
 	}
 	if err != nil {
 		t.Fatal(err)

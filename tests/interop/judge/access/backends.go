@@ -4,10 +4,14 @@ package access
 // echoes what it receives.
 
 import (
+	"io"
 	"net/http"
 	"slices"
 	"strings"
 )
+
+// mirrorCommand makes the kubelet return all bytes of the upgraded connection.
+const mirrorCommand = "cat"
 
 func serveBackends(routes *http.ServeMux) {
 	for _, path := range []string{"/containerLogs/", "/exec/", "/attach/", "/portForward/", "/apis/"} {
@@ -36,6 +40,11 @@ func echo(w http.ResponseWriter, r *http.Request) {
 		}})
 	case strings.HasSuffix(r.URL.Path, "/moved"):
 		http.Redirect(w, r, "/elsewhere", http.StatusFound)
+	case r.URL.Query().Get("command") == mirrorCommand:
+		connection, buffered, _ := w.(http.Hijacker).Hijack()
+		defer connection.Close()
+		_, _ = io.WriteString(connection, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n")
+		_, _ = io.Copy(connection, buffered.Reader)
 	case r.Header.Get("Upgrade") != "":
 		w.WriteHeader(http.StatusTeapot)
 		answer(w, object{"message": text(seen)})

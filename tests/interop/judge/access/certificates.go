@@ -12,6 +12,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -32,11 +33,15 @@ var certificates = sync.OnceValue(func() map[string]tls.Certificate {
 		{"users", "users", ""}, {"proxies", "proxies", ""}, {"strangers", "strangers", ""},
 		{"user", "user", "users"}, {"proxy", "proxy", "proxies"}, {"expired-proxy", "proxy", "proxies"},
 		{"other-proxy", "other", "proxies"}, {"user-named-proxy", "proxy", "users"}, {"stranger", "proxy", "strangers"},
+		{"server", "server", "users"},
 	} {
 		key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 		leaf := &x509.Certificate{
 			SerialNumber: big.NewInt(int64(len(all) + 1)), Subject: pkix.Name{CommonName: own[1], Organization: []string{"certified"}},
 			NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), BasicConstraintsValid: true, IsCA: own[2] == "",
+		}
+		if own[0] == "server" {
+			leaf.DNSNames, leaf.IPAddresses = []string{"s.n.svc", "hooks.test"}, []net.IP{net.IPv4(127, 0, 0, 1)}
 		}
 		if own[0] == "expired-proxy" {
 			leaf.NotAfter = time.Now().Add(-time.Minute)
@@ -58,7 +63,7 @@ func encoded(kind string, der []byte) string {
 // authorityFiles returns the files that certificateFlags refers to.
 func authorityFiles() map[string]string {
 	files := map[string]string{}
-	for _, name := range []string{"users", "proxies", "user", "proxy"} {
+	for _, name := range []string{"users", "proxies", "user", "proxy", "server"} {
 		own := certificates()[name]
 		files[name+".crt"] = encoded("CERTIFICATE", own.Certificate[0])
 		files[name+".key"] = encoded("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(own.PrivateKey)))

@@ -89,8 +89,8 @@ func (b *bench) start(t testing.TB, isReal bool, tokens string, configs map[stri
 	return s, err
 }
 
-// aggregate runs the real controller of aggregated roles.
-func (s *server) aggregate() error {
+// runControllers runs controllers of the real controller manager, named with commas.
+func (s *server) runControllers(names string) error {
 	config := object{
 		"apiVersion": "v1", "kind": "Config", "current-context": "c",
 		"clusters": list{object{"name": "c", "cluster": object{"server": s.URL, "insecure-skip-tls-verify": true}}},
@@ -100,7 +100,7 @@ func (s *server) aggregate() error {
 	if err := os.WriteFile(s.File("kubeconfig"), []byte(text(config)), 0o600); err != nil {
 		return err
 	}
-	return s.Accompany(os.Getenv("KUBE_CONTROLLER_MANAGER"), "--kubeconfig=kubeconfig", "--controllers=clusterrole-aggregation-controller",
+	return s.Accompany(os.Getenv("KUBE_CONTROLLER_MANAGER"), "--kubeconfig=kubeconfig", "--controllers="+names,
 		"--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000")
 }
 

@@ -4,6 +4,7 @@ package access
 // process on loopback.
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
@@ -11,9 +12,11 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 )
 
 func webhookFamily(seed uint64, size int) family {
@@ -68,6 +71,8 @@ func webhookBarrier(phase int) []step {
 type hookServer struct {
 	*httptest.Server
 	outage *outage
+	// How many connections were accepted.
+	connections *atomic.Int32
 }
 
 func startHooks() hookServer {
@@ -80,9 +85,17 @@ func startHooks() hookServer {
 	failing := &outage{}
 	server := httptest.NewUnstartedServer(failing.before(routes))
 	server.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
+	server.TLS.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if own := certificates()["server"]; own.Leaf.VerifyHostname(hello.ServerName) == nil {
+			return &own, nil
+		}
+		return nil, nil
+	}
+	connections := &atomic.Int32{}
+	server.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { connections.Add(1); return ctx }
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
-	return hookServer{server, failing}
+	return hookServer{server, failing, connections}
 }
 
 // fillIn replaces the placeholders for what differs between runs.

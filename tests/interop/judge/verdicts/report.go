@@ -66,7 +66,12 @@ func (t Tally) Share(aspect string) float64 {
 
 // Passes reports whether the figures are within the limits that docs/testing-interop.md states.
 func (t Tally) Passes() bool {
-	return t.Cases > 0 && t.Blocked == 0 && t.Share(Accepted) <= 0.5 && t.Different[Refused] == 0 && t.Share(Fields) <= 2 && t.Share(Object) <= 0.5 && t.Share(Owners) <= 0.5
+	return t.AgreesOnVerdicts() && t.Blocked == 0 && t.Share(Fields) <= 2 && t.Share(Object) <= 0.5 && t.Share(Owners) <= 0.5
+}
+
+// AgreesOnVerdicts reports whether we refuse nothing that the real server accepts, and accept little that it refuses.
+func (t Tally) AgreesOnVerdicts() bool {
+	return t.Cases > 0 && t.Share(Accepted) <= 0.5 && t.Different[Refused] == 0
 }
 
 // WriteFigures writes the totals, and a row for each kind with differences.

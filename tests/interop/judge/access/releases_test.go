@@ -1,0 +1,93 @@
+package access
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const granted = "granted"
+
+// published returns what a server says of its release: its version, its resources and its default roles.
+func (s *server) published() map[string]string {
+	version := s.send("version", get("/version")).response
+	all := map[string]string{"version": text(list{version["minor"], version["emulationMinor"], version["minCompatibilityMinor"]})}
+	paths := []string{"/api/v1"}
+	for _, versions := range at(s.send("groups", get("/apis")).response, "groups.versions.groupVersion").(list) {
+		for _, version := range versions.(list) {
+			paths = append(paths, "/apis/"+version.(string))
+		}
+	}
+	for _, path := range paths {
+		for _, resource := range s.send("resources", get(path)).response["resources"].(list) {
+			delete(resource.(object), "storageVersionHash")
+			all[path+"/"+at(resource, "name").(string)] = text(resource)
+		}
+	}
+	for _, plural := range []string{"clusterroles", "clusterrolebindings", "roles", "rolebindings"} {
+		for _, item := range s.send("roles", get("/apis/"+rbacGroup+"/v1/"+plural)).response["items"].(list) {
+			name := text(list{plural, at(item, "metadata.namespace"), at(item, "metadata.name"), at(item, "roleRef")})
+			rules, _ := at(item, "rules").(list)
+			subjects, _ := at(item, "subjects").(list)
+			for _, part := range slices.Concat(list{nil}, rules, subjects) {
+				all[name+text(part)] = granted
+			}
+		}
+	}
+	return all
+}
+
+// TestReleases compares ours with KUBE_APISERVER, as the version of that and as each that it emulates.
+func TestReleases(t *testing.T) {
+	if os.Getenv("KUBE_APISERVER") == "" {
+		t.Skip("skipped: KUBE_APISERVER is not set")
+	}
+	t.Setenv("MAINSTAY_CONTROLLERS", "false")
+	b := newBench(t)
+	newest := must(b.start(t, true, tokenFile(), nil))
+	version, _ := newest.runAll(nil)
+	for _, emulated := range []string{"1.34", "1.35", "1.36", "1.37"} {
+		if emulated > strings.TrimPrefix(version, "v") {
+			break
+		}
+		t.Run(emulated, func(t *testing.T) {
+			theirs := must(b.start(t, true, tokenFile(), nil, "--emulated-version="+emulated)).published()
+			ours := must(b.start(t, false, tokenFile(), nil, "--emulated-version="+emulated, "--kubernetes-version="+version)).published()
+			both := maps.Clone(theirs)
+			maps.Copy(both, ours)
+			for _, key := range slices.Sorted(maps.Keys(both)) {
+				// While it emulates, ours keeps the rules for features that are off.
+				isKept := theirs[key] == "" && ours[key] == granted && !strings.HasPrefix(version, "v"+emulated)
+				if theirs[key] != ours[key] && !isKept {
+					t.Errorf("%s\nreal: %s\nours: %s", key, theirs[key], ours[key])
+				}
+			}
+		})
+	}
+}
+
+func TestAnOlderReleaseLacksWhatCameLater(t *testing.T) {
+	b := newBench(t)
+	spec := merged(podSpec(), object{"hostnameOverride": "other"})
+	for flag, isNew := range map[string]bool{"--kubernetes-version=1.34": false, "--emulated-version=1.34": false, "--kubernetes-version=1.37": true} {
+		s := must(b.start(t, false, tokenFile(), nil, flag, "--feature-gates=ContainerStopSignals=true"))
+		template := func(spec object) step {
+			return post(core("default", "podtemplates"), named("p", object{"template": object{"spec": spec}})).dry()
+		}
+		for what, has := range map[string]bool{
+			"resource": allows(s.send("resource", get(admissionPath+"mutatingadmissionpolicies")).verdict),
+			"field":    at(s.send("field", template(spec)).response, "template.spec.hostnameOverride") != nil,
+			"rule":     allows(s.send("rule", post(core("default", "services"), named("1st", object{"spec": object{"ports": list{object{"port": 80}}}})).dry()).verdict),
+			"version":  s.send("version", get("/version")).response["emulationMinor"] == "37",
+		} {
+			if has != isNew {
+				t.Errorf("%s: has the newer %s: %t", flag, what, has)
+			}
+		}
+		signalled := merged(container("a"), object{"lifecycle": object{"stopSignal": "SIGINT"}})
+		s.send("gate", template(object{"containers": list{signalled}}).until("does not implement the feature gate ContainerStopSignals"))
+		s.Stop()
+	}
+}
