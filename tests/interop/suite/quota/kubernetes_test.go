@@ -18,11 +18,12 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// controlPlane is a real kube-apiserver whose store user has one prefix.
+// controlPlane is an API server whose store user has one prefix.
 type controlPlane struct {
-	t      *testing.T
-	url    string
-	client *http.Client
+	t       *testing.T
+	url     string
+	client  *http.Client
+	process *starter.Process
 }
 
 // TestControlPlanes floods one of two real kube-apiservers that share a store. Together the floods
@@ -46,7 +47,7 @@ func TestControlPlanes(t *testing.T) {
 		"--cert", filepath.Join(certs, "root.crt"), "--key", filepath.Join(certs, "root.key"))
 	root.addTenants("a", "b")
 	root.expect(0, "quota set / --each --bytes 25%")
-	flooded, calm := startControlPlane(t, program, store, dir, "a"), startControlPlane(t, program, store, dir, "b")
+	flooded, calm := startControlPlane(t, program, "https://"+store.Addr, dir, "a"), startControlPlane(t, program, "https://"+store.Addr, dir, "b")
 	for _, plane := range []controlPlane{flooded, calm} {
 		eventually(t, "kube-apiserver is ready", func() error { return plane.call("GET", "/readyz", "") })
 	}
@@ -111,7 +112,7 @@ func configMap(name string, version int) string {
 	return fmt.Sprintf(`{"metadata":{"name":%q},"data":{"v":"%d%s"}}`, name, version, strings.Repeat("x", 200_000))
 }
 
-func startControlPlane(t *testing.T, program string, store *harness.Server, dir, user string) controlPlane {
+func startControlPlane(t *testing.T, program, stores, dir, user string) controlPlane {
 	cert := func(name string) string { return filepath.Join(dir, "certs", name) }
 	ports, err := starter.FreePorts(1)
 	must(t, err)
@@ -121,20 +122,21 @@ func startControlPlane(t *testing.T, program string, store *harness.Server, dir,
 	tokens := filepath.Join(dir, "tokens")
 	must(t, os.WriteFile(tokens, []byte("secret,admin,1,system:masters\n"), 0o600))
 	url := fmt.Sprint("https://127.0.0.1:", port)
-	cmd := exec.Command(program, "--etcd-servers=https://"+store.Addr, "--etcd-prefix=/"+user+"/registry",
+	cmd := exec.Command(program, "--etcd-servers="+stores, "--etcd-prefix=/"+user+"/registry",
 		"--etcd-cafile="+cert("ca.crt"), "--etcd-certfile="+cert(user+".crt"), "--etcd-keyfile="+cert(user+".key"),
 		"--etcd-compaction-interval=0", fmt.Sprint("--secure-port=", port), "--bind-address=127.0.0.1",
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--tls-cert-file="+cert("store.crt"), "--tls-private-key-file="+cert("store.key"), "--token-auth-file="+tokens,
 		"--service-account-issuer="+url, "--service-account-key-file="+signing.CertFile,
 		"--service-account-signing-key-file="+signing.KeyFile)
-	starter.Run(t, cmd)
+	cmd.Args[0] = "kube-apiserver"
+	process := starter.Run(t, cmd)
 	authority, err := os.ReadFile(cert("ca.crt"))
 	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
-	return controlPlane{t, url, &http.Client{Transport: transport, Timeout: 2 * time.Minute}}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
+	return controlPlane{t, url, &http.Client{Transport: transport, Timeout: 2 * time.Minute}, process}
 }
 
 func (p controlPlane) call(method, path, body string) error {

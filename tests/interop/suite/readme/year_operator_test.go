@@ -206,9 +206,9 @@ func (y *year) follow(found finding) {
 	y.Logf("  %s: %s: nothing is done about %q", found.ID, found.What, found.Do)
 }
 
+// pages does not verify certificates, because curl's calendar does not move.
 const pages = `for n in 1 2 3 4; do
-  LD_PRELOAD=./moved_clock.so MOVED_CLOCK_FILE=clock \
-    curl -sm 3 --noproxy '*' --cacert certs/ca.crt --cert certs/root.crt --key certs/root.key -H 'X-Mainstay-Page: 1' \
+  curl -skm 3 --noproxy '*' --cert certs/root.crt --key certs/root.key -H 'X-Mainstay-Page: 1' \
     https://10.0.0.$n:2379/ui/{,data/checks}
 done`
 
