@@ -149,7 +149,7 @@ impl Running {
         let (tracer, traces) = network.tracing.as_ref().map(start_traces).transpose()?.unzip();
         let election_timeout = config.tick * config.election_ticks;
         let timeout = config.request_timeout();
-        let names = site::names(&config, &network.listen);
+        let names = startup_pages::site_names(&config, &network.listen);
         let configured = placement::Configured::of(&config);
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =

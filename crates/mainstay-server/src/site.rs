@@ -34,12 +34,6 @@ impl ui::Others for Others {
     }
 }
 
-/// The names by which clients know the member.
-pub(crate) fn names(config: &node::Config, listen: &rpc::Listen) -> Names {
-    let listeners: Vec<String> = listen.listeners.iter().map(ToString::to_string).collect();
-    Names::of(config.advertise_client_urls.iter().chain(&listeners).map(String::as_str))
-}
-
 /// Starts to collect the data for the page.
 ///
 /// # Errors

@@ -11,7 +11,7 @@ use routes::{Port, Program, Route};
 use serde_json::json;
 use serve::{Answer, App, Config, Peer, RequestBody, Sockets, Thread};
 use telemetry::log;
-use ui::StartupSite;
+use ui::{Names, StartupSite};
 
 use crate::placement::page;
 
@@ -20,6 +20,12 @@ pub(crate) const DELAY: Duration = Duration::from_secs(3);
 
 /// Returns the findings, the first of which says what the member waits for.
 pub(crate) type Reasons = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Vec<Finding>>>> + Send + Sync>;
+
+/// The names by which clients know the member.
+pub(crate) fn site_names(config: &node::Config, listen: &rpc::Listen) -> Names {
+    let listeners: Vec<String> = listen.listeners.iter().map(ToString::to_string).collect();
+    Names::of(config.advertise_client_urls.iter().chain(&listeners).map(String::as_str))
+}
 
 /// What the pages show.
 #[derive(Clone)]

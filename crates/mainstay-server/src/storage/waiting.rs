@@ -13,8 +13,7 @@ use ui::StartupSite;
 use crate::{
     findings::Announced,
     plan::Plan,
-    site,
-    startup_pages::{DELAY, StartupPages},
+    startup_pages::{DELAY, StartupPages, site_names},
 };
 
 /// Serves the pages of a start until it is dropped.
@@ -60,7 +59,7 @@ impl KeyWait<'_> {
             series: Arc::new(move || {
                 announced.lock().unwrap_or_else(PoisonError::into_inner).series(Instant::now())
             }),
-            site: StartupSite::new(site::names(&self.plan.node, listen)),
+            site: StartupSite::new(site_names(&self.plan.node, listen)),
             has_ui: self.plan.network.ui,
         };
         pages.serve(&sockets)

@@ -9,19 +9,10 @@ use usertext::spelling;
 use crate::{
     flag::variable,
     notice::Notice,
-    settings::{Settings, Tls},
+    settings::{Ignored, Settings, Tls},
     table,
     url::Url,
 };
-
-/// A setting that does not do what it was given for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ignored {
-    /// The setting and the reason, without its value.
-    pub what: String,
-    /// The remedy.
-    pub next: String,
-}
 
 /// Whether a flag, or a key of the configuration file, is about encryption, TLS or backups.
 fn protects(name: &str) -> bool {

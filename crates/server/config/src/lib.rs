@@ -34,14 +34,13 @@ pub use file::read_document;
 pub use flag::{Flag, Kind};
 pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};
-pub use ignored::Ignored;
 pub use load::{Command, LoadError, Sources, default_host, load, source_address};
 pub use notice::{Notice, Severity};
 pub use settings::{
     Audit, Auth, AutoCompaction, Backup, Checks, Cluster, ClusterState, Compaction, Discovery,
-    DiscoveryService, Emulate, Encryption, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel, LogOutput,
-    MemberSettings, Monitoring, Placement, Raft, Rotation, Settings, Storage, Tls, TlsPolicy, TlsVersion,
-    Tracing,
+    DiscoveryService, Emulate, Encryption, Ignored, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel,
+    LogOutput, MemberSettings, Monitoring, Placement, Raft, Rotation, Settings, Storage, Tls, TlsPolicy,
+    TlsVersion, Tracing,
 };
 pub use table::{FILE_ONLY, GONE, IGNORED, RENAMED, Renamed, Replacement, SECTIONS, Section, flags};
 pub use url::{Scheme, Url, UrlError};

@@ -73,9 +73,18 @@ pub struct Settings {
     /// Messages to log in this order when the log is available.
     pub notices: Vec<Notice>,
     /// Settings for encryption, TLS and backups that have no effect.
-    pub ignored: Vec<crate::Ignored>,
+    pub ignored: Vec<Ignored>,
     /// The values of all flags.
     pub(crate) values: Values,
+}
+
+/// A setting that does not do what it was given for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ignored {
+    /// The setting and the reason, without its value.
+    pub what: String,
+    /// The remedy.
+    pub next: String,
 }
 
 impl Settings {
