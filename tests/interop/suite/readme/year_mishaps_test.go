@@ -103,9 +103,8 @@ done`},
 	{name: "key-forgotten", script: `wipe $n; add_flag $n --replace-lost-member; change $n '/^ETCD_ENCRYPTION_KEY_FILE/d'`},
 	{name: "half-a-certificate", script: `truncate -s 300 10.0.0.$n/etc/mainstay/certs/db$n.crt`},
 	{name: "old-authority", act: func(y *year) {
-		y.sh(`mkdir -p past; cp clock past`)
-		y.setClock("past", y.ahead.Load()-lastDay*24*3600)
-		y.sh(fmt.Sprintf(`(cd past; mainstay cert renew ca --days %d --dir ../certs); copy`, lastDay+10))
+		// The calendar of openssl has not moved.
+		y.sh(fmt.Sprintf(`openssl x509 -in certs/ca.crt -signkey certs/ca.key -days %d -out old.crt; mv old.crt certs/ca.crt; copy`, y.day()+2))
 	}},
 	{name: "open-peer-port", script: `certs=etc/mainstay/certs
 flags="--name db$n --listen-client-urls https://0.0.0.0:2379 --advertise-client-urls https://10.0.0.$n:2379"

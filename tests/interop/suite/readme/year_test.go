@@ -30,7 +30,7 @@ type plan struct {
 func plans(t *testing.T) map[string]plan {
 	if only := os.Getenv("YEAR_ONLY"); only != "" {
 		isOther := func(m mishap) bool { return !slices.Contains(strings.Split(only, ","), m.name) }
-		return map[string]plan{"only": {[]int{0}, slices.DeleteFunc(slices.Clone(mishaps), isOther)}}
+		return map[string]plan{"only": {[]int{stepDays}, slices.DeleteFunc(slices.Clone(mishaps), isOther)}}
 	}
 	seed, err := strconv.ParseUint(os.Getenv("YEAR_SEED"), 10, 64)
 	if err != nil {

@@ -264,7 +264,7 @@ fn leader_of(initial_cluster: &str) -> World {
 /// while the log's first entry is among them.
 fn kept_after_a_batch(world: &mut World) -> Option<usize> {
     put_at_once(world, 150, 1);
-    world.wait(100);
+    world.wait(150);
     world.settle();
     let entries = world.member.entries(1, u64::MAX);
     entries.first().is_none_or(|first| first.index > 1).then_some(entries.len())

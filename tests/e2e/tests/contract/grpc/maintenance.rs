@@ -92,9 +92,9 @@ fn defragment_keeps_everything() {
         put_ok(&client, &format!("k{n:03}"), &value);
     }
     put_ok(&client, "keep", "this");
-    // Wait until the values are written and the file has grown. Otherwise there would be no space to release.
-    let grown = e2e::server::poll(|| (client.ok(StatusRequest {}).db_size > 1_000_000).then_some(()));
-    assert!(grown.is_some());
+    // The size counts the values at once. A hash has them written, or there would be no space to release.
+    assert!(client.ok(StatusRequest {}).db_size > 1_000_000);
+    client.ok(HashRequest {});
     client.ok(pb::DeleteRangeRequest { range_end: after("k0"), ..delete("k0") });
     let now = revision(&client.ok(range("keep")).header);
     client.ok(pb::CompactionRequest { revision: now, physical: true });
