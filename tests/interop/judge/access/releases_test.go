@@ -32,7 +32,14 @@ func (s *server) published() map[string]string {
 			rules, _ := at(item, "rules").(list)
 			subjects, _ := at(item, "subjects").(list)
 			for _, part := range slices.Concat(list{nil}, rules, subjects) {
-				all[name+text(part)] = granted
+				// A gate can add URLs to a rule.
+				urls, _ := at(part, "nonResourceURLs").(list)
+				for _, url := range urls {
+					all[name+text(list{url, at(part, "verbs")})] = granted
+				}
+				if urls == nil {
+					all[name+text(part)] = granted
+				}
 			}
 		}
 	}
