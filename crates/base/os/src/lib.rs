@@ -8,4 +8,5 @@ pub mod names;
 pub mod net;
 pub mod prefetch;
 pub mod process;
+pub mod removal;
 pub mod usage;

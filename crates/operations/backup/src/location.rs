@@ -48,7 +48,7 @@ pub(crate) struct Draft(pub(crate) LocalFile);
 impl Drop for Draft {
     fn drop(&mut self) {
         // If the file was stored, it no longer exists.
-        let _ = fs::remove_file(&self.0.path);
+        let _ = os::removal::remove_in_steps(&self.0.path);
     }
 }
 

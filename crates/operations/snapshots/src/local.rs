@@ -9,6 +9,10 @@ use std::{
 
 use vfs::{Disk, File, OpenMode, RealDisk};
 
+/// A file is synced after this many bytes. Otherwise the kernel would write gigabytes at once, and the syncs of a member
+/// on the same disk would wait for seconds.
+const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
+
 /// A path, and the disk through which its contents are read and written.
 #[derive(Clone)]
 pub struct LocalFile {
@@ -113,7 +117,11 @@ impl Read for Stream {
 impl Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write_all_at(bytes, self.at)?;
+        let before = self.at;
         self.at += bytes.len() as u64;
+        if before / UNSYNCED_BYTES_MAX != self.at / UNSYNCED_BYTES_MAX {
+            self.file.sync_data()?;
+        }
         Ok(bytes.len())
     }
 

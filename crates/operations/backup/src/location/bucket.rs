@@ -15,7 +15,7 @@ mod transport;
 mod variables;
 
 use std::{
-    fs, io,
+    io,
     pin::Pin,
     sync::{Arc, mpsc},
     thread,
@@ -171,7 +171,7 @@ impl Store for Bucket {
         let name = name.to_owned();
         let opened = file.open().map_err(local)?;
         self.wait(|objects| async move { objects.upload(&name, opened).await })?;
-        match fs::remove_file(&file.path) {
+        match os::removal::remove_in_steps(&file.path) {
             // An upload can take hours, so another process may have removed the file as abandoned.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,

@@ -185,7 +185,7 @@ impl Store for Directory {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let path = self.path.join(name);
-        match fs::remove_file(&path) {
+        match os::removal::remove_in_steps(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         }?;
@@ -206,7 +206,7 @@ impl Store for Directory {
             let entry = entry?;
             // The file may have been removed since it was listed.
             if entry.metadata().is_ok_and(|about| is_left(&about)) {
-                fs::remove_file(entry.path())?;
+                os::removal::remove_in_steps(&entry.path())?;
             }
         }
         Ok(())

@@ -64,7 +64,7 @@ pub(super) fn sweep() -> io::Result<()> {
         }
         let files: Vec<PathBuf> = fs::read_dir(&path)?.flatten().map(|file| file.path()).collect();
         if files.iter().all(|file| fs::symlink_metadata(file).is_ok_and(|about| is_left(&about))) {
-            files.iter().try_for_each(fs::remove_file)?;
+            files.iter().try_for_each(|file| os::removal::remove_in_steps(file))?;
             fs::remove_dir(&path)?;
         }
     }
