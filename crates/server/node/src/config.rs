@@ -101,8 +101,9 @@ pub struct Config {
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
     pub compaction_batch_limit: usize,
-    /// Whether members compare the hashes of compactions. Otherwise a large database is not read for its hash.
-    pub compares_compactions: bool,
+    /// Up to this size, a database is read for the hash of each compaction, so that `HashKV` at that revision answers as
+    /// in etcd. Reading a larger one would delay writes, and push the rows in use out of the page cache.
+    pub compaction_hash_bytes_max: u64,
     /// Pause between two steps of a compaction.
     pub compaction_sleep: Duration,
     /// Automatic compaction.
@@ -193,6 +194,8 @@ const TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(300);
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 
 impl Config {
+    /// The default of [`Config::compaction_hash_bytes_max`].
+    pub const COMPACTION_HASH_BYTES_MAX: u64 = 256 << 20;
     /// The default of [`Config::backend_batch_age`]. With the wait for an append and the commit itself, the file is at
     /// most five seconds old.
     pub const BATCH_AGE: Duration = Duration::from_millis(4200);
@@ -241,7 +244,7 @@ impl Config {
             watch_queue_bytes_max: watch::Limits::default().queued_bytes_max,
             work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
-            compares_compactions: false,
+            compaction_hash_bytes_max: Config::COMPACTION_HASH_BYTES_MAX,
             compaction_sleep: Duration::from_millis(10),
             auto_compaction: AutoCompaction::Off,
             progress_notify_interval: Duration::from_secs(600),

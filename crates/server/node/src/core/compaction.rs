@@ -22,9 +22,6 @@ use crate::{
 
 /// Keys or rows that one step visits. Each takes about a microsecond.
 const STEP_ROWS_MAX: usize = 250;
-/// Up to this size, a database is read for the hash of each compaction, so that `HashKV` at that revision answers as in
-/// etcd. Reading a larger one would delay writes, and push the rows in use out of the page cache.
-const HASHED_BYTES_MAX: u64 = 256 << 20;
 /// Longest time for which slowly read ranges may block a compaction.
 const HELD_MAX: Duration = Duration::from_secs(300);
 /// The same limit while a defragmentation is waiting. When it expires, the defragmentation starts without waiting for
@@ -195,9 +192,7 @@ impl Compaction {
                 self.defragment_without_compaction(persist, outbox, local.now);
                 Some(local.clock.now() + PINNED_PAUSE)
             }
-            CompactStep::Hash(_)
-                if !local.config.compares_compactions && persist.size().in_use > HASHED_BYTES_MAX =>
-            {
+            CompactStep::Hash(_) if persist.size().in_use > local.config.compaction_hash_bytes_max => {
                 self.running.hash = None;
                 state.store_mut().compaction_hashed(None);
                 pause

@@ -14,7 +14,7 @@ use node::{
     Caller, Config,
     stepping::{ManualClock, Part, Stepped},
 };
-use proto::etcdserverpb::{CompactionRequest, MemberAddRequest, PutRequest, SnapshotRequest};
+use proto::etcdserverpb::{CompactionRequest, HashKvRequest, MemberAddRequest, PutRequest, SnapshotRequest};
 use telemetry::log::Level;
 use vfs::{CrashPlan, Disk, Fault, SimDisk};
 
@@ -236,6 +236,32 @@ fn a_compaction_waits_for_a_slow_backend() {
             assert_eq!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()), is_done);
         }
     });
+}
+
+#[test]
+fn a_compaction_hashes_only_a_small_database() {
+    for (compaction_hash_bytes_max, is_hashed) in [(1 << 20, true), (1 << 10, false)] {
+        let config = Config { compaction_hash_bytes_max, ..config() };
+        let mut world = World::with(config, FakePeers::default(), SimDisk::new());
+        world.lead();
+        put_at_once(&mut world, 20, 1 << 10);
+        let port = world.member.handle().port();
+        let mut compaction =
+            pin!(port.compact(Caller::default(), CompactionRequest { revision: 10, physical: true }));
+        assert!(poll(&port, &mut compaction).is_none());
+        for _ in 0..100 {
+            world.settle();
+            world.wait(10);
+        }
+        poll(&port, &mut compaction).unwrap().unwrap();
+        let mut hash = pin!(port.hash_kv(Caller::default(), HashKvRequest { revision: 10 }));
+        let answer = poll(&port, &mut hash).or_else(|| {
+            world.settle();
+            poll(&port, &mut hash)
+        });
+        // A stored hash begins at the compaction before, and a new one at this compaction.
+        assert_eq!(answer.unwrap().unwrap().compact_revision, if is_hashed { -1 } else { 10 });
+    }
 }
 
 #[test]
