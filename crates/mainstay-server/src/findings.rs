@@ -96,11 +96,11 @@ impl Findings {
 
     /// See [`ui::Facts::findings`].
     pub(crate) fn own(&self) -> Vec<Value> {
-        let waiting = self
-            .is_waiting
-            .load(Relaxed)
-            .then(|| Finding { at: vec![self.summary.member_id.to_string()], ..Awaited::Quorum.finding() });
-        waiting.iter().chain(&*lock(&self.own)).map(|finding| json!(finding)).collect()
+        let waiting = self.is_waiting.load(Relaxed).then(|| Awaited::Quorum.finding());
+        let stall = lock(&self.announced).stall(Instant::now());
+        let located = |finding| Finding { at: vec![self.summary.member_id.to_string()], ..finding };
+        let current: Vec<Finding> = waiting.into_iter().chain(stall).map(located).collect();
+        current.iter().chain(&*lock(&self.own)).map(|finding| json!(finding)).collect()
     }
 
     fn named(&self, found: Vec<Finding>) -> Vec<Finding> {
@@ -177,7 +177,7 @@ impl Findings {
 
     /// A command asks the members itself, so it needs no word of a restart or an election that is in progress.
     fn for_commands(&self, seen: &[Seen]) -> Value {
-        let found = lock(&self.announced).confirmed(self.of_cluster(seen), Instant::now());
-        doctor::document(found)
+        let found = self.of_cluster(seen);
+        doctor::document(lock(&self.announced).confirmed(found))
     }
 }

@@ -25,31 +25,43 @@ pub(crate) struct Announced {
     alerting: BTreeMap<Key, Instant>,
 }
 
+fn announce(finding: &Finding) {
+    log!(Warn, "found a problem", "finding" => finding.kind.id(), "severity" => finding.weight.name(),
+        "what" => finding.title(), "advice" => finding.next.clone());
+}
+
 impl Announced {
     pub(crate) fn new(now: Instant) -> Announced {
         Announced { checked: now, kinds: BTreeSet::new(), alerting: BTreeMap::new() }
     }
 
     /// Leaves out the findings that must last to count, unless the last check has found them too.
-    pub(super) fn confirmed(&self, mut found: Vec<Finding>, now: Instant) -> Vec<Finding> {
+    pub(super) fn confirmed(&self, mut found: Vec<Finding>) -> Vec<Finding> {
         found.retain(|finding| self.is_confirmed(finding));
-        found.extend(self.is_stalled(now).then(|| Finding {
+        found
+    }
+
+    /// The finding if the checks hang. Then no check can log it, so whoever asks first does.
+    pub(super) fn stall(&mut self, now: Instant) -> Option<Finding> {
+        if now.saturating_duration_since(self.checked) <= AGE_MAX {
+            return None;
+        }
+        let finding = Finding {
             kind: Kind::ChecksStalled,
             weight: Weight::Warn,
             what: "a member has not finished its checks for two minutes".into(),
             at: Vec::new(),
             why: "other problems may go unnoticed".into(),
-            next: "check that its certificates can be read, and restart it".into(),
-        }));
-        found
+            next: "check that its data directory and its certificates can be read, and restart it".into(),
+        };
+        if self.alerting.insert((finding.kind, finding.weight, Vec::new()), now).is_none() {
+            announce(&finding);
+        }
+        Some(finding)
     }
 
     fn is_confirmed(&self, finding: &Finding) -> bool {
         finding.kind.urgency() != Urgency::AlertsIfLasting || self.kinds.contains(&finding.kind)
-    }
-
-    fn is_stalled(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.checked) > AGE_MAX
     }
 
     /// Takes the result of a check, and logs what has changed.
@@ -60,8 +72,7 @@ impl Announced {
             let key = (finding.kind, finding.weight, finding.at.clone());
             let logged = self.alerting.get(&key).copied().filter(|logged| now - *logged < REMINDER);
             if logged.is_none() {
-                log!(Warn, "found a problem", "finding" => finding.kind.id(), "severity" => finding.weight.name(),
-                    "what" => finding.title(), "advice" => finding.next.clone());
+                announce(finding);
             }
             alerting.insert(key, logged.unwrap_or(now));
         }
@@ -74,9 +85,9 @@ impl Announced {
     }
 
     /// A series for each kind and severity that alerts, and none otherwise.
-    pub(crate) fn series(&self, now: Instant) -> String {
-        let mut all: BTreeSet<(Kind, Weight)> = self.alerting.keys().map(|key| (key.0, key.1)).collect();
-        all.extend(self.is_stalled(now).then_some((Kind::ChecksStalled, Weight::Warn)));
+    pub(crate) fn series(&mut self, now: Instant) -> String {
+        self.stall(now);
+        let all: BTreeSet<(Kind, Weight)> = self.alerting.keys().map(|key| (key.0, key.1)).collect();
         let mut text = String::new();
         if !all.is_empty() {
             text += "# HELP mainstay_finding A problem of the cluster; `mainstay doctor` has its cure.\n# TYPE mainstay_finding gauge\n";
@@ -113,5 +124,6 @@ mod tests {
         assert_eq!(check(&all, now), "member-down backup");
         assert_eq!(check(&[], now), "");
         assert_eq!(check(&[], now + 2 * AGE_MAX), "checks-stalled");
+        assert_eq!(check(&[], now), "");
     }
 }
