@@ -109,7 +109,7 @@ type year struct {
 func setUp(t *testing.T, target harness.Binary) *year {
 	y := &year{T: t, dir: t.TempDir(), shown: map[string]bool{}}
 	var libraries []string
-	for _, name := range []string{"moved_clock", "stalled_disk"} {
+	for _, name := range []string{"faulty_machine", "moved_clock"} {
 		library := y.path(name + ".so")
 		rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", library, "tests/e2e/examples/"+name+".rs")
 		rustc.Dir = repository

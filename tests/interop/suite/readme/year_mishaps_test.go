@@ -19,6 +19,8 @@ type mishap struct {
 	isHarmless bool
 	// afterwards checks the cure, and undoes what would confuse later mishaps.
 	afterwards string
+	// finding, if set, must be among the alerts within rareTimeout. Other alerts may come before it.
+	finding string
 }
 
 // churn overwrites one key with $1 MB, or until the database is full.
@@ -114,4 +116,16 @@ change $n "s|--certs-dir $certs|$flags|"`},
 	{name: "clock-ahead", act: func(y *year) { y.setClock("10.0.0.2", y.ahead.Load()+180) }},
 	{name: "drill-as-root", isHarmless: true, script: `mainstay backup drill --from mnt/backups --key-file backup.key`},
 	{name: "rolling-restart", isHarmless: true, script: `for n in 1 2 3; do mainstay member ok-to-stop db$n --wait; restart $n; await_member $n; done`},
+}
+
+// rareMishaps show the findings that the others do not. Some are announced only after minutes, so they are no part of a year.
+var rareMishaps = []mishap{
+	{name: "broken-link", finding: "leader-disputed", script: `mainstay member lead db1 --for 1h; on 3 ip route add blackhole 10.0.0.1/32`},
+	{name: "cut-off-under-load", finding: "member-behind", script: `mainstay member lead db1 --for 1h; on 3 ip route add blackhole 10.0.0.1/32
+mainstay bench put --requests 6000 --clients 20 --endpoints 10.0.0.1`},
+	{name: "slow-disk", finding: "disk-slow", script: `touch 10.0.0.$n/slow`},
+	{name: "far-leader", finding: "leader-far", script: `mainstay member lead db$n --for 1h; touch 10.0.0.$n/far`, afterwards: `rm 10.0.0.?/far`},
+	// A debug build ends at a panic.
+	{name: "bug", finding: "panic", script: `touch 10.0.0.$n/no-calendar`},
+	{name: "hung-directory", finding: "checks-stalled", script: `touch 10.0.0.$n/hung`},
 }

@@ -16,6 +16,8 @@ const (
 	// checkInterval is the time in which a member checks itself, and Prometheus learns of it.
 	checkInterval = 15 * time.Second
 	alertTimeout  = time.Minute
+	// rareTimeout is longer than the five minutes after its start in which a member does not judge its disk.
+	rareTimeout = 8 * time.Minute
 	// roundsMax is how often the operator takes advice before giving up. One cure may reveal the next problem.
 	roundsMax = 4
 )
@@ -41,6 +43,11 @@ done`},
 	{"^run " + code + ", and set the limit again", `eval "$1 --yes"`},
 	{"free space on the disk .* or grow it", `for n in $members; do mount -o remount,size=1G 10.0.0.$n/var/lib/mainstay; done`},
 	{"check the disk of the data directory", `rm 10.0.0.?/stalled`},
+	{"^use a local SSD", `for n in $members; do rm 10.0.0.$n/slow; restart $n; done`},
+	{"check the connections between the peer URLs|^check its disk .* and its network", `for n in 1 2 3; do on $n ip route flush type blackhole; done`},
+	{"^" + code + " moves the leadership", `$1`},
+	{"for a bug report, and restart it", `for n in $members; do restart $n; done`},
+	{"^check that its .* can be read, and restart it", `for n in $members; do rm 10.0.0.$n/hung; restart $n; done`},
 	{"^set `(--certs-dir)`", `for n in $members; do change $n "s|--name .*--peer-client-cert-auth|$1 etc/mainstay/certs|"; done`},
 	{"raise the limit .* and restart the member", `for n in $members; do restart $n; done`},
 	{"set the machine's clock", `for n in $members; do dd if=clock of=10.0.0.$n/clock conv=notrunc; done`},

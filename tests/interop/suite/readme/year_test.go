@@ -26,8 +26,15 @@ type plan struct {
 }
 
 // plans returns a short year by default. YEAR_SEED asks for five whole years and a calm one, each with YEAR_MISHAPS mishaps
-// or all. YEAR_ONLY names the mishaps of one day.
+// or all. YEAR_ONLY names the mishaps of one day. YEAR_RARE asks for a day with each rare mishap.
 func plans(t *testing.T) map[string]plan {
+	if os.Getenv("YEAR_RARE") != "" {
+		all := map[string]plan{}
+		for _, rare := range rareMishaps {
+			all[rare.name] = plan{[]int{stepDays}, []mishap{rare}}
+		}
+		return all
+	}
 	if only := os.Getenv("YEAR_ONLY"); only != "" {
 		isOther := func(m mishap) bool { return !slices.Contains(strings.Split(only, ","), m.name) }
 		return map[string]plan{"only": {[]int{stepDays}, slices.DeleteFunc(slices.Clone(mishaps), isOther)}}
@@ -134,12 +141,21 @@ func (y *year) suffer(m mishap) {
 	took := time.Since(begun).Round(time.Second)
 	y.Logf("day %d, %s: %v after %s", y.day(), m.name, alerts, took)
 	switch {
+	case m.finding != "":
+		for !slices.Contains(alerts, m.finding) && time.Since(begun) < rareTimeout {
+			time.Sleep(time.Second)
+			alerts = y.alerts("firing")
+		}
+		y.Logf("  %v after %s", alerts, time.Since(begun).Round(time.Second))
 	case m.isHarmless && len(alerts) > 0:
 		y.Errorf("%s is harmless, and raises %v", m.name, alerts)
 	case !m.isHarmless && (len(alerts) == 0 || took > alertTimeout):
 		y.Errorf("%s raises no alert within %s", m.name, alertTimeout)
 	}
 	y.operate(alerts)
+	if m.finding != "" && !y.shown[m.finding] {
+		y.Errorf("%s is not shown in all places", m.finding)
+	}
 	y.sh(m.afterwards)
 	if y.Failed() {
 		y.FailNow()
