@@ -44,7 +44,15 @@ const FLOORS: [(&str, &[&str]); 12] = [
     ("crates/server", &["config", "routes", "node", "peer", "rpc", "ui", "traces"]),
     (
         "crates/kubernetes",
-        &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
+        &[
+            "kube-json",
+            "kube-model",
+            "kube-cel",
+            "kube-validation",
+            "kube-storage",
+            "kube-access",
+            "apiserver",
+        ],
     ),
     ("crates/programs", &["snapshot-commands", "etcdutl", "etcdctl", "cli", "proxy"]),
     ("crates", &["mainstay-server", "mainstay"]),

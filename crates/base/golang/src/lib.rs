@@ -8,7 +8,6 @@ pub mod json;
 mod number;
 mod text;
 pub mod url;
-pub mod value;
 pub mod yaml;
 
 pub use files::{io_text, join, path_error};

@@ -14,10 +14,10 @@ mod settings;
 mod versioned;
 mod webhooks;
 
-use std::{future::Future, sync::Arc, time::Instant};
+use std::{future::Future, pin::pin, sync::Arc, time::Instant};
 
+use kube_json::Value;
 use kube_model::status::Result;
-use serde_json::Value;
 
 use attributes::Attributes;
 pub use attributes::{Notes, Operation, Request};
@@ -117,37 +117,45 @@ impl Admission {
         old: Option<&Value>,
     ) -> Result<Option<Value>> {
         let attributes = &Attributes::new(request, Some(&*object), &self.settings, &self.classes);
-        timed(attributes, StepKind::Phase, true, async {
-            // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
-            // policies and webhooks with `reinvocationPolicy: IfNeeded`.
-            let mut policies = Rounds::default();
-            let mut hooks = Rounds::default();
-            for _ in 0..2 {
-                for plugin in self.plugins(attributes) {
-                    let Some(mutate) = plugin.mutate else { continue };
-                    if plugin.reads_namespace {
-                        attributes.load_namespace().await;
+        timed(
+            attributes,
+            StepKind::Phase,
+            true,
+            pin!(async {
+                // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
+                // policies and webhooks with `reinvocationPolicy: IfNeeded`.
+                let mut policies = Rounds::default();
+                let mut hooks = Rounds::default();
+                for _ in 0..2 {
+                    for plugin in self.plugins(attributes) {
+                        let Some(mutate) = plugin.mutate else { continue };
+                        if plugin.reads_namespace {
+                            attributes.load_namespace().await;
+                        }
+                        timed(attributes, StepKind::Plugin(plugin.name), true, async {
+                            mutate(attributes, object, old)
+                        })
+                        .await?;
                     }
-                    timed(attributes, StepKind::Plugin(plugin.name), true, async {
-                        mutate(attributes, object, old)
-                    })
-                    .await?;
+                    let mut is_changed = false;
+                    if self.has_policies(MUTATING_POLICIES, attributes) {
+                        let step =
+                            pin!(self.mutating_policies.mutate(attributes, object, old, &mut policies));
+                        is_changed |=
+                            timed(attributes, StepKind::Plugin(MUTATING_POLICIES), true, step).await?;
+                    }
+                    if self.has_webhooks(MUTATING_WEBHOOKS, attributes) {
+                        let step = pin!(self.webhooks.mutate(attributes, object, old, &mut hooks));
+                        is_changed |=
+                            timed(attributes, StepKind::Plugin(MUTATING_WEBHOOKS), true, step).await?;
+                    }
+                    if !is_changed {
+                        break;
+                    }
                 }
-                let mut is_changed = false;
-                if self.has_policies(MUTATING_POLICIES, attributes) {
-                    let step = self.mutating_policies.mutate(attributes, object, old, &mut policies);
-                    is_changed |= timed(attributes, StepKind::Plugin(MUTATING_POLICIES), true, step).await?;
-                }
-                if self.has_webhooks(MUTATING_WEBHOOKS, attributes) {
-                    let step = self.webhooks.mutate(attributes, object, old, &mut hooks);
-                    is_changed |= timed(attributes, StepKind::Plugin(MUTATING_WEBHOOKS), true, step).await?;
-                }
-                if !is_changed {
-                    break;
-                }
-            }
-            Ok(attributes.take_original())
-        })
+                Ok(attributes.take_original())
+            }),
+        )
         .await
     }
 
@@ -162,30 +170,35 @@ impl Admission {
         old: Option<&Value>,
     ) -> Result<()> {
         let attributes = &Attributes::new(request, object, &self.settings, &self.classes);
-        timed(attributes, StepKind::Phase, false, async {
-            if let Some(object) = object {
-                plugins::check_admin_access(attributes, object, old).await?;
-                for plugin in self.plugins(attributes) {
-                    let Some(validate) = plugin.validate else { continue };
-                    if plugin.reads_namespace {
-                        attributes.load_namespace().await;
+        timed(
+            attributes,
+            StepKind::Phase,
+            false,
+            pin!(async {
+                if let Some(object) = object {
+                    plugins::check_admin_access(attributes, object, old).await?;
+                    for plugin in self.plugins(attributes) {
+                        let Some(validate) = plugin.validate else { continue };
+                        if plugin.reads_namespace {
+                            attributes.load_namespace().await;
+                        }
+                        timed(attributes, StepKind::Plugin(plugin.name), false, async {
+                            validate(attributes, object, old)
+                        })
+                        .await?;
                     }
-                    timed(attributes, StepKind::Plugin(plugin.name), false, async {
-                        validate(attributes, object, old)
-                    })
-                    .await?;
                 }
-            }
-            if self.has_policies(VALIDATING_POLICIES, attributes) {
-                let step = self.validating_policies.validate(attributes, object, old);
-                timed(attributes, StepKind::Plugin(VALIDATING_POLICIES), false, step).await?;
-            }
-            if self.has_webhooks(VALIDATING_WEBHOOKS, attributes) {
-                let step = self.webhooks.validate(attributes, object, old);
-                timed(attributes, StepKind::Plugin(VALIDATING_WEBHOOKS), false, step).await?;
-            }
-            Ok(())
-        })
+                if self.has_policies(VALIDATING_POLICIES, attributes) {
+                    let step = pin!(self.validating_policies.validate(attributes, object, old));
+                    timed(attributes, StepKind::Plugin(VALIDATING_POLICIES), false, step).await?;
+                }
+                if self.has_webhooks(VALIDATING_WEBHOOKS, attributes) {
+                    let step = pin!(self.webhooks.validate(attributes, object, old));
+                    timed(attributes, StepKind::Plugin(VALIDATING_WEBHOOKS), false, step).await?;
+                }
+                Ok(())
+            }),
+        )
         .await
     }
 

@@ -16,13 +16,13 @@ mod webhook;
 use std::sync::Arc;
 
 use http::{HeaderMap, header};
+use kube_json::{Value, json};
 use kube_model::{
     api::authentication_v1::TokenReview,
     status::{Result, Status},
     user::{User, user_info},
     view::View,
 };
-use serde_json::{Value, json};
 use tls::der::Names;
 
 use bootstrap::BootstrapTokens;

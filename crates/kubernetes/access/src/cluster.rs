@@ -2,11 +2,11 @@
 
 use std::{fmt, future::Future, pin::Pin, sync::Arc, time::Duration};
 
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource},
     status::{Result, Status},
 };
-use serde_json::Value;
 
 /// The result of an asynchronous method of a trait.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;

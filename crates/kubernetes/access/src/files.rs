@@ -47,7 +47,7 @@ pub fn text(path: &Path) -> Result<String, FileError> {
 ///
 /// # Errors
 /// When `holder` is not a map, or has a field that is not in `known`.
-pub fn check_fields(holder: &serde_json::Value, known: &[&str]) -> Result<(), String> {
+pub fn check_fields(holder: &kube_json::Value, known: &[&str]) -> Result<(), String> {
     let mut names = holder.as_object().ok_or("a map with fields is expected here")?.keys();
     names
         .find(|name| !known.contains(&name.as_str()))

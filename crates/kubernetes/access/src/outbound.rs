@@ -22,9 +22,9 @@ use std::{
 
 use bytes::Bytes;
 use http::{Request, header};
+use kube_json::Value;
 use kube_model::webhook::Address;
 use kube_model::{footprint, json, object::DEPTH_MAX};
-use serde_json::Value;
 
 pub use self::{
     client::{Client, Failure, Socket},
@@ -91,7 +91,7 @@ impl Outbound {
             let request = client::json_request(Request::post(&path))
                 .header(header::HOST, url.authority())
                 .header(header::USER_AGENT, AGENT)
-                .body(Bytes::from(question.to_string()))
+                .body(Bytes::from(question.to_vec()))
                 .map_err(|error| error.to_string())?;
             let response = self.client(server)?.fetch(sockets, request, timeout).await;
             client::accepted(response.map_err(|failure| failure.why)?)

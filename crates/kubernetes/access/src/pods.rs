@@ -93,15 +93,15 @@ pub(crate) fn storage_class(claim: PersistentVolumeClaim<'_>) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use kube_json::json;
     use kube_model::quantity::ONE;
-    use serde_json::json;
 
     use super::*;
 
     #[test]
     fn sidecars_run_beside_later_containers() {
         let one = |policy: &str, cpu: &str| json!({"restartPolicy": policy, "resources": {"requests": {"cpu": cpu}}});
-        let cpu = |first: serde_json::Value| {
+        let cpu = |first: kube_json::Value| {
             let spec = json!({"containers": [one("", "1"), one("", "1")], "initContainers": first, "overhead": {"cpu": "10"}});
             assert!(Part::Limits.total_with_overhead(PodSpec::of(&spec)).is_empty());
             Part::Requests.total_with_overhead(PodSpec::of(&spec))["cpu"] / ONE

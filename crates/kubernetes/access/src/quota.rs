@@ -5,12 +5,12 @@
 mod scopes;
 mod usage;
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{Pod, ResourceQuota},
     catalog::Resource,
     view::View,
 };
-use serde_json::Value;
 
 pub use scopes::covers;
 pub use usage::{Usage, counts, usage};

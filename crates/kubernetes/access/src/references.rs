@@ -130,11 +130,11 @@ pub(crate) fn of_volume(volume: PersistentVolume<'_>) -> Vec<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use kube_json::Value;
     use kube_model::{
         protobuf::{Mask, decode, encode},
         types::{Kind, TYPES},
     };
-    use serde_json::Value;
 
     use super::*;
 

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kube_json::{Value, json};
 use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
 
 use crate::{
     files::FileError,

@@ -10,11 +10,11 @@ use std::{
     time::Duration,
 };
 
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource},
     object,
 };
-use serde_json::Value;
 
 use crate::cluster::{Cluster, Lookup, Pending, Step, Unreadable};
 

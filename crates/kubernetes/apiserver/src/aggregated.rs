@@ -10,11 +10,11 @@ use std::{
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use kube_access::outbound::{Client, Route, Tls, Trust, service};
+use kube_json::Value;
 use kube_model::{
     api::apiregistration_v1::APIService, object::meta, user::User, view::View, webhook::Wanted,
 };
 use kube_validation::kinds::Availability;
-use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::{

@@ -27,8 +27,8 @@ use std::{
 };
 
 use kube_access::{Cluster, Lookup};
+use kube_json::Value;
 use kube_storage::Error;
-use serde_json::Value;
 use telemetry::log;
 
 use self::{

@@ -11,7 +11,7 @@ mod cluster;
 mod network;
 mod workloads;
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use kube_model::{clock::Moment, object, selector};
 

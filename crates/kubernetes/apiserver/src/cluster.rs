@@ -5,13 +5,13 @@ pub(crate) mod converters;
 use std::{sync::Arc, time::Duration};
 
 use kube_access::{Cluster, Lookup, Pending, Step, Unreadable, outbound::Outbound};
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource},
     codec::{self, Projection},
     status::Result,
 };
 use kube_storage::{Entry, Objects, Store, raw};
-use serde_json::Value;
 
 use crate::{metrics::Metrics, registry::Registry};
 

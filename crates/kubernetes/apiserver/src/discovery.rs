@@ -3,7 +3,7 @@
 pub(crate) mod remotes;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use kube_model::catalog::{Catalog, Encoding, Group, Resource, Subresource, Version, api_version};
 

@@ -10,12 +10,12 @@ mod providers;
 use std::{fmt, path::Path, sync::Arc};
 
 use kube_access::files::{self, FileError, check_fields};
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource},
     object::{list, text},
     yaml,
 };
-use serde_json::Value;
 use tokio::sync::watch;
 
 pub(crate) use plugins::{Plugins, Recoveries};

@@ -28,12 +28,16 @@ mod watch;
 
 use std::{
     future::Future,
-    sync::{Mutex, OnceLock, PoisonError},
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use golang::quote;
 use kube_access::audit::Record;
+use kube_json::Value;
 use kube_model::{
     clock::Moment,
     footprint,
@@ -43,7 +47,6 @@ use kube_model::{
 };
 use kube_storage::{Entry, Revision, Store, raw};
 use kube_validation::{Context, Options, Write};
-use serde_json::Value;
 use tokio::time::timeout;
 
 use self::options::WriteOptions;
@@ -60,7 +63,7 @@ pub(crate) use backends::{backend, is_long_running, is_passed_on};
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::{establish, write_status};
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
-pub(crate) use list::{Listed, Take, get, index_pods, list};
+pub(crate) use list::{Listed, Take, get, get_stored, index_pods, list};
 pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
 pub(crate) use scale::scale_of;
@@ -90,6 +93,8 @@ pub(crate) struct Call<'a> {
     pub(crate) memory: Option<&'a RequestMemory>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
+    /// Whether a change has been sent to the store.
+    has_written: AtomicBool,
     /// The revision at which the namespace was seen to accept new objects, so that the namespace is decoded only once.
     open_namespace: OnceLock<Revision>,
 }
@@ -140,17 +145,22 @@ impl<'a> Call<'a> {
             record: None,
             memory: None,
             warnings,
+            has_written: false.into(),
             open_namespace: OnceLock::new(),
         })
     }
 
     /// Adds a warning to the response.
     pub(crate) fn warn(&self, warning: &str) {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).push(warning.to_owned());
+        self.warnings().push(warning.to_owned());
+    }
+
+    fn warnings(&self) -> MutexGuard<'_, Vec<String>> {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut *self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.warnings())
     }
 
     /// The namespace of the objects; empty for cluster-scoped resources.
@@ -213,6 +223,7 @@ impl<'a> Call<'a> {
 
     /// Must be called before the request changes anything in the store.
     fn note_write(&self) {
+        self.has_written.store(true, Ordering::Relaxed);
         if let Some(memory) = self.memory {
             memory.note_write();
         }
@@ -248,7 +259,9 @@ impl<'a> Call<'a> {
 }
 
 /// Applies the write timeout. Each attempt of a write can wait for several webhooks.
-async fn in_time<T>(write: impl Future<Output = Result<T>>) -> Result<T> {
+///
+/// The future is pinned by the caller. As an argument, its kilobytes would be copied, and take their space twice.
+async fn in_time<T>(write: impl Future<Output = Result<T>> + Unpin) -> Result<T> {
     timeout(WRITE_TIME, write).await.unwrap_or_else(|_| Err(Status::timeout()))
 }
 

@@ -11,8 +11,8 @@ use std::{
 };
 
 use http::{HeaderMap, HeaderName};
+use kube_json::Value;
 use kube_model::{request::Target, user::User};
-use serde_json::Value;
 use tokio::{sync::oneshot, time::timeout};
 
 pub(crate) use self::config::{AUTO_UPDATE, GROUP, LEVELS, SCHEMAS, defaults};

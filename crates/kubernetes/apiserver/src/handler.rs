@@ -264,10 +264,10 @@ async fn serve(
     };
     if let Some(parts) = passed {
         open.iter_mut().try_for_each(OpenRequest::relay)?;
-        return passed_on::to_node(
+        return Box::pin(passed_on::to_node(
             request,
             Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) },
-        )
+        ))
         .await;
     }
     if is_watch {
@@ -335,7 +335,7 @@ async fn limited(
     let is_read = matches!(request.target.verb, Verb::Get | Verb::List);
     let slot = api.in_flight.enter(&request.user, is_read);
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
-    let served = timeout(time, async {
+    let served = pin!(async {
         let announced = charges::announced(&request.headers);
         let body = match is_read {
             true => Bytes::new(),
@@ -351,7 +351,7 @@ async fn limited(
             }
         }
     });
-    served.await.unwrap_or_else(|_| {
+    timeout(time, served).await.unwrap_or_else(|_| {
         measured.is_terminated = true;
         Err(Status::timeout())
     })

@@ -2,8 +2,8 @@
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use golang::quote;
+use kube_json::{Value, json};
 use kube_storage::At;
-use serde_json::{Value, json};
 
 use kube_model::{
     query::Query,

@@ -3,8 +3,8 @@
 //! Objects are copied from their stored bytes where possible. Otherwise they are decoded one at a time.
 
 use bytes::Bytes;
+use kube_json::{Value, json};
 use kube_storage::Entry;
-use serde_json::{Value, json};
 
 use crate::{
     flow_control::{GROUP, SCHEMAS},
@@ -119,7 +119,7 @@ impl<'r> ListWriter<'r> {
             Media::Json if self.form.pretty => {
                 self.out.extend(format!("\n{item:#}").replace('\n', "\n    ").bytes());
             }
-            Media::Json => serde_json::to_writer(&mut self.out, item).map_err(Status::internal)?,
+            Media::Json => item.write(&mut self.out),
             Media::Yaml => {
                 let text = yaml::write(&json!({"items": [item]}));
                 self.out.extend(text.split_once('\n').map_or("", |(_, item)| item).bytes());

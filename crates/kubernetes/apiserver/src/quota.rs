@@ -13,6 +13,7 @@ use kube_access::{
     Cluster,
     quota::{self, Usage, hard},
 };
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{ResourceQuota, ResourceQuotaMut},
     catalog::Resource,
@@ -22,7 +23,6 @@ use kube_model::{
     view::{View, ViewMut},
 };
 use kube_storage::{At, Objects, Revision, Snapshot, Value as Bytes, raw};
-use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
 use self::ledger::{Ledger, Question, Total};

@@ -1,6 +1,6 @@
 //! Other forms of objects: tables, and metadata only.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::{
     cells,
@@ -94,8 +94,8 @@ fn cell(resource: &Resource, column: &Column, object: &Value, now: Moment) -> Va
     let Some(found) = jsonpath::find(object, &column.cell) else { return Value::Null };
     match (column.kind.as_str(), found) {
         ("string", Value::Null) => "<no value>".into(),
-        ("string", nested @ (Value::Array(_) | Value::Object(_))) => golang::value::json(&nested).into(),
-        ("string", scalar) => golang::value::plain(&scalar).into(),
+        ("string", nested @ (Value::Array(_) | Value::Object(_))) => kube_json::go::json(&nested).into(),
+        ("string", scalar) => kube_json::go::plain(&scalar).into(),
         ("integer", Value::Number(number)) => {
             number.as_i64().or_else(|| number.as_f64().map(|fraction| fraction as i64)).into()
         }

@@ -15,7 +15,7 @@ use super::{
     syntax::{Access, Each, Expr, Literal, Node, Operator},
 };
 use crate::sizes;
-use serde_json::Value;
+use kube_json::Value;
 
 /// Cost of creating a list, a map or a message.
 const LIST: u64 = 10;

@@ -1,7 +1,7 @@
 //! Converts the results of mutating admission policies to JSON.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::{Map as JsonMap, Number, Value};
+use kube_json::{Map as JsonMap, Number, Value};
 
 use super::{
     meter::Effort,
@@ -111,7 +111,7 @@ fn double(number: f64) -> Result<Value, String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::{COST_MAX, MUTATING, Program};

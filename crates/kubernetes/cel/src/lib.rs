@@ -39,8 +39,8 @@ pub use patterns::{Pattern, checked, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
 pub use value::{ANY, Authorizer, Judge, Val, Verdict, schema_duration};
 
+use kube_json::Value;
 use lexer::Fault;
-use serde_json::Value;
 use syntax::Node;
 
 /// Maximum cost of one expression. The value and the unit match Kubernetes.

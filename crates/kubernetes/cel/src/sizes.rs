@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use kube_json::Value;
 
 use kube_model::{
     api::apiextensions_v1::JSONSchemaProps,

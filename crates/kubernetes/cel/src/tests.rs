@@ -1,4 +1,4 @@
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{ANY, Form, Program, Trouble, Val, meter::Effort, shown::shown};
 

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fmt, rc::Rc};
 
+use kube_json::Value;
 use kube_model::{api::apiextensions_v1::JSONSchemaProps, view::View};
-use serde_json::Value;
 
 use super::{
     names::unescaped,
@@ -255,7 +255,7 @@ impl<'s> Type<'s> {
 
 /// The schema of the metadata fields that rules can access.
 static METADATA: std::sync::LazyLock<Value> = std::sync::LazyLock::new(
-    || serde_json::json!({"type": "object", "properties": {"name": {"type": "string"}, "generateName": {"type": "string"}}}),
+    || kube_json::json!({"type": "object", "properties": {"name": {"type": "string"}, "generateName": {"type": "string"}}}),
 );
 
 impl fmt::Display for Type<'_> {

@@ -19,7 +19,7 @@ pub(crate) use self::{
 use std::{cmp::Ordering, net::IpAddr, rc::Rc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::{Map as JsonMap, Value};
+use kube_json::{Map as JsonMap, Value};
 
 use super::{
     meter::{Effort, Trouble, all, any, position},
@@ -75,7 +75,7 @@ pub enum Map<'v> {
     /// Created by an expression. The name is the type of a message, and empty for a map.
     Made(&'v str, Rc<Vec<(Val<'v>, Val<'v>)>>),
     /// A part of an object, with its schema.
-    Given(&'v JsonMap<String, Value>, &'v Value),
+    Given(&'v JsonMap, &'v Value),
 }
 
 fn word<'v>(schema: &'v Value, name: &str) -> &'v str {
@@ -419,12 +419,7 @@ impl<'v> Map<'v> {
 }
 
 /// A field of a part of an object.
-fn field<'v>(
-    map: &'v JsonMap<String, Value>,
-    schema: &'v Value,
-    name: &str,
-    effort: &Effort,
-) -> Option<Val<'v>> {
+fn field<'v>(map: &'v JsonMap, schema: &'v Value, name: &str, effort: &Effort) -> Option<Val<'v>> {
     let properties = schema.get("properties").and_then(Value::as_object);
     let named = |name: &str| {
         let value = map.get(name)?;
@@ -442,7 +437,7 @@ fn field<'v>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

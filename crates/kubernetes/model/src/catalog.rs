@@ -167,7 +167,7 @@ impl Resource {
 
 /// The `apiVersion` of a group and version, such as `apps/v1`. The core group has no name: `v1`.
 pub fn api_version(group: &str, version: &str) -> String {
-    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
+    if group.is_empty() { version.to_owned() } else { [group, "/", version].concat() }
 }
 
 /// Splits an `apiVersion` into group and version.

@@ -33,9 +33,25 @@ impl Moment {
         let time =
             DateTime::from_timestamp(seconds % CYCLE_SECONDS, 0).expect("it is within 400 years of 1970");
         let year = i64::from(time.year()) + seconds / CYCLE_SECONDS * CYCLE_YEARS;
-        let month = time.month();
-        let day = time.day();
-        format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", time.hour(), time.minute(), time.second())
+        // Padded formats would take ten times as long, and an object has several times.
+        let mut text = String::with_capacity(27);
+        match year {
+            1000.. => text.push_str(itoa::Buffer::new().format(year)),
+            _ => text.push_str(&format!("{year:04}")),
+        }
+        for (sign, number) in [
+            ('-', time.month()),
+            ('-', time.day()),
+            ('T', time.hour()),
+            (':', time.minute()),
+            (':', time.second()),
+        ] {
+            text.push(sign);
+            text.extend(
+                [number / 10, number % 10].into_iter().filter_map(|digit| char::from_digit(digit, 10)),
+            );
+        }
+        text + "Z"
     }
 
     /// The day in UTC: `2026-12-21`.

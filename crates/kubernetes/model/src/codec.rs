@@ -7,7 +7,7 @@ mod projection;
 mod request;
 mod stored;
 
-use serde_json::Value;
+use kube_json::Value;
 
 use self::envelope::envelope;
 pub use self::{
@@ -29,17 +29,18 @@ use crate::{
 };
 
 /// Encodes an object as JSON with a line break at the end.
-fn json_line(object: &Value) -> Result<Vec<u8>> {
-    let mut line = serde_json::to_vec(object).map_err(Status::internal)?;
+fn json_line(object: &Value) -> Vec<u8> {
+    let mut line = Vec::with_capacity(2048);
+    object.write(&mut line);
     line.push(b'\n');
-    Ok(line)
+    line
 }
 
 /// Encodes an object for a client. Only built-in kinds can be encoded in protobuf.
 pub fn write(media: Media, object: &Value, pretty: bool) -> Result<Vec<u8>> {
     match media {
         Media::Json if pretty => Ok(format!("{object:#}\n").into_bytes()),
-        Media::Json => json_line(object),
+        Media::Json => Ok(json_line(object)),
         Media::Yaml => Ok(yaml::write(object).into_bytes()),
         Media::Protobuf => {
             let kind = text(object, "kind");
@@ -82,7 +83,7 @@ fn event_of(kind: &str, object: &[u8]) -> Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::catalog::{Catalog, Schema};

@@ -3,7 +3,7 @@
 mod autoscalers;
 
 pub use autoscalers::ANNOTATIONS as AUTOSCALER_ANNOTATIONS;
-use serde_json::{Map, Value, json};
+use kube_json::{Map, Value, json};
 
 use crate::object::{at, remove, set};
 

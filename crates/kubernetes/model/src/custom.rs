@@ -2,12 +2,14 @@
 
 mod defaults;
 mod pruning;
+mod root;
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 pub use defaults::{DEFAULTS_MAX, fill_in};
+use kube_json::Value;
 pub use pruning::{prune, prune_sent};
-use serde_json::Value;
+pub use root::Root;
 
 use self::pruning::{FAULTS_MAX, malformed};
 use crate::{
@@ -20,9 +22,9 @@ use crate::{
 #[derive(Debug)]
 pub struct Schema {
     /// `openAPIV3Schema`.
-    pub root: Value,
+    pub root: Arc<Root>,
     /// The schemas of all versions by `apiVersion`. Empty if they are all the same.
-    pub versions: Arc<BTreeMap<String, Value>>,
+    pub versions: Arc<BTreeMap<String, Arc<Root>>>,
     /// Its patterns and rules, compiled.
     pub validator: Box<dyn Validator>,
 }

@@ -1,9 +1,8 @@
 //! Sets the default values of built-in kinds, which are listed in `data/defaults.tsv`.
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use crate::{
-    lookup::entry,
     object,
     types::{Field, Kind, TYPES, Type, TypeId},
 };
@@ -31,14 +30,14 @@ pub fn label_namespace(namespace: &mut Value) {
     }
 }
 
-fn structure(ty: &'static Type, map: &mut Map<String, Value>) {
+fn structure(ty: &'static Type, map: &mut Map) {
     for field in &ty.defaulted {
         if let Some(default) = &field.default
-            && is_unset(field, entry(map, field.name))
+            && is_unset(field, map.get(field.name))
             && applies(ty, field, map)
             && !field.is_left_out(default)
         {
-            map.insert(field.name.to_owned(), default.clone());
+            map.insert(field.name, default.clone());
         }
     }
     for (name, value) in map.iter_mut().filter(|(_, value)| value.is_object() || value.is_array()) {
@@ -73,7 +72,7 @@ fn is_unset(field: &Field, value: Option<&Value>) -> bool {
 
 /// Whether a default applies. Some defaults depend on other fields of the same object. Fields are defaulted in name
 /// order, so `type` may still be empty here, which stands for its default value.
-fn applies(ty: &Type, field: &Field, map: &Map<String, Value>) -> bool {
+fn applies(ty: &Type, field: &Field, map: &Map) -> bool {
     let text = |name: &str| map.get(name).and_then(Value::as_str).unwrap_or_default();
     match (ty.name, field.name) {
         ("resource.v1.ExactDeviceRequest" | "resource.v1.DeviceSubRequest", "count") => {
@@ -86,7 +85,7 @@ fn applies(ty: &Type, field: &Field, map: &Map<String, Value>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::typed::{self, Unknown};

@@ -4,7 +4,7 @@
 //! An estimate also covers the indentation of the tree as YAML or as pretty JSON. Invalid input is counted at least as far
 //! as its decoder gets.
 
-use serde_json::Value;
+use kube_json::Value;
 use serde_saphyr::granit_parser::Event;
 
 use crate::{
@@ -40,6 +40,12 @@ fn tree(value: &Value, depth: usize) -> usize {
             for element in list {
                 bytes += tree(element, depth + 1);
             }
+        }
+        // Any step may unpack it.
+        Value::Object(map) if let Some(packed) = map.packed() => {
+            bytes += packed.text().len()
+                + packed.count() * node(depth + packed.depth())
+                + packed.parents() * MAP_BYTES;
         }
         Value::Object(map) if !map.is_empty() => {
             bytes += MAP_BYTES;
@@ -217,7 +223,7 @@ fn part(kind: &Kind, value: Wire<'_>, depth: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::{json, typed, yaml};

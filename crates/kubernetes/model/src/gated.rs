@@ -5,7 +5,7 @@ use std::{
     sync::LazyLock,
 };
 
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::{
     release::{Release, gated_fields},
@@ -134,7 +134,7 @@ impl Closed {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -7,8 +7,8 @@ mod tokens;
 use std::{borrow::Cow, fmt};
 
 use golang::quote;
+use kube_json::{AnyKey, Key, Map, Value};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Value};
 
 pub use self::shape::Shape;
 pub(crate) use self::{
@@ -72,7 +72,7 @@ pub fn normalize_numbers(value: &mut Value) {
     match value {
         Value::Number(number) if number.is_f64() => *value = number.as_f64().map_or(Value::Null, number_of),
         Value::Array(list) => list.iter_mut().for_each(normalize_numbers),
-        Value::Object(map) => map.values_mut().for_each(normalize_numbers),
+        Value::Object(map) if map.packed().is_none() => map.values_mut().for_each(normalize_numbers),
         _ => {}
     }
 }
@@ -154,7 +154,7 @@ fn described(bytes: &[u8], error: &serde_json::Error) -> String {
         other if other.starts_with("control character") => "in string literal",
         _ => return text,
     };
-    format!("invalid character {} {location}", golang::value::quoted_char(found))
+    format!("invalid character {} {location}", kube_json::go::quoted_char(found))
 }
 
 #[derive(Clone, Default)]
@@ -170,7 +170,7 @@ struct Found {
 }
 
 impl Found {
-    fn insert(&self, map: &mut Map<String, Value>, name: String, value: Value) {
+    fn insert(&self, map: &mut Map, name: Key, value: Value) {
         match (map.entry(name).or_insert(Value::Null), value) {
             (Value::Object(earlier), Value::Object(later)) if self.merges => earlier.extend(later),
             (location, value) => *location = value,
@@ -193,11 +193,10 @@ impl Found {
         }
     }
 
-    /// Calls `work` with the path extended by `part`.
-    fn within<T>(&mut self, part: fmt::Arguments<'_>, work: impl FnOnce(&mut Found) -> T) -> T {
+    /// Calls `work` with the path extended by `parts`.
+    fn within<T>(&mut self, parts: &[&str], work: impl FnOnce(&mut Found) -> T) -> T {
         let len = self.path.len();
-        // Writing to a `String` does not fail.
-        let _ = fmt::write(&mut self.path, part);
+        self.path.extend(parts.iter().copied());
         let done = work(self);
         self.path.truncate(len);
         done
@@ -221,40 +220,16 @@ impl<'de> Visitor<'de> for Node<'_> {
         f.write_str("JSON")
     }
 
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_string<E: Error>(self, value: String) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
+    kube_json::visit_scalars!();
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut list = Vec::new();
         let element = self.1.element();
         loop {
-            let part = format_args!("[{}]", list.len());
-            match self.0.within(part, |found| access.next_element_seed(Node(found, element)))? {
+            let mut index = itoa::Buffer::new();
+            match self.0.within(&["[", index.format(list.len()), "]"], |found| {
+                access.next_element_seed(Node(found, element))
+            })? {
                 Some(value) => list.push(value),
                 None => return Ok(Value::Array(list)),
             }
@@ -263,7 +238,7 @@ impl<'de> Visitor<'de> for Node<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut map = Map::new();
-        while let Some(key) = access.next_key::<String>()? {
+        while let Some(key) = access.next_key_seed(AnyKey)? {
             if self.0.path.len() + key.len() > PATH_MAX {
                 return Err(A::Error::custom(format!(
                     "the path of a nested field may have at most {PATH_MAX} bytes"
@@ -271,7 +246,7 @@ impl<'de> Visitor<'de> for Node<'_> {
             }
             let dot = if self.0.path.is_empty() { "" } else { "." };
             let shape = self.1.field(&key);
-            let value = self.0.within(format_args!("{dot}{key}"), |found| {
+            let value = self.0.within(&[dot, &key], |found| {
                 found.note(map.contains_key(&key));
                 match shape {
                     Shape::Unknown => access.next_value::<IgnoredAny>().map(|_| Value::Null),
@@ -289,7 +264,7 @@ impl<'de> Visitor<'de> for Node<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

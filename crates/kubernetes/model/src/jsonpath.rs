@@ -5,7 +5,7 @@ mod syntax;
 
 use std::cmp::Ordering;
 
-use serde_json::Value;
+use kube_json::Value;
 
 /// A path can select a value many times, as `..*..*..*` does. One that visits more values than this finds nothing.
 const VISITS_MAX: usize = 1_000_000;
@@ -206,7 +206,7 @@ fn compare(left: &Value, operator: &str, right: &Value) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

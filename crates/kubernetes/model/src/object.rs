@@ -1,10 +1,9 @@
 //! Access to fields of JSON objects by paths such as `metadata.name`.
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use crate::{
     api::meta_v1::{ObjectMeta, ObjectMetaMut, PartialObjectMetadata, PartialObjectMetadataMut},
-    lookup::member,
     view::{View, ViewMut},
 };
 
@@ -35,7 +34,7 @@ pub fn set_type(object: &mut Value, api_version: &str, kind: &str) {
 
 /// The value at a path. Null counts as absent.
 pub fn at<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
-    path.split(['.']).try_fold(object, member).filter(|value| !value.is_null())
+    path.split(['.']).try_fold(object, Value::get).filter(|value| !value.is_null())
 }
 
 /// The string at a path. Empty if there is none.
@@ -81,7 +80,7 @@ pub fn copy(from: &Value, to: &mut Value, path: &str) {
     }
 }
 
-fn map_of(value: &mut Value) -> &mut Map<String, Value> {
+fn map_of(value: &mut Value) -> &mut Map {
     if !value.is_object() {
         *value = Value::Object(Map::new());
     }
@@ -133,6 +132,7 @@ pub fn check_depth(object: &Value) -> Result<(), String> {
 pub fn check_depth_at(above: usize, value: &Value) -> Result<(), String> {
     fn fits(value: &Value, levels: usize) -> bool {
         match value {
+            Value::Object(map) if let Some(packed) = map.packed() => packed.depth() <= levels,
             Value::Object(map) => levels > 0 && map.values().all(|value| fits(value, levels - 1)),
             Value::Array(list) => levels > 0 && list.iter().all(|value| fits(value, levels - 1)),
             _ => true,
@@ -152,7 +152,7 @@ pub fn check_paths_at(above: usize, value: &Value) -> Result<(), String> {
     }
 }
 
-/// Approximate memory of a map, which allocates space for several fields at once.
+/// What a map is charged besides its members. Its list has spare room, and a step of a write may hold a second one.
 pub const MAP_BYTES: usize = 600;
 
 /// The approximate size of a value in memory, in bytes.
@@ -175,7 +175,7 @@ pub fn is_deleting(object: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

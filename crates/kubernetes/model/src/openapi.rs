@@ -15,7 +15,7 @@ mod tests;
 pub mod v2;
 pub mod v3;
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 /// The version of OpenAPI in which something is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, sync::OnceLock};
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::tables::{self, rows};
 

@@ -3,7 +3,7 @@
 mod syntax;
 
 use golang::quote;
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::{
     catalog::{Resource, Schema},
@@ -82,7 +82,7 @@ impl Selector {
         let labels = at(selector, "matchLabels").and_then(Value::as_object).into_iter().flatten();
         let mut requirements: Vec<Requirement> = labels
             .map(|(key, value)| Requirement {
-                key: key.clone(),
+                key: key.to_string(),
                 test: Test::In(vec![value.as_str().unwrap_or_default().to_owned()]),
             })
             .collect();

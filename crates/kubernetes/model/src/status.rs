@@ -3,7 +3,7 @@
 use std::fmt;
 
 use golang::quote;
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 /// A detail of an error. Usually it describes an invalid field.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use base64::{
     Engine, alphabet,
     engine::{GeneralPurpose, GeneralPurposeConfig},
 };
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use self::errors::{Step, path_of};
 use crate::{
@@ -65,11 +65,12 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn structure(&mut self, id: TypeId, map: Map<String, Value>) -> Result<Map<String, Value>, String> {
+    fn structure(&mut self, id: TypeId, map: Map) -> Result<Map, String> {
         let ty = TYPES.get(id);
         let too_many = || format!("the object has more than {STRUCTURES_MAX} parts");
         self.left = self.left.checked_sub(1).ok_or_else(too_many)?;
         let mut result = ty.zero.clone();
+        result.reserve(map.len());
         for (name, value) in map {
             match ty.flat.get(name.as_str()) {
                 None if self.unknown.len() < UNKNOWN_MAX => self.unknown.push(path_of(&self.path, &name)),
@@ -109,7 +110,7 @@ impl Reader<'_> {
                 .collect(),
             (Kind::Map(element), Value::Object(mut map)) => {
                 for (name, value) in &mut map {
-                    *value = self.within(Step::Key(name.clone()), element, value.take())?;
+                    *value = self.within(Step::Key(name.to_string()), element, value.take())?;
                 }
                 Ok(Value::Object(map))
             }
@@ -193,7 +194,7 @@ fn time_text(moment: Moment, has_micros: bool) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

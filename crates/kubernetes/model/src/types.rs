@@ -6,7 +6,7 @@ use std::{
 };
 
 use foldhash::fast::FixedState;
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use crate::{lookup::mark, release::Release, tables};
 
@@ -101,7 +101,7 @@ pub struct Type {
     /// The JSON fields that have a default.
     pub defaulted: Vec<Field>,
     /// The fields that an object always has, with their zero values.
-    pub zero: Map<String, Value>,
+    pub zero: Map,
     /// Whether server-side apply treats the type as atomic.
     pub atomic: bool,
 }
@@ -297,7 +297,7 @@ impl Types {
         flat
     }
 
-    fn zero(&self, id: TypeId) -> Map<String, Value> {
+    fn zero(&self, id: TypeId) -> Map {
         let fields = self.all[id].flat.values();
         let written = fields.filter(|field| field.name != "creationTimestamp" && field.is_always_written());
         written.map(|field| (field.name.to_owned(), self.zero_of(field))).collect()
@@ -396,7 +396,7 @@ fn special(name: &str) -> Option<Kind> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

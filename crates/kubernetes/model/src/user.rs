@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 /// The user of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

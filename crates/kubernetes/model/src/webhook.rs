@@ -1,7 +1,7 @@
 //! The address of a webhook, from the `clientConfig` of an object.
 
 use http::Uri;
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::{
     api::{admissionregistration_v1::WebhookClientConfig, apiextensions_v1::CustomResourceDefinition},
@@ -134,7 +134,7 @@ impl Address {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

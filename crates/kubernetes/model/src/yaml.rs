@@ -3,7 +3,7 @@
 mod scalars;
 mod tree;
 
-use serde_json::Value;
+use kube_json::Value;
 
 pub(crate) use self::tree::{COPIED_MAX, events};
 use crate::{json::Read, object::check_paths_at};
@@ -37,12 +37,13 @@ fn parse(bytes: &[u8], reports_merged: bool) -> Result<Read, String> {
 
 /// Writes a value in block style.
 pub fn write(value: &Value) -> String {
-    golang::yaml::write(value, golang::yaml::Style::Kubernetes)
+    let value = serde_json::to_value(value).expect("both trees hold the same values");
+    golang::yaml::write(&value, golang::yaml::Style::Kubernetes)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 
@@ -50,7 +51,7 @@ mod tests {
     fn round_trip() {
         let value = json!({
             "a": {"b": [1, {"c": "yes", "d": []}, ["x", "y: z"]], "e": {}}, "f": "line\nline", "n": null, "g/h": "0x1", "i": 1.5,
-            "j": {"k".repeat(2000): {"l": ["\u{7f}\u{85}\u{2028}"]}},
+            "j": {("k".repeat(2000)): {"l": ["\u{7f}\u{85}\u{2028}"]}},
         });
         let text = write(&value);
         assert_eq!(read(text.as_bytes()).unwrap(), value, "{text}");

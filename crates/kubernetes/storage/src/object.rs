@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use kube_json::Value;
 use kube_model::{
     catalog::Resource,
     codec,
@@ -16,7 +17,6 @@ use kube_model::{
     status::Result,
 };
 use mainstay_client::Entry;
-use serde_json::Value;
 
 /// Maximum number of extracts that an object caches: labels and fields, for two versions of its resource.
 const EXTRACTS_MAX: usize = 4;

@@ -1,6 +1,7 @@
 //! The store as the API server uses it: keys of objects, reads, conditional writes, and the cache.
 
 mod overrides;
+mod own_writes;
 
 use std::{
     fmt::Debug,
@@ -12,6 +13,7 @@ use kube_model::{catalog::Storage, status::Status};
 use mainstay_client::{Client, Entry, LeaseId, Revision, Value};
 
 pub use self::overrides::Followers;
+use self::own_writes::OwnWrites;
 use crate::{
     backend::{Answer, Backend, Outcome, Span, Write},
     cache::{Cache, Source},
@@ -81,6 +83,7 @@ pub struct Store {
     options: Arc<Options>,
     /// The shared lease, when it was granted, and the number of its objects.
     lease: Arc<Mutex<Option<(LeaseId, Instant, usize)>>>,
+    own_writes: Arc<OwnWrites>,
     /// Other stores, each with the paths of the resources that it keeps.
     overrides: Arc<[(Vec<String>, Store)]>,
 }
@@ -128,6 +131,7 @@ impl Store {
             backend,
             options: Arc::new(options),
             lease: Arc::default(),
+            own_writes: Arc::default(),
             overrides: Arc::default(),
         })
     }
@@ -188,6 +192,14 @@ impl Store {
         self.observed("get", key.as_ref(), self.of(key.as_ref()).backend.get(key.as_ref())).await
     }
 
+    /// The cached entry of a key, unless this server may have changed it since. Another server may have, so a write that
+    /// builds on the entry must compare its revision.
+    pub fn likely_current(&self, key: &str) -> Option<Entry> {
+        let store = self.of(key);
+        let state = store.cache.any();
+        state.get(key).filter(|_| state.revision() >= store.own_writes.latest(key)).cloned()
+    }
+
     /// # Errors
     /// `OutcomeUnknown` if the write may have happened. Any other error means that nothing was written.
     pub async fn commit(&self, mut write: Write) -> Result<Outcome, Error> {
@@ -198,6 +210,9 @@ impl Store {
         let operation = if write.seen.1.0 == 0 { "create" } else { "update" };
         let store = self.of(&key);
         let outcome = self.observed(operation, &key, store.backend.commit(write)).await;
+        if let Ok(Outcome::Written(revision)) = outcome {
+            store.own_writes.note(&key, revision);
+        }
         if matches!(outcome, Err(Error::LeaseNotFound)) {
             // A restored store does not have the shared lease.
             *store.lease.lock().unwrap_or_else(PoisonError::into_inner) = None;
@@ -227,7 +242,10 @@ impl Store {
     /// `Conflict` if the revision differs. Otherwise as for [`Store::commit`].
     pub async fn delete_if(&self, key: impl AsRef<str>, revision: Revision) -> Result<Revision, Error> {
         let key = key.as_ref();
-        self.observed("delete", key, self.of(key).backend.delete_if(key, revision)).await
+        let store = self.of(key);
+        let deleted = self.observed("delete", key, store.backend.delete_if(key, revision)).await?;
+        store.own_writes.note(key, deleted);
+        Ok(deleted)
     }
 
     /// A new lease. Its keys are deleted after `ttl`.

@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use kube_json::Value;
 use kube_model::{
     api::meta_v1::{PartialObjectMetadata, PartialObjectMetadataMut},
     catalog::{Resource, ScalePaths},
@@ -12,7 +13,6 @@ use kube_model::{
     object::copy,
     status::quoted,
 };
-use serde_json::Value;
 
 use crate::{metadata, prelude::*, strategy::Steps};
 

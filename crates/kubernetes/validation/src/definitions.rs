@@ -1,19 +1,19 @@
 //! Converts definitions of custom resources to the resources that are served.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
+use kube_json::{Value, json};
 use kube_model::{
     api::apiextensions_v1::{
         CustomResourceDefinition as Definition, CustomResourceDefinitionNames as Names,
         CustomResourceDefinitionVersion as Version, CustomResourceSubresourceScale as Scale,
     },
     catalog::{Column, Encoding, Resource, ScalePaths, Schema, Storage, Subresource, api_version, by_age},
-    custom,
+    custom::{self, Root},
     object::DEPTH_MAX,
     view::{List, Text, View},
     webhook::Converter,
 };
-use serde_json::{Value, json};
 
 use crate::schema::Compiled;
 
@@ -35,16 +35,25 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
     }
     let group = definition.spec().group().get();
     let versions = definition.spec().versions();
-    let differ = versions.iter().any(|version| version.schema().json() != versions.first().schema().json());
-    let schemas = versions
-        .iter()
-        .filter(|_| differ)
-        .map(|version| (api_version(group, version.name().get()), root(version)));
-    let schemas = Arc::new(schemas.collect());
+    // Versions often have the same schema, which can take megabytes.
+    let mut distinct: Vec<Arc<Root>> = Vec::new();
+    let mut roots = BTreeMap::new();
+    for version in versions.iter() {
+        let root = Root::new(&root(version));
+        let index = distinct.iter().position(|known| known.digest() == root.digest()).unwrap_or_else(|| {
+            distinct.push(Arc::new(root));
+            distinct.len() - 1
+        });
+        roots.insert(api_version(group, version.name().get()), Arc::clone(&distinct[index]));
+    }
+    let schemas = Arc::new(if distinct.len() > 1 { roots.clone() } else { BTreeMap::new() });
     versions
         .iter()
         .filter(|version| version.served().get())
-        .map(|version| resource(definition, version, &schemas))
+        .map(|version| {
+            let root = Arc::clone(&roots[&api_version(group, version.name().get())]);
+            resource(definition, version, root, &schemas)
+        })
         .collect()
 }
 
@@ -53,9 +62,11 @@ pub(crate) fn stored_version(definition: Definition<'_>) -> Option<&str> {
     Some(definition.spec().versions().iter().find(|version| version.storage().get())?.name().get())
 }
 
-fn root(version: Version<'_>) -> Value {
-    let given = version.schema().open_api_v3_schema().given();
-    given.map_or_else(|| json!({"x-kubernetes-preserve-unknown-fields": true}), |root| root.json().clone())
+fn root(version: Version<'_>) -> Cow<'_, Value> {
+    match version.schema().open_api_v3_schema().given() {
+        Some(root) => Cow::Borrowed(root.json()),
+        None => Cow::Owned(json!({"x-kubernetes-preserve-unknown-fields": true})),
+    }
 }
 
 fn owned<'a>(texts: List<'a, Text<'a>>) -> Vec<String> {
@@ -69,7 +80,8 @@ fn without_dot(path: Text<'_>) -> String {
 fn resource<'a>(
     definition: Definition<'a>,
     version: Version<'a>,
-    schemas: &Arc<BTreeMap<String, Value>>,
+    root: Arc<Root>,
+    schemas: &Arc<BTreeMap<String, Arc<Root>>>,
 ) -> Result<Resource, String> {
     let metadata = definition.metadata();
     let spec = definition.spec();
@@ -99,8 +111,8 @@ fn resource<'a>(
         true => vec!["delete", "deletecollection", "get", "list", "watch"],
         false => VERBS.to_vec(),
     };
-    let root = root(version);
-    let compiled = Compiled::new(View::of(&root)).map_err(|why| format!("{}: {why}", metadata.name()))?;
+    let compiled =
+        Compiled::new(View::of(&self::root(version))).map_err(|why| format!("{}: {why}", metadata.name()))?;
     let schema = custom::Schema { root, versions: Arc::clone(schemas), validator: Box::new(compiled) };
     Ok(Resource {
         version: version.name().to_string(),

@@ -12,6 +12,7 @@ use std::collections::{HashMap, HashSet};
 
 pub(crate) use check::Check;
 pub(crate) use go_values::{go_struct, in_order};
+use kube_json::Value;
 use kube_model::{
     names::Format,
     object::memory_of,
@@ -19,7 +20,6 @@ use kube_model::{
     view::{Located, Path, Shown, View},
 };
 pub(crate) use parts::{TEMPLATE_GENERATION, kind_problem};
-use serde_json::Value;
 
 /// Maximum number of errors in a response.
 const REPORTED_MAX: usize = 1000;

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 
 pub(crate) use formats::is_known as is_known_format;
 use kube_cel::Pattern;
+use kube_json::Value;
 use kube_model::{api::apiextensions_v1::JSONSchemaProps, custom::Validator};
 use rules::Expressions;
-use serde_json::Value;
 pub(crate) use words::{Steps, children, field_at, of_self};
 
 use crate::prelude::*;

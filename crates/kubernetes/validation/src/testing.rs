@@ -2,13 +2,13 @@
 
 use std::sync::LazyLock;
 
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource, Schema, split_api_version},
     codec, typed,
     types::TYPES,
     user::User,
 };
-use serde_json::Value;
 
 use crate::{Write, prelude::*};
 

@@ -4,6 +4,7 @@ mod empty_values;
 
 use std::borrow::Cow;
 
+use kube_json::Value;
 use kube_model::{
     api::meta_v1::{PartialObjectMetadata, PartialObjectMetadataMut},
     catalog::{Encoding, Resource, Schema},
@@ -14,7 +15,6 @@ use kube_model::{
     typed,
     types::{Kind, TYPES, TypeId},
 };
-use serde_json::Value;
 
 use crate::{custom, kinds, metadata, prelude::*};
 

@@ -27,9 +27,9 @@ fn named(name: &str) -> Value {
 }
 
 fn pod(spec: &Value) -> Value {
-    let mut pod = json!({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
-    kube_model::patches::merge_patch(&mut pod["spec"], spec);
-    pod
+    let mut merged = kube_json::json!({"containers": [{"name": "c", "image": "i"}]});
+    kube_model::patches::merge_patch(&mut merged, &serde_json::from_value(spec.clone()).unwrap());
+    json!({"metadata": {"name": "p"}, "spec": merged})
 }
 
 fn webhook(resource: &str, config: &Value) -> Value {

@@ -162,3 +162,31 @@ fn the_address_comes_first_and_can_be_used_at_once() {
     let log = until(|| fs::read_to_string(&log).ok().filter(|log| log.contains("rejected connection")));
     assert!(!log.contains(r#""level":"info""#), "{log}");
 }
+
+#[test]
+fn the_own_store_is_encrypted_and_backed_up_by_the_flags_of_a_member() {
+    const SECRET: &str = "a-word-that-must-not-be-on-the-disk";
+    let outside = tempfile::tempdir().unwrap();
+    let run = |line: &str| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_mainstay"));
+        command.args(line.split(' ')).current_dir(outside.path()).output().unwrap()
+    };
+    assert!(run("encryption new-key data.key").status.success());
+    let flags = [("encryption-key-file", "data.key"), ("backup-to", "backup")]
+        .map(|(flag, name)| format!("--{flag}={}", outside.path().join(name).display()));
+    let mut api = Api::with(&[], &[&flags[0], &flags[1]]);
+    api.create(MAPS, &json!({"metadata": {"name": "kept"}, "data": {"word": SECRET}}));
+    let read = || run("get /registry/configmaps/default/kept --from backup").stdout;
+    until(|| String::from_utf8_lossy(&read()).contains(SECRET).then_some(()));
+    api.stop();
+    let database = fs::read(api.dir.path().join("data/member/snap/db")).unwrap();
+    assert!(!String::from_utf8_lossy(&database).contains(SECRET));
+
+    assert!(run("restore --from backup --data-dir restored").status.success());
+    let member = api.dir.path().join("data/member");
+    fs::remove_dir_all(&member).unwrap();
+    fs::rename(outside.path().join("restored/member"), member).unwrap();
+    api.child = super::spawn(api.dir.path(), &[]);
+    let api = api.ready();
+    assert_eq!(api.get(&format!("{MAPS}/kept")).1["data"]["word"], SECRET);
+}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::{Value, json};
 use kube_model::{
     codec::{self, Media},
     json,
@@ -9,7 +10,6 @@ use kube_model::{
 };
 use proto::mvccpb::KeyValue;
 use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
 
 use crate::{context::Context, flag, kv, output::shown, table::Row};
 
@@ -124,11 +124,11 @@ impl Decoded {
         match self {
             Decoded::Object(object) => {
                 row.cells[1] = shown(format!("{} {}", text(object, "kind"), object::name(object)).as_bytes());
-                row.fields.insert("object".into(), object.clone());
+                row.fields.insert("object".into(), serde_json::json!(object));
             }
             Decoded::Unreadable(why) => {
                 row.cells[1].clone_from(why);
-                row.fields.insert("unreadable".into(), json!(why));
+                row.fields.insert("unreadable".into(), why.as_str().into());
             }
             Decoded::Other => {}
         }

@@ -5,6 +5,7 @@ mod objects;
 pub(crate) mod writes;
 
 use kube_cel::{ANY, Form, Program, Val};
+use kube_json::{Value, json};
 use kube_model::{
     clock::Moment,
     codec::{self, BodyKind, Media, Validation, read_body},
@@ -14,7 +15,6 @@ use kube_model::{
     selector::{self, Selector},
     yaml,
 };
-use serde_json::{Value, json};
 
 use self::objects::{CATALOG, EXAMPLES, resource_of};
 use crate::Target;

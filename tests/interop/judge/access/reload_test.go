@@ -62,6 +62,32 @@ func TestAuthorizersAreReloadedUnlessTheFileIsInvalid(t *testing.T) {
 	}
 }
 
+func TestIssuersAreReloadedUnlessTheFileIsInvalid(t *testing.T) {
+	const flag = "authentication-config"
+	config := func(audience, expression string) object {
+		issuer := object{"url": "$HOOKS/issuers/one", "audiences": list{audience}, "certificateAuthority": "$PEM"}
+		jwt := object{"issuer": issuer, "claimMappings": object{"username": object{"expression": expression}}}
+		return object{"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AuthenticationConfiguration", "jwt": list{jwt}}
+	}
+	login := func(audience string) step {
+		next := whoAmI()
+		next.Signed = &signedToken{"RS256", "r", false, object{"iss": "$HOOKS/issuers/one", "aud": audience, "exp": 600, "sub": "jane"}}
+		return next
+	}
+	s := must(newBench(t).start(t, false, tokenFile(), map[string]object{flag: config("old", "claims.sub")}))
+	s.send("old", login("old").until("201"))
+	s.replace(flag, config("new", "claims.sub"))
+	s.send("new", login("new").until("201"))
+	s.send("revoked", login("old").until("401"))
+	s.replace(flag, config("old", "claims.("))
+	s.awaitSeries("apiserver_authentication_config_controller_automatic_reloads_total", `status="failure"`)
+	for audience, code := range map[string]int{"new": http.StatusCreated, "old": http.StatusUnauthorized} {
+		if found := s.send("unchanged", login(audience)).verdict; found.Code != code {
+			t.Error(audience, found)
+		}
+	}
+}
+
 func TestEncryptionKeysAreReloaded(t *testing.T) {
 	config := func(names ...string) object {
 		keys := repeat(len(names), func(index int) any {

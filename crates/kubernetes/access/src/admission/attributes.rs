@@ -2,6 +2,7 @@
 
 use std::{cell::Cell, mem, ops::Deref, time::Instant};
 
+use kube_json::Value;
 use kube_model::{
     catalog::Resource,
     defaults,
@@ -10,7 +11,6 @@ use kube_model::{
     status::{Named, Result, Status},
     user::User,
 };
-use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::{compiled::Compiled, settings::PluginSettings};

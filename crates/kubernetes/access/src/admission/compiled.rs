@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::cluster::{BuiltIn, Cluster, Lookup};
 
@@ -74,7 +74,7 @@ impl<T> Compiled<T> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::testing::Objects;

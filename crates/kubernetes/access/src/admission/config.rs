@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use kube_json::{Map, Value};
 use kube_model::{object::text, yaml};
-use serde_json::{Map, Value};
 
 use crate::files::{self, FileError, check_fields};
 
@@ -84,7 +84,7 @@ pub(super) fn items<'a>(holder: &'a Value, field: &str) -> Result<&'a [Value], S
 pub(super) fn check_empty(content: &Value) -> Result<(), String> {
     let is_empty =
         |value: &Value| value.is_null() || value == "" || value.as_array().is_some_and(Vec::is_empty);
-    let fields: &Map<String, Value> = content.as_object().ok_or("a map with fields is expected here")?;
+    let fields: &Map = content.as_object().ok_or("a map with fields is expected here")?;
     match fields
         .iter()
         .find(|(name, value)| !matches!(name.as_str(), "kind" | "apiVersion") && !is_empty(value))

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 
 use kube_cel::{ANY, Authorizer, COST_MAX, Judge, Program, Val, Verdict};
+use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::MatchCondition,
     request::Target,
     status::Result,
     view::{List, Text},
 };
-use serde_json::Value;
 
 use super::{review, versioned::Versioned};
 use crate::{authorization::Decision, subjects::bare_account_user, words::listed};

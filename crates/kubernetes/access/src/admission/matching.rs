@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kube_json::Value;
 use kube_model::{
     api::{
         admissionregistration_v1::{MatchResources, NamedRuleWithOperations, ValidatingWebhook},
@@ -12,7 +13,6 @@ use kube_model::{
     status::Result,
     view::View,
 };
-use serde_json::Value;
 
 use super::attributes::{Attributes, Operation};
 use crate::{

@@ -18,8 +18,8 @@ mod services;
 mod tolerations;
 mod volumes;
 
+use kube_json::Value;
 use kube_model::status::Result;
-use serde_json::Value;
 
 pub(super) use devices::check_admin_access;
 pub(super) use owners::NAME as OWNER_REFERENCES;

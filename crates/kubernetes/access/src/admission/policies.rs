@@ -9,12 +9,12 @@ mod validating;
 use std::sync::Arc;
 
 use kube_cel::{COST_MAX, Val, Variables};
+use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
     status::{Cause, Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use binding::{Binding, ParamsError};
 pub(super) use mutating::Mutating;

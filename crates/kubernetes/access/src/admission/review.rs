@@ -2,6 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use golang::quote;
+use kube_json::{Value, json};
 use kube_model::{
     api::meta_v1,
     catalog::Resource,
@@ -10,7 +11,6 @@ use kube_model::{
     user::user_info,
     view::View,
 };
-use serde_json::{Value, json};
 
 use super::versioned::Versioned;
 
@@ -68,7 +68,9 @@ pub(super) fn question(versioned: &Versioned<'_>, uid: &str, review: &str) -> Va
     {
         request[part] = value;
     }
-    json!({"kind": "AdmissionReview", "apiVersion": format!("admission.k8s.io/{review}"), "request": request})
+    let mut question = json!({"kind": "AdmissionReview", "apiVersion": format!("admission.k8s.io/{review}")});
+    question["request"] = request;
+    question
 }
 
 /// The `request` of a review, without the objects.
@@ -161,7 +163,7 @@ pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) ->
     let annotations = response["auditAnnotations"].as_object().into_iter().flatten();
     Ok(Verdict {
         annotations: annotations
-            .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
+            .filter_map(|(key, value)| Some((key.to_string(), value.as_str()?.to_owned())))
             .collect(),
         allowed: response["allowed"] == json!(true),
         status: at(response, "status").cloned().unwrap_or_default(),

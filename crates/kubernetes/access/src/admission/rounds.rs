@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use kube_json::Value;
 
 /// In the first round, every policy or webhook is called. The second round calls only those that asked for
 /// reinvocation and have not seen the latest changes.
@@ -55,7 +55,7 @@ impl<K: Ord> Rounds<K> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 use std::cell::RefCell;
 
+use kube_json::json;
 use kube_model::{request::Target, user::User};
-use serde_json::json;
 
 use super::*;
 use crate::{

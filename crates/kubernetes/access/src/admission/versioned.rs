@@ -1,5 +1,6 @@
 //! The objects of a write, in the version that a webhook or a policy requests.
 
+use kube_json::Value;
 use kube_model::{
     api::meta_v1::PartialObjectMetadata,
     catalog::{Resource, split_api_version},
@@ -10,7 +11,6 @@ use kube_model::{
     types::{TYPES, TypeId},
     view::View,
 };
-use serde_json::Value;
 
 use super::{attributes::Attributes, matching::Version};
 

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::{MutatingWebhook, MutatingWebhookConfiguration, ValidatingWebhook},
     patches::json_patch,
@@ -13,7 +14,6 @@ use kube_model::{
     view::View,
     webhook::{self, Address},
 };
-use serde_json::Value;
 use telemetry::log;
 
 use super::{

@@ -1,7 +1,7 @@
 //! The audit policy. The first rule that matches a request decides what is recorded.
 
+use kube_json::Value;
 use kube_model::{names::Format, request::Target, user::User, yaml};
-use serde_json::Value;
 use telemetry::log;
 
 use crate::words::path_matches;

@@ -8,6 +8,7 @@ use std::{
 };
 
 use http::{HeaderMap, HeaderName, HeaderValue, header, request::Parts, uri::PathAndQuery};
+use kube_json::{Map, Value, json};
 use kube_model::{
     api::meta_v1::PartialObjectMetadataMut,
     clock::Moment,
@@ -17,7 +18,6 @@ use kube_model::{
     user::{User, user_info},
     view::ViewMut,
 };
-use serde_json::{Map, Value, json};
 
 use super::{
     Audit,
@@ -85,7 +85,8 @@ impl Record {
         let uri = parts.uri.path_and_query().map_or("", PathAndQuery::as_str);
         let common = json!({
             "kind": "Event", "apiVersion": "audit.k8s.io/v1", "auditID": id, "verb": target.verb.as_str(), "requestURI": uri,
-            "sourceIPs": sources(parts, remote), "userAgent": shortened_agent(agent),
+            "sourceIPs": Value::from_iter(sources(parts, remote).iter().map(ToString::to_string)),
+            "userAgent": shortened_agent(agent),
             "requestReceivedTimestamp": Moment::now().micro_text(),
         });
         let state = Mutex::new(State {
@@ -324,7 +325,7 @@ fn reference(target: &Target, name: Option<&String>) -> Value {
         ("subresource", &target.subresource),
     ];
     let given = parts.into_iter().filter(|(_, text)| !text.is_empty());
-    Value::Object(given.map(|(name, text)| (name.to_owned(), text.as_str().into())).collect::<Map<_, _>>())
+    Value::Object(given.map(|(name, text)| (name.to_owned(), text.as_str().into())).collect::<Map>())
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::{api::core_v1::Secret, clock::Moment, user::User, view::View};
-use serde_json::Value;
 
 use super::{Identity, TokenAuthenticator, common, hash};
 use crate::cluster::{BuiltIn, Cluster, Pending};

@@ -1,7 +1,7 @@
 //! The claims in a token of a service account.
 
+use kube_json::{Value, json};
 use kube_model::{api::meta_v1::PartialObjectMetadata, view::View};
-use serde_json::{Value, json};
 
 use crate::{cluster::BuiltIn, subjects::account_name};
 

@@ -6,8 +6,8 @@ mod mapping;
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use kube_json::Value;
 use kube_model::{clock::Moment, user::User};
-use serde_json::Value;
 
 pub use self::config::{AuthenticationConfig, OidcFlags};
 use self::{keys::Keys, mapping::Mapping};
@@ -118,7 +118,7 @@ fn make_doubles(claims: &mut Value) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

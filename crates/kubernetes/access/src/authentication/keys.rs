@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kube_json::{Value, json};
 use rcgen::PublicKeyData;
 use ring::digest::{SHA256, digest};
 use rustls_pki_types::pem::{PemObject, SectionKind};
-use serde_json::{Value, json};
 use signing::{Algorithm, KeyType, PrivateKey};
 
 use super::signed_token::SignedToken;

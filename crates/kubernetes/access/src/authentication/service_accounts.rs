@@ -7,6 +7,7 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kube_json::{Value, json};
 use kube_model::{
     api::{
         authentication_v1::{BoundObjectReference, TokenRequest},
@@ -19,7 +20,6 @@ use kube_model::{
     status::{Cause, Named, Result, Status},
     view::View,
 };
-use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{

@@ -1,7 +1,7 @@
 //! The compact form of a JSON Web Token (RFC 7515, 7.1).
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use serde_json::Value;
+use kube_json::Value;
 use signing::{Algorithm, PublicKey};
 
 /// A token whose signature has not been verified.
@@ -50,7 +50,7 @@ fn object(part: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
     use signing::PrivateKey;
 
     use super::*;

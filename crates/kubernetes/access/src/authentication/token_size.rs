@@ -21,7 +21,7 @@ pub(super) fn is_too_costly(token: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use kube_json::{Value, json};
 
     use super::*;
 

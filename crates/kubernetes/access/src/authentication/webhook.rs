@@ -1,7 +1,7 @@
 //! Tokens that a webhook reviews.
 
+use kube_json::json;
 use kube_model::{api::authentication_v1::TokenReviewStatus, user::User, view::View};
-use serde_json::json;
 use telemetry::log;
 
 use super::{Identity, TokenAuthenticator, common};

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use kube_cel::{ANY, COST_MAX, Form, Program, Val};
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::Effort;
 

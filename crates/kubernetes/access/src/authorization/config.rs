@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
+use kube_json::Value;
 use kube_model::{names::Format, object::text, yaml};
-use serde_json::Value;
 
 use super::{Mode, conditions::Conditions, webhook::Policy};
 use crate::{

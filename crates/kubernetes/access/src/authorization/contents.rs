@@ -4,6 +4,7 @@
 mod claims;
 mod parameters;
 
+use kube_json::Value;
 use kube_model::{
     api::certificates_v1::PodCertificateRequest,
     catalog::Resource,
@@ -13,7 +14,6 @@ use kube_model::{
     user::User,
     view::View,
 };
-use serde_json::Value;
 
 use super::Authorizers;
 use crate::cluster::{BuiltIn, Cluster};

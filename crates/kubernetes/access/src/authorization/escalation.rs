@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::{
         meta_v1::PartialObjectMetadata,
@@ -13,7 +14,6 @@ use kube_model::{
     user::User,
     view::View,
 };
-use serde_json::Value;
 
 use super::{
     Authorizers, Held,
@@ -162,7 +162,7 @@ pub(crate) fn is_cleanup(object: &Value, old: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -7,6 +7,7 @@ mod relations;
 use std::sync::{LazyLock, PoisonError, RwLock};
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::rbac_v1::ClusterRole,
     release::Release,
@@ -15,7 +16,6 @@ use kube_model::{
     user::User,
     view::View,
 };
-use serde_json::Value;
 
 use self::relations::{Object, Relations, SOURCES, made_by};
 use super::{
@@ -215,8 +215,8 @@ impl Question<'_> {
 #[cfg(test)]
 mod tests {
     use http::Method;
+    use kube_json::json;
     use kube_model::query::Query;
-    use serde_json::json;
 
     use super::*;
 

@@ -13,13 +13,13 @@ use std::{
 };
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::rbac_v1::{ClusterRole, Role, RoleBinding},
     request::Target,
     user::User,
     view::View,
 };
-use serde_json::Value;
 
 pub use aggregation::{Aggregation, Outdated};
 pub(super) use rule::{Right, Rule};

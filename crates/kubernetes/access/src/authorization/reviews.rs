@@ -1,5 +1,6 @@
 //! Answers the reviews that ask about rights, such as those of `kubectl auth can-i`.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::authorization_v1::{FieldSelectorAttributes, LabelSelectorAttributes, SubjectAccessReview},
     request::Target,
@@ -7,7 +8,6 @@ use kube_model::{
     user::User,
     view::View,
 };
-use serde_json::{Value, json};
 
 use super::{
     Authorizers, Decision,

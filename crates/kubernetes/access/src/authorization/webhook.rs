@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use kube_json::{Value, json};
 use kube_model::{object::text, request::Target, selector, user::User};
-use serde_json::{Value, json};
 use telemetry::log;
 
 use super::{Authorizer, Decision, Effort, Held, conditions::Conditions};

@@ -4,11 +4,11 @@ use std::{net::IpAddr, path::Path, sync::Arc};
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
+use kube_json::Value;
 use kube_model::{
     object::{list, text},
     yaml,
 };
-use serde_json::Value;
 
 use super::{
     client::Socket,

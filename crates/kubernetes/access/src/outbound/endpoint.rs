@@ -9,6 +9,7 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, Uri, header};
+use kube_json::Value;
 use kube_model::{
     object::{list, text},
     yaml,
@@ -17,7 +18,6 @@ use rustls::{
     ClientConfig,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::{

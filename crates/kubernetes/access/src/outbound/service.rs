@@ -95,8 +95,8 @@ fn of_slice(slice: EndpointSlice<'_>, port_name: &str) -> Vec<Socket> {
 
 #[cfg(test)]
 mod tests {
+    use kube_json::json;
     use kube_model::webhook::Address;
-    use serde_json::json;
 
     use super::*;
     use crate::testing::Objects;

@@ -1,5 +1,5 @@
+use kube_json::{Value, json};
 use kube_model::{patches::merge_patch, view::View};
-use serde_json::{Value, json};
 
 use super::*;
 

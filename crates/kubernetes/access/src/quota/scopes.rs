@@ -1,11 +1,11 @@
 //! The scopes of a quota, which restrict it to some pods or volume claims.
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{PersistentVolumeClaim, Pod, PodSpec, ResourceQuota, ScopedResourceSelectorRequirement},
     catalog::Resource,
     view::View,
 };
-use serde_json::Value;
 
 use crate::{cluster::BuiltIn, pods::is_best_effort};
 
@@ -80,7 +80,7 @@ fn selects(term: Term<'_>, class: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::testing::resource;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::Value;
 use kube_model::{
     api::{
         core_v1::{PersistentVolumeClaim, Pod, Service},
@@ -12,7 +13,6 @@ use kube_model::{
     quantity::ONE,
     view::View,
 };
-use serde_json::Value;
 
 use crate::{cluster::BuiltIn, pods::Part};
 
@@ -162,7 +162,7 @@ fn of_devices(claim: ResourceClaim<'_>, usage: &mut Usage) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::testing::resource;

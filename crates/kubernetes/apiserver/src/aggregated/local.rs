@@ -1,6 +1,6 @@
 //! The `APIService` objects for the group versions that this server serves itself. Installers wait for them.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use kube_model::{catalog::Catalog, tables::rows};
 

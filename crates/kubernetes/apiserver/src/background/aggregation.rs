@@ -4,9 +4,9 @@ use kube_access::{
     Cluster, Lookup,
     authorization::{Aggregation, RbacKind},
 };
+use kube_json::{Value, json};
 use kube_model::{api::rbac_v1::ClusterRole, codec, request::Verb, view::View};
 use kube_storage::raw;
-use serde_json::{Value, json};
 
 use super::{
     cleaning,

@@ -3,8 +3,8 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use kube_access::{Cluster, files};
+use kube_json::{Map, Value, json};
 use kube_model::clock::Moment;
-use serde_json::{Map, Value, json};
 use telemetry::log;
 
 use super::{cleaning, system};

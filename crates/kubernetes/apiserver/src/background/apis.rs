@@ -122,7 +122,7 @@ fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use http::{HeaderMap, HeaderValue, header};
 use kube_access::{MASTERS, outbound::concurrently};
+use kube_json::Value;
 use kube_model::{clock::Moment, user::User};
 use kube_validation::kinds::Availability;
-use serde_json::Value;
 use telemetry::log;
 use tokio::time::{sleep, timeout};
 

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use kube_json::{Value, json};
 use kube_model::{api::core_v1::Namespace, view::View};
 use kube_storage::{At, raw};
-use serde_json::{Value, json};
 
 use super::{
     controllers::Next,

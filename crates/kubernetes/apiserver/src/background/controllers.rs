@@ -9,10 +9,10 @@ use std::{
     time::Duration,
 };
 
+use kube_json::Value;
 use kube_model::{api::core_v1::Pod, view::View};
 use kube_storage::{Entry, Error, Event, raw};
 use mainstay_controller::{Backoff, Priority, Queue};
-use serde_json::Value;
 use telemetry::log;
 use tokio::time::{Instant, sleep_until};
 

@@ -4,8 +4,8 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
+use kube_json::{Value, json};
 use kube_storage::{Write, raw};
-use serde_json::{Value, json};
 use telemetry::log;
 use tokio::time::timeout;
 

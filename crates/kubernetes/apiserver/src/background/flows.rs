@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use kube_access::Lookup;
+use kube_json::{Value, json};
 use kube_model::{
     clock::Moment,
     object::{list, meta, text},
 };
-use serde_json::{Value, json};
 use telemetry::log;
 use tokio::time::{Instant, timeout_at};
 

@@ -1,9 +1,9 @@
 //! Garbage collection: deletes objects whose owners (`ownerReferences`) are gone, and implements the three
 //! propagation policies.
 
+use kube_json::{Value, json};
 use kube_model::api::meta_v1::OwnerReference;
 use kube_storage::raw;
-use serde_json::{Value, json};
 
 use super::{
     cleaning::{delete, patch},

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use kube_access::authentication::LAST_USED;
+use kube_json::json;
 use kube_model::clock::Moment;
-use serde_json::json;
 use telemetry::log;
 
 use super::cleaning;

@@ -1,11 +1,11 @@
 //! Removes deleted volumes, volume claims and their classes when they are no longer in use.
 
 use kube_access::admission::protection_of;
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod, Volume},
     view::View,
 };
-use serde_json::Value;
 
 use super::{controllers::Next, garbage, key_resolver::ObjectRef, summaries};
 use crate::engine::Engine;

@@ -1,7 +1,7 @@
 //! Updates the usage in the status of quotas. The limits are enforced by an admission plugin.
 
 use kube_access::quota::hard;
-use serde_json::{Map, Value, json};
+use kube_json::{Map, Value, json};
 
 use super::{all, cleaning, system::itself};
 use crate::engine::{Call, Engine};
@@ -17,10 +17,9 @@ pub(super) async fn run(engine: &Engine, namespace: &str) -> Result<()> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
     for quota in all(engine, resource, namespace)? {
-        let limits: Map<String, Value> =
-            hard(&quota).map(|(name, max)| (name.to_owned(), max.into())).collect();
+        let limits: Map = hard(&quota).map(|(name, max)| (name.to_owned(), max.into())).collect();
         let amounts = engine.quotas.used(resource, namespace, &quota)?.into_iter();
-        let amounts: Map<String, Value> = amounts.map(|(name, amount)| (name, amount.into())).collect();
+        let amounts: Map = amounts.map(|(name, amount)| (name, amount.into())).collect();
         let status = json!({"hard": limits, "used": amounts});
         if at(&quota, "status") == Some(&status) {
             continue;

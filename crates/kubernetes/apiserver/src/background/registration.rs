@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use kube_access::Cluster;
+use kube_json::Value;
 use kube_model::object::{meta, name, text};
-use serde_json::Value;
 use telemetry::log;
 
 use super::{cleaning, system};

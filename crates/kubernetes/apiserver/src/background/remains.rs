@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::{Value, json};
 use kube_model::{clock::Moment, status::Status};
-use serde_json::{Value, json};
 
 /// The result of one attempt to delete objects.
 #[derive(Debug, Default)]

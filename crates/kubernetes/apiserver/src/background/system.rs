@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use kube_access::{Cluster, MASTERS, authorization::Aggregation, outbound::concurrently};
+use kube_json::{Value, json};
 use kube_model::user::User;
 use kube_storage::{Outcome, Revision, Write};
-use serde_json::{Value, json};
 use tokio::task::{JoinSet, yield_now};
 
 use super::cleaning;

@@ -1,6 +1,6 @@
 //! Cells of nodes, volumes, events, roles and CRDs.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{Function, NONE, age, condition, duration, has_condition, joined, shown};
 use kube_model::object::{at, is_deleting, list, number, text};
@@ -12,7 +12,7 @@ const DEFAULT_CLASS: [&str; 2] =
 pub(super) fn function(name: &str) -> Option<Function> {
     Some(match name {
         "dataCount" => |map, _| {
-            let count = |path| at(map, path).and_then(Value::as_object).map_or(0, serde_json::Map::len);
+            let count = |path| at(map, path).and_then(Value::as_object).map_or(0, kube_json::Map::len);
             (count("data") + count("binaryData")).into()
         },
         "nodeStatus" => |node, _| {
@@ -133,7 +133,7 @@ pub(super) fn function(name: &str) -> Option<Function> {
 fn node_roles(node: &Value) -> Value {
     const ROLE: &str = "node-role.kubernetes.io/";
     let labels = at(node, "metadata.labels").and_then(Value::as_object).into_iter().flatten();
-    let role = |(name, value): (&String, &Value)| match name.strip_prefix(ROLE) {
+    let role = |(name, value): (&kube_json::Key, &Value)| match name.strip_prefix(ROLE) {
         Some(role) if !role.is_empty() => Some(role.to_owned()),
         _ if name == "kubernetes.io/role" => Some(shown(value)),
         _ => None,

@@ -1,6 +1,6 @@
 //! Cells of services, endpoints and ingresses.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{Function, NONE, joined, shown};
 use kube_model::object::{at, list, number, text};

@@ -1,10 +1,10 @@
 //! Cells of pods, jobs and other workloads.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::autoscaling_v2::{HorizontalPodAutoscaler, MetricSpec, MetricStatus},
     view::{Int, Quantity, View},
 };
-use serde_json::{Value, json};
 
 use super::{Function, NONE, age, condition, duration, has_condition};
 use kube_model::{

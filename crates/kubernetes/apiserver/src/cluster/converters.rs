@@ -6,6 +6,7 @@
 use std::{borrow::Cow, time::Duration};
 
 use golang::quote;
+use kube_json::{Value, json};
 use kube_model::{
     custom,
     names::{self, Format},
@@ -14,7 +15,6 @@ use kube_model::{
     webhook::Converter,
 };
 use kube_storage::{Object, raw};
-use serde_json::{Value, json};
 
 use super::ClusterView;
 use kube_model::{
@@ -242,7 +242,7 @@ pub(crate) fn has_current_schema(cluster: &ClusterView, resource: &Resource) -> 
     let catalog = cluster.registry.catalog();
     catalog.resource(&resource.group, &resource.version, &resource.plural).is_none_or(|now| {
         now.definition == resource.definition
-            || matches!(&now.schema, Schema::Custom(new) if new.root == old.root)
+            || matches!(&now.schema, Schema::Custom(new) if new.root.digest() == old.root.digest())
     })
 }
 

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
+use kube_json::{Value, json};
 use kube_model::{
     api::apiregistration_v1::APIService,
     object::{list, text},
     view::View,
 };
-use serde_json::{Value, json};
 
 use crate::aggregated::{Aggregated, Remote};
 

@@ -17,10 +17,10 @@ use cipher::{KeyBytes, WrapError, WrappedKey};
 use golang::duration;
 use keysource::Kms;
 use kube_access::files::check_fields;
+use kube_json::Value;
 use kube_model::object::text;
 use prost::Message;
 use ring::hkdf::{HKDF_SHA256, Prk};
-use serde_json::Value;
 use telemetry::log;
 use tokio::sync::{Notify, watch};
 

@@ -7,12 +7,12 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use kube_access::files::check_fields;
+use kube_json::Value;
 use kube_model::{
     catalog,
     codec::is_sealed,
     object::{list, text},
 };
-use serde_json::Value;
 
 use super::{envelope::Envelope, modes::Mode};
 

@@ -9,6 +9,7 @@ mod records;
 mod usage;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use kube_json::{Value, json};
 use kube_model::{
     api::core_v1::{Service, ServiceMut, ServiceSpec},
     codec::{self, Media},
@@ -17,7 +18,6 @@ use kube_model::{
 };
 use kube_storage::{At, Seen, Value as Bytes};
 use kube_validation::kinds::service;
-use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
 
 pub(super) use self::records::release;

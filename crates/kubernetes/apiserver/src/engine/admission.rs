@@ -6,13 +6,13 @@ use kube_access::{
     admission::{Notes, Operation, Request},
     quota,
 };
+use kube_json::{Value, json};
 use kube_model::{
     object::{self, number, set},
     request::Verb,
     status::Result,
     types::{Kind, TYPES},
 };
-use serde_json::{Value, json};
 
 use super::{Call, Engine, scale_of};
 pub(crate) use crate::quota::Charge;

@@ -1,6 +1,7 @@
 //! Server-side apply. This module decodes the applied configuration and the merged result; the field manager does the
 //! merging.
 
+use kube_json::{Map, Value};
 use kube_model::{
     catalog::{Schema, split_api_version},
     codec::{BodyKind, Validation},
@@ -11,7 +12,6 @@ use kube_model::{
     typed::Source,
     yaml,
 };
-use serde_json::{Map, Value};
 
 use super::Call;
 
@@ -43,7 +43,7 @@ pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
         config @ Value::Object(_) => Ok(config),
         other => Err(Status::bad_request(format!(
             "error decoding patch: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
-            golang::value::json_type(&other)
+            kube_json::go::json_type(&other)
         ))),
     }
 }
@@ -78,7 +78,7 @@ let kind = kind.kind;
 
 /// The null fields of a value, and the objects and lists that contain them.
 fn nulls_of(value: &Value) -> Option<Value> {
-    let found: Map<String, Value> = match value {
+    let found: Map = match value {
         Value::Null => return Some(Value::Null),
         Value::Object(map) => {
             map.iter().filter_map(|(name, value)| Some((name.clone(), nulls_of(value)?))).collect()

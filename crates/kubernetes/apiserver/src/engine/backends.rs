@@ -7,6 +7,7 @@ use kube_access::{
     Cluster,
     outbound::{Client, Socket, Tls},
 };
+use kube_json::Value;
 use kube_model::{
     api::{
         core_v1::{Node, Pod, Service},
@@ -17,7 +18,6 @@ use kube_model::{
     status::{Named, Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use super::{Call, admission, kubelet_options};
 use crate::proxy::{Backend, escaped};

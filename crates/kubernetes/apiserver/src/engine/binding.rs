@@ -1,5 +1,6 @@
 //! Assigns pods to nodes.
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{Binding, Pod, PodConditionMut, PodMut},
     clock::Moment,
@@ -8,7 +9,6 @@ use kube_model::{
     status::{Named, Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use super::{Call, commit, update::check_precondition};
 

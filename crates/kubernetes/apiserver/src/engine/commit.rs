@@ -1,6 +1,7 @@
 //! The last step of a write: stores an object, provided that neither its stored version nor the objects that it was
 //! validated against have changed.
 
+use kube_json::Value;
 use kube_model::{
     catalog::{Schema, api_version},
     codec, custom,
@@ -8,7 +9,6 @@ use kube_model::{
     status::{Result, Status},
 };
 use kube_storage::{Error, Outcome, Revision, Seen, Write};
-use serde_json::Value;
 
 use super::{
     Call,

@@ -1,11 +1,13 @@
 //! Creates objects.
 
+use std::pin::pin;
+
+use kube_json::Value;
 use kube_model::{
     codec::{self, Body},
     object::{is_deleting, meta, meta_mut},
     status::{Result, Status},
 };
-use serde_json::Value;
 
 use super::{
     Call, Written,
@@ -29,8 +31,8 @@ pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
     }
     Owners::of(call)?.manager().update(None, &mut object).await;
     let object = match is_stored {
-        true => in_time(insert(call, object)).await?,
-        false => in_time(subresources::answer(call, object)).await?,
+        true => in_time(pin!(insert(call, object))).await?,
+        false => in_time(Box::pin(subresources::answer(call, object))).await?,
     };
     Ok(Written::created(object))
 }

@@ -3,13 +3,13 @@
 //! In Kubernetes a controller does that a moment after the request. Here the request does it before it is answered, so
 //! that the next request finds the resource. The controller only catches up if the server stopped in between.
 
+use kube_json::Value;
 use kube_model::{
     catalog::Resource, clock::Moment, codec, object::meta, query::Query, request::Target, status::Result,
     user::User,
 };
 use kube_storage::{At, raw};
 use kube_validation::kinds::{is_waiting_for_names, with_accepted_names};
-use serde_json::Value;
 
 use super::{Call, commit, owners::Owners, revision_of};
 use crate::engine::Engine;

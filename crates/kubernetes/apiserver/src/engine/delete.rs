@@ -2,6 +2,9 @@
 
 mod unreadable;
 
+use std::pin::pin;
+
+use kube_json::{Value, json};
 use kube_model::{
     catalog::Schema,
     clock::Moment,
@@ -9,7 +12,6 @@ use kube_model::{
     status::{Cause, Details, Named, Result, Status},
 };
 use kube_validation::{Rules, Write};
-use serde_json::{Value, json};
 
 use super::{
     Call, Written, commit, hooks, in_time,
@@ -28,12 +30,12 @@ const GRACE_MAX: i64 = 1 << 32;
 /// Deletes the object of the request, and returns the response.
 pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Written> {
     if deletion.is_unsafe() {
-        in_time(unreadable::remove(call, deletion)).await?;
+        in_time(pin!(unreadable::remove(call, deletion))).await?;
         return Ok(success(call, ""));
     }
     let rules = Rules::of(call.resource);
     warn_of_default_policy(call, deletion);
-    let (object, is_gone) = in_time(remove(call, &call.target.name, deletion)).await?;
+    let (object, is_gone) = in_time(pin!(remove(call, &call.target.name, deletion))).await?;
     if !is_gone && deletion.view().orphan_dependents().opt() == Some(false) {
         return Ok(Written::accepted(object));
     }
@@ -73,7 +75,7 @@ pub(crate) async fn delete_collection(
     warn_of_default_policy(call, deletion);
     let (names, revision) = select(call, limit_of(call.query)?, take).await?;
     for name in &names {
-        match in_time(remove(call, name, deletion)).await {
+        match in_time(pin!(remove(call, name, deletion))).await {
             Err(status) if status.code != 404 => return Err(status),
             _ => {}
         }

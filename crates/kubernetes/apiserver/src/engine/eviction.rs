@@ -1,6 +1,7 @@
 //! Evicts pods. A pod is deleted if its disruption budget allows one more disruption, which is then recorded
 //! in the budget.
 
+use kube_json::Value;
 use kube_model::{
     api::{
         core_v1::{Pod, PodMut},
@@ -15,7 +16,6 @@ use kube_model::{
     view::{View, ViewMut},
 };
 use kube_storage::{At, Error, raw};
-use serde_json::Value;
 
 use super::{Call, binding::set_condition, commit, delete::remove, options::Deletion, revision_of};
 

@@ -2,6 +2,7 @@
 //! in the strategies. The service allocators are in `addresses`.
 
 use kube_access::admission::protection_of;
+use kube_json::Value;
 use kube_model::{
     api::core_v1::Namespace,
     catalog::Resource,
@@ -12,7 +13,6 @@ use kube_model::{
     view::View,
 };
 use kube_storage::{LeaseId, Revision, Seen, raw};
-use serde_json::Value;
 
 use super::{Call, commit::Reads, definitions};
 use crate::aggregated;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kube_storage::{At, NODE, Object, Objects, Selection, Store};
-use serde_json::{Value, json};
+use kube_json::{Value, json};
+use kube_storage::{At, Entry, NODE, Object, Objects, Selection, Store};
 
 use super::{Call, Engine};
 use crate::{
@@ -40,18 +40,22 @@ pub(crate) enum Listed {
 
 /// The object that the request names, in a state that `resourceVersion` allows.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
+    let mut object = call.load_charged(&get_stored(call).await?)?;
+    converters::convert_all(&call.engine.cluster, call.resource, std::slice::from_mut(&mut object)).await?;
+    Ok(object)
+}
+
+/// Like [`get`], in its stored form.
+pub(crate) async fn get_stored(call: &Call<'_>) -> Result<Entry> {
     let at = state_of(call.query)?;
     let Some(key) = call.checked_key(&call.target.name) else { return Err(call.not_found()) };
     if at != At::Latest {
         let state = call.store().state(at).await?;
         if call.store().is_cached(&key) {
-            let mut object = call.load_charged(state.get(&key).ok_or_else(|| call.not_found())?)?;
-            converters::convert_all(&call.engine.cluster, call.resource, std::slice::from_mut(&mut object))
-                .await?;
-            return Ok(object);
+            return state.get(&key).cloned().ok_or_else(|| call.not_found());
         }
     }
-    call.read(&call.target.name).await?.ok_or_else(|| call.not_found())
+    call.engine.store.get(key).await?.ok_or_else(|| call.not_found())
 }
 
 pub(super) fn selector(call: &Call<'_>) -> Result<Selector> {

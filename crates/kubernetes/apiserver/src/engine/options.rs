@@ -1,6 +1,7 @@
 //! The options of writes: `CreateOptions`, `UpdateOptions` and `PatchOptions` in the query, and `DeleteOptions`.
 
 use golang::quote;
+use kube_json::{Value, json};
 use kube_model::{
     api::meta_v1::{DeleteOptions, DeleteOptionsMut},
     codec::Validation,
@@ -11,7 +12,6 @@ use kube_model::{
     types::TYPES,
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use super::Call;
 

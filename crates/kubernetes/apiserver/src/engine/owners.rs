@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource, Schema, split_api_version},
     clock::Moment,
@@ -9,7 +10,6 @@ use kube_model::{
     fields::{Conversion, FieldManager, Node, Version, Versions},
     status::{Result, Status},
 };
-use serde_json::Value;
 
 use super::Call;
 use crate::cluster::converters;
@@ -73,7 +73,7 @@ impl Versions for Owners<'_> {
 
     fn own_schema(&self, api_version: &str) -> Option<Node<'_>> {
         let Schema::Custom(schema) = &self.sent.schema else { return None };
-        schema.versions.get(api_version).map(Node::schema)
+        schema.versions.get(api_version).map(|root| Node::schema(root))
     }
 
     fn convert<'a>(&'a self, mut object: Value, api_version: &'a str) -> Conversion<'a> {

@@ -1,6 +1,7 @@
 //! JSON patches, merge patches and strategic merge patches.
 
 use http::HeaderMap;
+use kube_json::Value;
 use kube_model::{
     catalog::{Resource, Schema},
     codec::{self, BodyKind},
@@ -10,7 +11,6 @@ use kube_model::{
     status::{Cause, Named, Result, Status},
     typed::Source,
 };
-use serde_json::Value;
 
 use super::{Call, Written, apply, options, pipeline, update::Change};
 
@@ -106,7 +106,7 @@ fn read(kind: PatchKind, bytes: &[u8]) -> Result<Patch> {
     let other_type = |value: &Value, name: &str| {
         undecodable(format!(
             "json: cannot unmarshal {} into Go value of type {name}",
-            golang::value::json_type(value)
+            kube_json::go::json_type(value)
         ))
     };
     let read = json::read(bytes).map_err(|why| Status::bad_request(format!("invalid JSON patch: {why}")))?;
@@ -170,7 +170,7 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
     }
     let unusable = |why: String| {
         let shown = if source == Source::Tree {
-            golang::value::plain(&patch.change)
+            kube_json::go::plain(&patch.change)
         } else {
             patch.change.to_string()
         };
@@ -179,7 +179,7 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
     if !object.is_object() {
         return Err(unusable(format!(
             "the result is a JSON {}, and not an object",
-            golang::value::json_type(&object)
+            kube_json::go::json_type(&object)
         )));
     }
     if matches!(kind.schema, Schema::BuiltIn(_)) {

@@ -11,6 +11,7 @@
 //! The futures of admission are boxed. They are large, and would be copied into the stack frame of each caller.
 
 use kube_access::authorization::Submission;
+use kube_json::Value;
 use kube_model::{
     catalog::Schema,
     clock::Moment,
@@ -22,7 +23,6 @@ use kube_model::{
     view::View,
 };
 use kube_validation::Write;
-use serde_json::Value;
 
 use super::{
     Call,

@@ -1,6 +1,7 @@
 //! Reviews: objects that ask about users, permissions or tokens. The answer is in their status, and they are not
 //! stored.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::{
         authentication_v1::{TokenReview, TokenReviewStatus, TokenReviewStatusMut},
@@ -16,7 +17,6 @@ use kube_model::{
     user::user_info,
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use super::Call;
 

@@ -1,5 +1,6 @@
 //! The subresource `scale`: the number of replicas, in the same form for all kinds.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::{
         autoscaling_v1::{Scale, ScaleMut},
@@ -12,7 +13,6 @@ use kube_model::{
     status::{Named, Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use super::{Call, update::Change};
 

@@ -1,5 +1,6 @@
 //! Reads subresources, and handles create requests that store no object: bindings, evictions, tokens and reviews.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::authentication_v1::TokenRequest,
     clock::Moment,
@@ -8,7 +9,6 @@ use kube_model::{
     view::View,
 };
 use kube_validation::Write;
-use serde_json::{Value, json};
 
 use super::{Call, binding::bind, eviction::evict, reviews::review, scale};
 use crate::engine::admission;

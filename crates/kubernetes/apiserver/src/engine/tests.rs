@@ -13,8 +13,8 @@ mod updates;
 use std::sync::Arc;
 
 use http::Method;
+use kube_json::json;
 use kube_model::codec::{BodyKind, Media, read_body};
-use serde_json::json;
 
 use super::*;
 

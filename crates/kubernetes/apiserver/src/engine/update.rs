@@ -1,14 +1,17 @@
 //! Updates objects: reads the stored object, computes the new state from it, and retries if another write came first.
 
-use std::sync::Mutex;
+use std::{
+    pin::pin,
+    sync::{Mutex, atomic::Ordering},
+};
 
+use kube_json::Value;
 use kube_model::{
     codec::Body,
     object::{check_depth, is_deleting, meta, meta_mut},
     request::{Target, Verb},
     status::{Cause, Result, Status},
 };
-use serde_json::Value;
 
 use super::{
     Call, Written, apply,
@@ -54,7 +57,7 @@ pub(crate) async fn update(
 
 impl Change {
     pub(super) async fn make(self, call: &Call<'_>) -> Result<Written> {
-        in_time(async {
+        in_time(pin!(async {
             if let Some(written) = self.attempt_from_cache(call).await? {
                 return Ok(Written::changed(written));
             }
@@ -74,39 +77,45 @@ impl Change {
                 }
             }
             Err(Status::stale(call.named(), &call.target.name))
-        })
+        }))
         .await
     }
 
-    /// Avoids reading the store if the cache has the version that the client replaces, as for most lease renewals.
-    /// Returns `None` if the cache has a different version, or if that version is no longer current.
+    /// Avoids reading the store: the transaction checks that the cached version is current. Returns `None` if it is not,
+    /// or if the client replaces another version.
     async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Value>> {
-        let (Change::Replace(object), None) = (self, &call.resource.converter) else { return Ok(None) };
-        let Some(key) = call.checked_key(&call.target.name) else { return Ok(None) };
-        let sent = revision_of(object).ok().flatten();
-        let cached =
-            call.store().cache.any().get(&key).filter(|entry| Some(entry.mod_revision) == sent).cloned();
-        let old = match cached.map(|entry| call.load_charged(&entry)) {
-            Some(Ok(old)) => old,
-            Some(Err(status)) if status.code == 429 => return Err(status),
-            Some(Err(_)) | None => return Ok(None),
+        let key = call.checked_key(&call.target.name).filter(|_| call.resource.converter.is_none());
+        let Some(key) = key else { return Ok(None) };
+        let Some(entry) = call.engine.store.likely_current(&key) else { return Ok(None) };
+        let cached = Some(entry.mod_revision);
+        if matches!(self, Change::Replace(object) if revision_of(object).ok().flatten() != cached) {
+            return Ok(None);
+        }
+        let old = match call.load_charged(&entry) {
+            Ok(old) => old,
+            Err(status) if status.code == 429 => return Err(status),
+            Err(_) => return Ok(None),
         };
         // An update can remove an object that is being deleted, and the result then has no new revision.
         if is_deleting(&old) {
             return Ok(None);
         }
-        match Box::pin(self.attempt(call, old)).await {
-            Ok(Some(written)) if revision_of(&written)? != sent => Ok(Some(written)),
-            Ok(None) => Ok(None),
+        let warnings = call.warnings().clone();
+        let result = Box::pin(self.attempt(call, old)).await;
+        let stands = match &result {
+            Ok(Some(written)) if revision_of(written)? != cached => true,
+            Ok(None) => false,
             // The write may have happened.
-            Err(status) if status.code >= 500 => Err(status),
+            Err(status) if status.code >= 500 && call.has_written.load(Ordering::Relaxed) => true,
             // After a refusal, a dry run or a no-op update, no transaction has checked that the cached version is
             // current.
-            result => match call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == sent {
-                true => result,
-                false => Ok(None),
-            },
+            _ => call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == cached,
+        };
+        if !stands {
+            *call.warnings() = warnings;
+            return Ok(None);
         }
+        result
     }
 
     /// The object that the client asks for, with its defaults and owners. For `scale`, both objects are a `Scale`.
@@ -195,6 +204,7 @@ impl Change {
             target: &whole,
             manager: call.manager.clone(),
             warnings: Mutex::default(),
+            has_written: false.into(),
             open_namespace: call.open_namespace.clone(),
             ..*call
         };

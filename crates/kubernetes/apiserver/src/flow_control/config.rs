@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use http::HeaderValue;
+use kube_json::{Value, json};
 use kube_model::{
     api::flowcontrol_v1::{FlowSchema, PriorityLevelConfiguration},
     object::{meta, text},
     view::View,
 };
-use serde_json::{Value, json};
 
 use super::{rules::Rule, seats::Limits};
 use crate::metrics::flows::{FlowSeries, Flows};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::{HeaderMap, Method, header, request::Parts};
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::reply::Reply;
 use crate::{

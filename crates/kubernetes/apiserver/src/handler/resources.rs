@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use kube_access::audit::Record;
+use kube_json::Value;
 use kube_model::user::User;
-use kube_storage::Object;
-use serde_json::Value;
+use kube_storage::{Object, raw};
 
 use super::reply::Reply;
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
     view,
 };
 use kube_model::{
-    catalog::Resource,
+    catalog::{Resource, Schema},
     codec::{self, Body, BodyKind},
     query::Query,
     request::{Target, Verb},
@@ -74,11 +74,30 @@ impl Incoming {
             Verb::Get if !self.target.subresource.is_empty() => {
                 self.object(200, engine::get_below(call).await?)
             }
+            Verb::Get if self.needs_no_tree() => self.get_json(call).await,
             Verb::Get => self.object(200, engine::get(call).await?),
             Verb::List => self.list(call).await,
-            Verb::Delete | Verb::DeleteCollection => self.delete(call, body).await,
+            // Boxed, because every request would otherwise carry this large future.
+            Verb::Delete | Verb::DeleteCollection => Box::pin(self.delete(call, body)).await,
             _ => self.write(call, body).await,
         }
+    }
+
+    /// Whether the reply can be written straight from the stored form.
+    fn needs_no_tree(&self) -> bool {
+        matches!(self.form, Form { media: Media::Json, view: View::Whole, pretty: false, .. })
+            && matches!(self.resource.schema, Schema::BuiltIn(_))
+            && !self.record.as_ref().is_some_and(Record::wants_answer)
+    }
+
+    async fn get_json(&self, call: &Call<'_>) -> Result<Reply> {
+        let entry = engine::get_stored(call).await?;
+        // An unusual stored form is decoded after all.
+        call.charge_text(&entry.value, || codec::stored_footprint(&self.resource, raw(&entry)))?;
+        let mut text = Vec::with_capacity(2 * entry.value.len());
+        codec::put_whole_json(&self.resource, raw(&entry), &mut text)?;
+        text.push(b'\n');
+        Ok(Reply::new(200, media::JSON, text))
     }
 
     async fn list(&self, call: &Call<'_>) -> Result<Reply> {

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn finalizers_can_be_removed_while_a_definition_is_deleted() {
-        let definition = serde_json::json!({
+        let definition = kube_json::json!({
             "metadata": {"name": "tabs.example.com", "deletionTimestamp": "2026-12-21T08:30:00Z"},
             "spec": {"group": "example.com", "scope": "Cluster", "names": {"plural": "tabs", "kind": "Tab"},
                 "versions": [{"name": "v1", "served": true, "storage": true}]},

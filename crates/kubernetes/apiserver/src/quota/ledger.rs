@@ -9,9 +9,9 @@ use std::{
 };
 
 use kube_access::quota::{Usage, covers, usage};
+use kube_json::Value;
 use kube_model::{api::core_v1::Pod, catalog::Resource, clock::Moment, codec, view::View};
 use kube_storage::{Entry, Objects, raw};
-use serde_json::Value;
 
 /// The totals of all resources, by their key prefixes.
 #[derive(Debug, Default)]
@@ -188,9 +188,9 @@ fn decode(resource: &Resource, entry: &Entry) -> Option<Value> {
 mod tests {
     use std::{cell::Cell, time::Duration};
 
+    use kube_json::json;
     use kube_model::quantity::ONE;
     use kube_storage::{Options, Revision, Snapshot, Store, Write};
-    use serde_json::json;
 
     use super::*;
     use kube_model::catalog::Catalog;

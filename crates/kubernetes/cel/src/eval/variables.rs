@@ -118,7 +118,7 @@ impl<'v> Run<'v> {
         let variable = &mut self.variables.all[index];
         let outcome = outcome.map_err(|why| {
             let why = why.to_string();
-            let why = golang::value::shortened(&why);
+            let why = kube_json::go::shortened(&why);
             Trouble::from(format!("composited variable {} fails to evaluate: {why}", quote(variable.name)))
         });
         variable.state = State::Evaluated(outcome.clone());

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use golang::quote;
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::{
     catalog::split_api_version,

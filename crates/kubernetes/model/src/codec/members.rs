@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use kube_json::Value;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
 
 use crate::{api::apiextensions_v1::JSONSchemaProps, view::View};
 
@@ -89,12 +89,14 @@ impl<'de> Visitor<'de> for Settled<'_> {
         let is_common = |name: &str| self.is_root && OF_OBJECTS.contains(&name);
         let properties = self.schema.get("properties").and_then(Value::as_object);
         let others = self.schema.get("additionalProperties").filter(|others| others.is_object());
-        let has_default = |(name, own): &(&String, &Value)| own.get("default").is_some() && !is_common(name);
-        let mut missing = properties.into_iter().flatten().filter(has_default).count();
-        while let Some(name) = map.next_key::<String>()? {
-            let property = properties.and_then(|properties| properties.get_key_value(&name));
-            missing = missing.saturating_sub(usize::from(property.as_ref().is_some_and(has_default)));
-            match property.map(|(_, own)| own).or(others).filter(|_| !is_common(&name)) {
+        let has_default = |name: &str, own: &Value| own.get("default").is_some() && !is_common(name);
+        let mut missing =
+            properties.into_iter().flatten().filter(|(name, own)| has_default(name, own)).count();
+        while let Some(name) = map.next_key_seed(kube_json::AnyKey)? {
+            let property = properties.and_then(|properties| properties.get(&name));
+            missing =
+                missing.saturating_sub(usize::from(property.is_some_and(|own| has_default(&name, own))));
+            match property.or(others).filter(|_| !is_common(&name)) {
                 Some(schema) => map.next_value_seed(Settled::of(schema))?,
                 None => {
                     require(
@@ -146,7 +148,7 @@ impl<'de> Visitor<'de> for Settled<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::custom::{fill_in, prune};

@@ -1,6 +1,6 @@
 //! Decodes only some fields of stored objects.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     members::{self, is_named, members},
@@ -78,7 +78,7 @@ impl<'a> Projection<'a> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::{catalog::Catalog, codec::store};

@@ -1,7 +1,7 @@
 //! Decodes the bodies of requests, and converts them to the schema of their kind.
 
 use golang::quote;
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{
     Media,
@@ -245,13 +245,13 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
     if version.matches('/').count() > 1 {
         return Err(unrecognized(format!(
             "unexpected GroupVersion string: {}",
-            golang::value::shortened(&version)
+            kube_json::go::shortened(&version)
         )));
     }
     if kind.is_empty() {
         return Err(unrecognized(format!(
             "Object 'Kind' is missing in '{}'",
-            golang::value::shortened(&String::from_utf8_lossy(bytes))
+            kube_json::go::shortened(&String::from_utf8_lossy(bytes))
         )));
     }
     set_type(&mut object, successor(&version, &kind), &kind);
@@ -290,14 +290,14 @@ fn check_head(object: &Value) -> std::result::Result<(), String> {
     if !object.is_object() {
         return Err(format!(
             "json: cannot unmarshal {} into Go value of type {HEAD}",
-            golang::value::json_type(object)
+            kube_json::go::json_type(object)
         ));
     }
     match ["apiVersion", "kind"].into_iter().find(|name| !object[name].is_null() && !object[name].is_string())
     {
         Some(name) => Err(format!(
             "json: cannot unmarshal {} into Go struct field .{name} of type string",
-            golang::value::json_type(&object[name])
+            kube_json::go::json_type(&object[name])
         )),
         None => Ok(()),
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use super::{
     envelope::{MAGIC, envelope, envelope_footprint, open_envelope, parts_of},
@@ -44,18 +44,20 @@ impl<'a> Raw<'a> {
 /// `InternalError` when it cannot be encrypted.
 pub fn store(resource: &Resource, key: &str, object: &Value) -> Result<Vec<u8>> {
     let version = api_version(&resource.storage.group, &resource.storage.version);
+    let id = TYPES.of_kind(&resource.storage.group, &resource.storage.version, &resource.kind);
+    let id = id.filter(|_| resource.storage.encoding == Encoding::Protobuf);
+    let is_converted = resource.api_version() != version;
     let mut object = Cow::Borrowed(object);
-    if object::at(&object, "metadata.resourceVersion").is_some() || resource.api_version() != version {
+    if is_converted || (id.is_none() && object::at(&object, "metadata.resourceVersion").is_some()) {
         let object = object.to_mut();
         object::remove(object, "metadata.resourceVersion");
         convert(&resource.kind, &resource.api_version(), &version, object);
         set(object, "apiVersion", version.as_str());
     }
-    let id = TYPES.of_kind(&resource.storage.group, &resource.storage.version, &resource.kind);
-    let bytes = match id.filter(|_| resource.storage.encoding == Encoding::Protobuf) {
-        Some(id) => envelope(&resource.kind, &version, &protobuf::encode(id, &object)),
+    let bytes = match id {
+        Some(id) => envelope(&resource.kind, &version, &protobuf::encode_without_version(id, &object)),
         // The trailing newline is part of the format of Kubernetes.
-        None => json_line(&object)?,
+        None => json_line(&object),
     };
     match &resource.storage.cipher {
         Some(cipher) => cipher.seal(key.as_bytes(), bytes).map_err(Status::internal),
@@ -152,7 +154,8 @@ pub fn put_json(resource: &Resource, id: TypeId, raw: Raw<'_>, named: bool, out:
         map.remove("kind");
         map.remove("apiVersion");
     }
-    serde_json::to_writer(out, &object).map_err(Status::internal)
+    object.write(out);
+    Ok(())
 }
 
 /// Appends a stored object of any kind as JSON, with its kind and version. The object must not need a conversion
@@ -177,7 +180,7 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
             return None;
         }
         let (_, metadata) = members.iter().find(|member| is_named(member, "metadata"))?;
-        let mut metadata: Map<String, Value> = serde_json::from_slice(metadata).ok()?;
+        let mut metadata: Map = serde_json::from_slice(metadata).ok()?;
         metadata.insert("resourceVersion".to_owned(), revision.to_string().into());
         let texts = [resource.api_version().into(), resource.kind.as_str().into(), Value::Object(metadata)]
             .map(|own| own.to_string());
@@ -190,7 +193,7 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
     };
     match copied() {
         Some(()) => Ok(()),
-        None => serde_json::to_writer(out, &load(resource, raw)?).map_err(Status::internal),
+        None => load(resource, raw).map(|object| object.write(out)),
     }
 }
 

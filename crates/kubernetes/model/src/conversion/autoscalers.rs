@@ -2,7 +2,7 @@
 //!
 //! The annotations hold JSON for types that no API version serves, so their field names are spelled out here.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::{
     api::{
@@ -43,7 +43,7 @@ fn list(elements: impl Iterator<Item = String>) -> Option<String> {
 }
 
 fn always<'a>(field: impl View<'a>) -> Option<String> {
-    Some(golang::value::json(&field.shown()))
+    Some(kube_json::go::json(&field.shown()))
 }
 
 fn if_set<'a>(field: impl View<'a>) -> Option<String> {
@@ -220,7 +220,7 @@ pub(super) fn to_v2(tree: &mut Value) {
         value
     });
     let of_cpu = |word: &str, percent: Value| {
-        let source = json!({"name": "cpu", format!("{word}AverageUtilization"): percent});
+        let source = json!({"name": "cpu", (format!("{word}AverageUtilization")): percent});
         percent.is_number().then(|| read_metric(&json!({"type": "Resource", "resource": source}), word))
     };
     let all = |metrics: &Value, word: &str| -> Vec<Value> {
@@ -289,7 +289,7 @@ fn with_public_names(tree: Value) -> Value {
     };
     match tree {
         Value::Object(map) => {
-            map.into_iter().map(|(name, value)| (public(name), with_public_names(value))).collect()
+            map.into_iter().map(|(name, value)| (public(name.into()), with_public_names(value))).collect()
         }
         Value::Array(list) => list.into_iter().map(with_public_names).collect(),
         other => other,

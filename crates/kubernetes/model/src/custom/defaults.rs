@@ -1,6 +1,6 @@
 //! Sets the default values of a custom resource.
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use crate::{
     api::apiextensions_v1::JSONSchemaProps,
@@ -36,12 +36,7 @@ fn fill(schema: JSONSchemaProps<'_>, value: &mut Value, is_root: bool, left: &mu
     }
 }
 
-fn fill_fields(
-    schema: JSONSchemaProps<'_>,
-    map: &mut Map<String, Value>,
-    is_root: bool,
-    left: &mut usize,
-) -> Option<()> {
+fn fill_fields(schema: JSONSchemaProps<'_>, map: &mut Map, is_root: bool, left: &mut usize) -> Option<()> {
     for (name, property) in schema.properties() {
         let default = property.default().json();
         let is_metadata = is_root && name == "metadata";

@@ -1,6 +1,6 @@
 //! Removes the fields of a custom resource that its schema does not have.
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use super::{within, within_field};
 use crate::{
@@ -81,7 +81,7 @@ impl Pruning<'_> {
     fn object(
         &mut self,
         schema: JSONSchemaProps<'_>,
-        map: &mut Map<String, Value>,
+        map: &mut Map,
         is_root: bool,
         keeps: bool,
         path: &mut String,
@@ -117,7 +117,7 @@ impl Pruning<'_> {
     }
 
     /// Normalizes the metadata of an embedded object.
-    fn embedded(&mut self, object: &mut Map<String, Value>, path: &mut String) {
+    fn embedded(&mut self, object: &mut Map, path: &mut String) {
         for name in OF_OBJECTS {
             let Some(value) = object.get_mut(name) else { continue };
             within_field(path, name, |path| {

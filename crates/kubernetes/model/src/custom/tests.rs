@@ -1,4 +1,4 @@
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{DEFAULTS_MAX, fill_in, prune, prune_sent};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use super::{
     node::{Form, Node},
@@ -34,13 +34,13 @@ struct Check {
 impl Check {
     fn report(&mut self, problem: impl FnOnce() -> String) {
         if self.problems.len() < PROBLEMS_MAX {
-            self.problems.push(format!("{}: {}", golang::value::shortened(&self.path), problem()));
+            self.problems.push(format!("{}: {}", kube_json::go::shortened(&self.path), problem()));
         }
     }
 
-    fn within(&mut self, part: &str, work: impl FnOnce(&mut Check)) {
+    fn within(&mut self, parts: &[&str], work: impl FnOnce(&mut Check)) {
         let len = self.path.len();
-        self.path.push_str(part);
+        self.path.extend(parts.iter().copied());
         work(self);
         self.path.truncate(len);
     }
@@ -56,7 +56,7 @@ impl Check {
             (Form::Open, _) => {}
             (Form::AtomicList, Value::Array(list)) => {
                 for (at, element) in list.iter().enumerate() {
-                    self.within(&format!("[{at}]"), |check| check.value(node.element(), element));
+                    self.within(&[&format!("[{at}]")], |check| check.value(node.element(), element));
                 }
             }
             (Form::KeyedList | Form::SetList, Value::Array(list)) => self.elements(node, list),
@@ -64,10 +64,10 @@ impl Check {
         }
     }
 
-    fn fields(&mut self, node: Node<'_>, map: &Map<String, Value>) {
+    fn fields(&mut self, node: Node<'_>, map: &Map) {
         for (name, value) in map {
             let field = node.declared(name).or_else(|| node.undeclared());
-            self.within(&format!(".{name}"), |check| match field {
+            self.within(&[".", name], |check| match field {
                 Some(field) => check.value(field, value),
                 None => check.report(|| "field not declared in schema".to_owned()),
             });
@@ -99,9 +99,9 @@ impl Check {
             }
             let part = shown(&name);
             if !seen.insert(name) {
-                self.report(|| format!("duplicate entries for key {}", golang::value::shortened(&part)));
+                self.report(|| format!("duplicate entries for key {}", kube_json::go::shortened(&part)));
             }
-            self.within(&part, |check| check.value(node.element(), element));
+            self.within(&[&part], |check| check.value(node.element(), element));
         }
     }
 }
@@ -109,16 +109,16 @@ impl Check {
 fn mismatch(form: Form, value: &Value) -> String {
     match form {
         Form::Text => {
-            format!("expected string, got &value.valueUnstructured{{Value:{}}}", golang::value::syntax(value))
+            format!("expected string, got &value.valueUnstructured{{Value:{}}}", kube_json::go::syntax(value))
         }
-        Form::Number => format!("expected numeric (int or float), got {}", golang::value::type_name(value)),
-        Form::Bool => format!("expected boolean, got &{{{}}}", golang::value::plain(value)),
-        Form::Scalar => format!("expected any scalar, got &{{{}}}", golang::value::plain(value)),
+        Form::Number => format!("expected numeric (int or float), got {}", kube_json::go::type_name(value)),
+        Form::Bool => format!("expected boolean, got &{{{}}}", kube_json::go::plain(value)),
+        Form::Scalar => format!("expected any scalar, got &{{{}}}", kube_json::go::plain(value)),
         Form::AtomicList | Form::KeyedList | Form::SetList => {
-            format!("expected list, got &{{{}}}", golang::value::plain(value))
+            format!("expected list, got &{{{}}}", kube_json::go::plain(value))
         }
         Form::Object | Form::AtomicObject | Form::Open | Form::Opaque => {
-            format!("expected map, got &{{{}}}", golang::value::plain(value))
+            format!("expected map, got &{{{}}}", kube_json::go::plain(value))
         }
     }
 }

@@ -1,8 +1,6 @@
 //! Compares two states of an object, and finds the fields of a configuration.
 
-use std::collections::BTreeMap;
-
-use serde_json::Value;
+use kube_json::{Key, Table, Value};
 
 use super::{
     node::{Form, Node},
@@ -18,7 +16,7 @@ pub(super) struct Difference {
 }
 
 impl Difference {
-    fn put(&mut self, name: impl Fn() -> String, below: Difference) {
+    fn put(&mut self, name: impl Fn() -> Key, below: Difference) {
         self.changed.put(&name, below.changed);
         self.removed.put(&name, below.removed);
     }
@@ -72,10 +70,10 @@ fn fields(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut 
 
 fn elements(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Difference) {
     let keys = node.keys();
-    let mut by_name: BTreeMap<String, [Vec<&Value>; 2]> = BTreeMap::new();
+    let mut by_name: Table<[Vec<&Value>; 2]> = Table::new();
     for (side, list) in [old, new].into_iter().enumerate() {
         for element in list.and_then(Value::as_array).into_iter().flatten() {
-            by_name.entry(keys.name_of(element)).or_default()[side].push(element);
+            by_name.get_or_insert_with(keys.name_of(element), Default::default)[side].push(element);
         }
     }
     for (name, [old, new]) in by_name.iter().filter(|(_, [old, new])| old != new) {

@@ -3,7 +3,7 @@
 //! `kubectl apply --server-side` takes over the fields of that configuration without conflicts. It keeps the
 //! annotation current, so that users can go back to client-side apply.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     compare::{compare, fields_of},
@@ -41,7 +41,7 @@ pub(super) fn record(object: &mut Value, config: &Value) {
     if meta(&config).annotations().contains(ANNOTATION) {
         meta_mut(&mut config).annotations().remove(ANNOTATION);
     }
-    meta_mut(object).annotations().insert(ANNOTATION, &(golang::value::json(&config) + "\n"));
+    meta_mut(object).annotations().insert(ANNOTATION, &(kube_json::go::json(&config) + "\n"));
     let size: usize =
         meta(object).annotations().iter().map(|(key, value)| key.len() + value.get().len()).sum();
     if size > ANNOTATIONS_MAX {

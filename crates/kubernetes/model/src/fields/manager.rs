@@ -6,7 +6,7 @@ use std::{
     sync::LazyLock,
 };
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     check::check,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::node::Node;
 
@@ -13,7 +13,7 @@ pub(super) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
     match (object, config) {
         (Value::Object(mut map), Value::Object(wanted)) if form.has_fields() => {
             for (name, value) in wanted {
-                let before = map.entry(name).or_insert(Value::Null);
+                let before = map.entry(name.clone()).or_insert(Value::Null);
                 *before = merge(node.field(name), before.take(), value);
             }
             Value::Object(map)
@@ -31,7 +31,7 @@ pub(super) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
 /// after the shared element that they followed.
 fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value> {
     let keys = node.keys();
-    let names: Vec<String> = wanted.iter().map(|element| keys.name_of(element)).collect();
+    let names: Vec<_> = wanted.iter().map(|element| keys.name_of(element)).collect();
     let indexes: BTreeMap<&str, usize> =
         names.iter().enumerate().map(|(at, name)| (name.as_str(), at)).collect();
     // For each element of the configuration: the object's elements that have the same name, with their indexes.

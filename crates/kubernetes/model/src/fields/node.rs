@@ -1,7 +1,7 @@
 //! How the parts of an object are merged, according to the types of built-in kinds and the schemas of custom
 //! resources.
 
-use serde_json::{Map, Value, json};
+use kube_json::{Key, Map, Value, json};
 
 use crate::{
     catalog::Schema,
@@ -221,14 +221,15 @@ pub(super) struct Keys<'a>(pub(super) Vec<(&'a str, Option<Value>)>);
 
 impl Keys<'_> {
     /// The name of an element in a set of fields.
-    pub(super) fn name_of(&self, element: &Value) -> String {
+    pub(super) fn name_of(&self, element: &Value) -> Key {
         if self.0.is_empty() {
-            return format!("v:{}", golang::value::json(element));
+            return Key::const_new("v:") + &kube_json::go::json(element);
         }
-        let keys = self.0.iter().filter_map(|(key, default)| {
-            Some(((*key).to_owned(), element.get(key).or(default.as_ref())?.clone()))
-        });
-        format!("k:{}", golang::value::json(&Value::Object(keys.collect())))
+        let keys = self
+            .0
+            .iter()
+            .filter_map(|(key, default)| Some((*key, element.get(key).or(default.as_ref())?.clone())));
+        Key::const_new("k:") + &kube_json::go::json(&Value::Object(keys.collect()))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Merges a configuration into an object without tracking owners, for mutating admission policies.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{merge::merge, node::Node};
 
@@ -35,7 +35,7 @@ fn find_atomic(node: Node<'_>, value: &Value, path: &str, found: &mut Vec<String
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::types::{Kind, TYPES};

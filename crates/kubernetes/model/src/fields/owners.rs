@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use golang::quote;
-use serde_json::Value;
+use kube_json::Value;
 
 use super::set::Set;
 use crate::{
@@ -91,7 +91,7 @@ pub(super) fn write(object: &mut Value, owners: Owners) {
             entry.time().set(time);
         }
         entry.fields_type().set("FieldsV1");
-        entry.fields_v1().set_json(owned.fields.into_json());
+        entry.fields_v1().set_json(owned.fields.to_json());
     }
 }
 

@@ -3,7 +3,7 @@
 //! A declared field counts as owned if anything below it is owned. So a struct disappears with its last owned field,
 //! and takes its default values with it. Elements of lists and entries of maps count only if they are owned themselves.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     node::Node,

@@ -1,7 +1,7 @@
 //! Maps the owners of an object's replicas to the owners of `spec.replicas` in its `Scale`. A write of the `Scale` thus
 //! has the same conflicts as a write of the object.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     owners::{self, Manager, Owned, Owners},

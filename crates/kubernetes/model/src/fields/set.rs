@@ -2,9 +2,7 @@
 //!
 //! An operation on two sets visits the smaller set, so that comparing many small owners with one large change is cheap.
 
-use std::collections::BTreeMap;
-
-use serde_json::{Map, Value};
+use kube_json::{Key, Map, Packed, Part, Table, Value};
 
 /// A part of an object, with the fields below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,26 +10,26 @@ pub(super) struct Set {
     /// Whether the part itself is in the set.
     pub(super) member: bool,
     /// Keyed by the format's names: `f:NAME`, `k:{KEYS}` or `v:VALUE`. None of these sets is empty.
-    pub(super) below: BTreeMap<String, Set>,
+    pub(super) below: Table<Set>,
 }
 
 /// Marks a field that is itself in the set, when fields below it are also in the set.
 const SELF: &str = ".";
 
 /// The name of a field, or of an entry of a map.
-pub(super) fn field(name: &str) -> String {
-    ["f:", name].concat()
+pub(super) fn field(name: &str) -> Key {
+    Key::const_new("f:") + name
 }
 
 impl Set {
     /// The set that contains only the part itself, and nothing below it.
-    pub(super) const MEMBER: Set = Set { member: true, below: BTreeMap::new() };
+    pub(super) const MEMBER: Set = Set { member: true, below: Table::new() };
 
     /// The set of one field, such as `spec.replicas`.
     pub(super) fn of_path(path: &str) -> Set {
         path.rsplit('.').fold(Set::MEMBER, |below, name| Set {
             member: false,
-            below: BTreeMap::from([(field(name), below)]),
+            below: Table::from_iter([(field(name), below)]),
         })
     }
 
@@ -40,7 +38,7 @@ impl Set {
     }
 
     /// Puts a set below a name, unless it is empty.
-    pub(super) fn put(&mut self, name: impl FnOnce() -> String, set: Set) {
+    pub(super) fn put(&mut self, name: impl FnOnce() -> Key, set: Set) {
         if !set.is_empty() {
             self.below.insert(name(), set);
         }
@@ -115,7 +113,7 @@ impl Set {
 
     /// Members at one level come before members at deeper levels.
     fn collect(&self, path: &str, max: usize, paths: &mut Vec<String>) {
-        let below = |name: &str| golang::value::shortened(&format!("{path}{}", shown(name))).into_owned();
+        let below = |name: &str| kube_json::go::shortened(&format!("{path}{}", shown(name))).into_owned();
         let members = self.below.iter().filter(|(_, set)| set.member).take(max - paths.len());
         paths.extend(members.map(|(name, _)| below(name)));
         for (name, set) in self.below.iter().filter(|(_, set)| !set.below.is_empty()) {
@@ -125,11 +123,38 @@ impl Set {
         }
     }
 
-    pub(super) fn into_json(self) -> Value {
-        // An empty object already means that the field itself is in the set.
-        let mark = (self.member && !self.below.is_empty()).then(|| (SELF.to_owned(), Set::MEMBER));
-        let parts = mark.into_iter().chain(self.below);
-        Value::Object(parts.map(|(name, set)| (name, set.into_json())).collect())
+    /// The set as `fieldsV1`.
+    pub(super) fn to_json(&self) -> Value {
+        let mut text = Vec::with_capacity(1024);
+        self.write(&mut text);
+        match Packed::new(&text) {
+            Some(packed) => Map::from(packed).into(),
+            None => self.to_tree(),
+        }
+    }
+
+    /// The parts of `fieldsV1` in order. An empty object already means that the field itself is in the set.
+    fn parts(&self) -> impl Iterator<Item = (&str, &Set)> {
+        static MEMBER: Set = Set::MEMBER;
+        let mark = (self.member && !self.below.is_empty()).then_some((SELF, &MEMBER));
+        mark.into_iter().chain(self.below.iter().map(|(name, set)| (name.as_str(), set)))
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(b'{');
+        for (index, (name, set)) in self.parts().enumerate() {
+            if index > 0 {
+                out.push(b',');
+            }
+            kube_json::write_string(name, out);
+            out.push(b':');
+            set.write(out);
+        }
+        out.push(b'}');
+    }
+
+    fn to_tree(&self) -> Value {
+        self.parts().map(|(name, set)| (name, set.to_tree())).collect()
     }
 
     /// Reads `fieldsV1`. `None` if it is malformed.
@@ -138,28 +163,46 @@ impl Set {
         if json.is_null() {
             return Some(set);
         }
-        for (name, below) in json.as_object()? {
-            if name == SELF {
-                set.member = true;
-                continue;
-            }
-            let mut below = Set::from_json(below)?;
-            below.member |= below.below.is_empty();
-            let name = match name.split_once(':')? {
-                ("f", _) => name.clone(),
-                // Equal keys can be written in several ways.
-                (form @ ("k" | "v" | "i"), text) => {
-                    let value: Value = serde_json::from_str(text).ok()?;
-                    (form != "k" || value.is_object())
-                        .then(|| format!("{form}:{}", golang::value::json(&value)))?
-                }
-                // A later release of Kubernetes may know more forms of names.
-                (form, _) if form.len() == 1 => continue,
-                _ => return None,
-            };
-            set.below.insert(name, below);
+        let map = json.as_object()?;
+        if let Some(packed) = map.packed() {
+            return Set::from_parts(&mut packed.parts());
+        }
+        for (name, below) in map {
+            let below = if name == SELF { Set::default() } else { Set::from_json(below)? };
+            set.put_read(name.clone(), below)?;
         }
         Some(set)
+    }
+
+    fn from_parts(parts: &mut impl Iterator<Item = Part>) -> Option<Set> {
+        let mut set = Set::default();
+        while let Some(Part::Begin(name)) = parts.next() {
+            set.put_read(name, Set::from_parts(parts)?)?;
+        }
+        Some(set)
+    }
+
+    /// Adds a member of `fieldsV1`. `None` if its name is malformed.
+    fn put_read(&mut self, name: Key, mut below: Set) -> Option<()> {
+        if name == SELF {
+            self.member = true;
+            return Some(());
+        }
+        below.member |= below.below.is_empty();
+        let name = match name.split_once(':')? {
+            ("f", _) => name,
+            // Equal keys can be written in several ways.
+            (form @ ("k" | "v" | "i"), text) => {
+                let value: Value = serde_json::from_str(text).ok()?;
+                (form != "k" || value.is_object())
+                    .then(|| Key::new(form) + ":" + &kube_json::go::json(&value))?
+            }
+            // A later release of Kubernetes may know more forms of names.
+            (form, _) if form.len() == 1 => return Some(()),
+            _ => return None,
+        };
+        self.below.insert(name, below);
+        Some(())
     }
 }
 
@@ -167,7 +210,7 @@ impl Set {
 pub(super) fn shown(name: &str) -> String {
     match name.split_once(':').unwrap_or(("f", name)) {
         ("k", keys) => {
-            let keys: Map<String, Value> = serde_json::from_str(keys).unwrap_or_default();
+            let keys: Map = serde_json::from_str(keys).unwrap_or_default();
             let keys: Vec<String> = keys.iter().map(|(key, value)| format!("{key}={value}")).collect();
             format!("[{}]", keys.join(","))
         }

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::*;
 use crate::{

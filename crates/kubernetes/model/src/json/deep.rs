@@ -1,7 +1,8 @@
 //! Parses texts that are nested too deeply for `serde_json`, which stops at 128 levels. Does not recurse.
 
+use kube_json::{Key, Map, Value};
 use serde::de::{Error as _, IgnoredAny};
-use serde_json::{Error, Map, Value};
+use serde_json::Error;
 
 use super::{
     Found,
@@ -19,7 +20,7 @@ pub(super) fn is_too_deep_for_library(error: &Error) -> bool {
 struct Open {
     value: Value,
     /// The name of the field that is being read.
-    name: String,
+    name: Key,
     /// The length of its own path.
     path_len: usize,
 }
@@ -44,12 +45,12 @@ pub(super) fn parse(text: &[u8], levels: usize, found: &mut Found) -> Result<Val
             Token::BeginObject | Token::BeginList => {
                 let value =
                     if token == Token::BeginList { Value::Array(Vec::new()) } else { Map::new().into() };
-                open.push(Open { value, name: String::new(), path_len: found.path.len() });
+                open.push(Open { value, name: Key::default(), path_len: found.path.len() });
                 continue;
             }
             Token::Name(quoted) => {
                 let Some(object) = open.last_mut() else { break };
-                object.name = serde_json::from_slice(quoted)?;
+                object.name = serde_json::from_slice::<String>(quoted)?.into();
                 found.path.truncate(object.path_len);
                 found.path.extend([if object.path_len == 0 { "" } else { "." }, object.name.as_str()]);
                 found.note(object.value.get(&object.name).is_some());

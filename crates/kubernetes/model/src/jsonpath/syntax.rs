@@ -1,6 +1,6 @@
 //! Parses Kubernetes' whole JSONPath language, with its error texts.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::Step;
 

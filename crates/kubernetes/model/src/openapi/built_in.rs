@@ -5,7 +5,7 @@ use std::{
     sync::LazyLock,
 };
 
-use serde_json::{Map, Value, json};
+use kube_json::{Map, Value, json};
 
 use super::{Dialect, KIND, descriptions, kind};
 use crate::{

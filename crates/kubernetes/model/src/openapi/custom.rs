@@ -1,6 +1,6 @@
 //! The schemas of custom resources, as they are published.
 
-use serde_json::{Map, Value, json};
+use kube_json::{Map, Value, json};
 
 use super::{Dialect, KIND, built_in::BuiltIn, descriptions, kind};
 use crate::catalog::{Resource, Schema};
@@ -18,8 +18,9 @@ pub(super) fn schemas(resource: &Resource, types: &mut BuiltIn) -> Vec<(String, 
     let Schema::Custom(schema) = &resource.schema else { return Vec::new() };
     let mut object = json!({"type": "object"});
     // An OpenAPI v2 client rejects every field that a schema with properties does not name.
-    if types.dialect == Dialect::V3 || !is_set(&schema.root, PRESERVES) {
-        object = schema.root.clone();
+    let root = schema.root.to_tree();
+    if types.dialect == Dialect::V3 || !is_set(&root, PRESERVES) {
+        object = root;
         publish(&mut object, types);
         if let Value::Object(object) = &mut object {
             add_metadata(object, "meta.v1.ObjectMeta", types);
@@ -70,7 +71,7 @@ fn publish(schema: &mut Value, types: &mut BuiltIn) {
 }
 
 /// Removes what version 2 cannot express, without making a client reject any valid object.
-fn reduce(schema: &mut Map<String, Value>, is_open: bool) {
+fn reduce(schema: &mut Map, is_open: bool) {
     let others = schema.get("additionalProperties").is_some_and(|others| is_set(others, "nullable"));
     if let Some(Value::Array(mut required)) = schema.remove("required") {
         let properties = schema.get("properties").unwrap_or(&Value::Null);
@@ -91,7 +92,7 @@ fn reduce(schema: &mut Map<String, Value>, is_open: bool) {
 }
 
 /// Expands `x-kubernetes-int-or-string` into both types, for clients that do not know the extension.
-fn allow_both_types(schema: &mut Map<String, Value>) {
+fn allow_both_types(schema: &mut Map) {
     let both = json!([{"type": "integer"}, {"type": "string"}]);
     match schema.get("anyOf") {
         None => drop(schema.insert("anyOf".to_owned(), both)),
@@ -108,7 +109,7 @@ fn allow_both_types(schema: &mut Map<String, Value>) {
 }
 
 /// Adds the properties that every object has.
-fn add_metadata(schema: &mut Map<String, Value>, metadata: &'static str, types: &mut BuiltIn) {
+fn add_metadata(schema: &mut Map, metadata: &'static str, types: &mut BuiltIn) {
     if let Value::Object(properties) = schema.entry("properties").or_insert_with(|| json!({})) {
         properties.insert(
             "apiVersion".to_owned(),

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::tables::rows;
 

@@ -1,6 +1,6 @@
 //! Encodes an OpenAPI 2 document as the message `Document` of gnostic's `OpenAPIv2.proto`, which client-go reads.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::protobuf::{put_bytes, put_fixed, put_number};
 
@@ -199,7 +199,7 @@ fn wrapped(number: u32, value: &[u8]) -> Vec<u8> {
     out
 }
 
-fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+fn members(object: &Value) -> impl Iterator<Item = (&kube_json::Key, &Value)> {
     object.as_object().into_iter().flatten()
 }
 

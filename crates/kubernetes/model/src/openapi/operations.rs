@@ -1,6 +1,6 @@
 //! The operations of a resource: the requests and responses for each of its paths.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{
     built_in::{BuiltIn, PATCH},

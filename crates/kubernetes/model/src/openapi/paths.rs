@@ -1,6 +1,6 @@
 //! Writes the paths of a group and version, in either version of OpenAPI.
 
-use serde_json::{Map, Value, json};
+use kube_json::{Map, Value, json};
 
 use super::{
     Dialect, KIND,
@@ -135,6 +135,6 @@ fn set_parameters(owner: &mut Value, mut parameters: Vec<Value>) {
     }
 }
 
-fn content(media: &[&str], schema: &Value) -> Map<String, Value> {
+fn content(media: &[&str], schema: &Value) -> Map {
     media.iter().map(|media| ((*media).to_owned(), json!({"schema": schema}))).collect()
 }

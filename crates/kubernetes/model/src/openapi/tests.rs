@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{v2, v3};
 use crate::catalog::Catalog;

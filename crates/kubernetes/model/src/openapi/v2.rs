@@ -1,6 +1,6 @@
 //! `/openapi/v2`: one document for everything, in JSON or protobuf.
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{
     Dialect, Members,

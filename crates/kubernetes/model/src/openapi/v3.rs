@@ -1,7 +1,7 @@
 //! `/openapi/v3`: an index, and a document for each group and version.
 
+use kube_json::{Map, Value, json};
 use ring::digest;
-use serde_json::{Map, Value, json};
 
 use super::{Dialect, Members, built_in::BuiltIn, custom, info, paths, security_schemes};
 use crate::{
@@ -33,14 +33,14 @@ pub fn hash(version: &Version) -> String {
     context.update(Release::current().page().to_string().as_bytes());
     for resource in &version.resources {
         let subresources: Vec<&String> = resource.subresources.iter().map(|own| &own.name).collect();
-        let names = (&resource.plural, &resource.kind, &resource.list_kind);
+        let names = [&resource.plural, &resource.kind, &resource.list_kind];
         context.update(
             json!([names, resource.namespaced, resource.verbs, subresources, resource.selectable])
                 .to_string()
                 .as_bytes(),
         );
         if let Schema::Custom(schema) = &resource.schema {
-            context.update(schema.root.to_string().as_bytes());
+            context.update(schema.root.digest());
         }
     }
     context.finish().as_ref().iter().map(|byte| format!("{byte:02X}")).collect()

@@ -2,7 +2,7 @@
 //! do: negative indexes count from the end of a list, and a missing field can be replaced, copied and tested as if it
 //! were null.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::object::{check_depth_at, check_paths_at, memory_of};
 
@@ -225,7 +225,7 @@ fn remove(object: &mut Value, path: &str, budget: &mut Budget) -> Result<Value, 
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! JSON merge patches (RFC 7386). Null removes a field. The `json-patch` crate would add two dependencies for just this
 //! function. It is of no use for JSON patches, which it applies differently from Kubernetes (see `json`).
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 pub fn patch(object: &mut Value, patch: &Value) {
     let Value::Object(changes) = patch else {
@@ -15,14 +15,14 @@ pub fn patch(object: &mut Value, patch: &Value) {
     for (name, change) in changes {
         match change {
             Value::Null => drop(map.remove(name)),
-            change => self::patch(map.entry(name).or_insert(Value::Null), change),
+            change => self::patch(map.entry(name.clone()).or_insert(Value::Null), change),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     #[test]
     fn null_removes_a_field() {

@@ -13,7 +13,7 @@ mod lists;
 use std::collections::BTreeSet;
 
 use golang::quote;
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use self::lists::{List, elements};
 use crate::{
@@ -31,7 +31,7 @@ const MERGED_MAX: usize = 500_000;
 /// This many bytes of element keys count as one more element.
 const NAME_BYTES: usize = 256;
 
-type Fields = Map<String, Value>;
+type Fields = Map;
 
 /// Applies a patch to an object of a built-in type.
 ///
@@ -45,7 +45,7 @@ pub fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<()> {
         }
         _ => Err(Status::bad_request(format!(
             "json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
-            golang::value::json_type(patch)
+            kube_json::go::json_type(patch)
         ))),
     }
 }
@@ -231,9 +231,9 @@ fn unknown_directive(changes: &Fields) -> Status {
     let changes = Value::Object(changes.clone());
     let word = match &changes[PATCH] {
         Value::String(word) => word.clone(),
-        other => format!("%!s({}={})", golang::value::type_name(other), golang::value::plain(other)),
+        other => format!("%!s({}={})", kube_json::go::type_name(other), kube_json::go::plain(other)),
     };
-    Status::unclassified(format!("unknown patch type: {word} in map: {}", golang::value::plain(&changes)))
+    Status::unclassified(format!("unknown patch type: {word} in map: {}", kube_json::go::plain(&changes)))
 }
 
 #[cfg(test)]

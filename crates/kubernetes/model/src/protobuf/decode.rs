@@ -1,9 +1,9 @@
 //! Decodes objects from protobuf.
 
-use std::{cell::Cell, collections::BTreeMap};
+use std::cell::Cell;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::{Map, Value};
+use kube_json::{Key, Map, Packed, Value};
 
 use super::wire::{Fields, Wire};
 use crate::{
@@ -57,7 +57,7 @@ fn object(id: TypeId, bytes: &[u8], room: Room<'_>) -> Result<Value, String> {
     Ok(Value::Object(map))
 }
 
-fn structure(id: TypeId, bytes: &[u8], map: &mut Map<String, Value>, room: Room<'_>) -> Result<(), String> {
+fn structure(id: TypeId, bytes: &[u8], map: &mut Map, room: Room<'_>) -> Result<(), String> {
     let depth = room.depth.checked_sub(1).ok_or("the protobuf message is nested too deeply")?;
     let room = Room { depth, ..room };
     let ty = TYPES.get(id);
@@ -96,7 +96,7 @@ fn structure(id: TypeId, bytes: &[u8], map: &mut Map<String, Value>, room: Room<
             (kind, value) => {
                 let value = read(kind, value, room).map_err(|why| within(field, why))?;
                 if !field.is_left_out(&value) {
-                    map.insert(field.name.to_owned(), value);
+                    map.insert(field.name, value);
                 }
             }
         }
@@ -104,7 +104,7 @@ fn structure(id: TypeId, bytes: &[u8], map: &mut Map<String, Value>, room: Room<
     Ok(())
 }
 
-fn append(map: &mut Map<String, Value>, field: &Field, value: Value) {
+fn append(map: &mut Map, field: &Field, value: Value) {
     match map.entry(field.name).or_insert(Value::Null) {
         Value::Array(list) => list.push(value),
         other => *other = Value::Array(vec![value]),
@@ -120,12 +120,12 @@ fn within(field: &Field, why: String) -> String {
     format!("{}: {why}", field.name)
 }
 
-pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(String, Value), String> {
-    let mut key = String::new();
+pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Key, Value), String> {
+    let mut key = Key::default();
     let mut value = None;
     for part in Fields(bytes) {
         match part? {
-            (1, Wire::Bytes(bytes)) => key = text(bytes),
+            (1, Wire::Bytes(bytes)) => key = Key::from_utf8_lossy(bytes),
             (2, Wire::Bytes(bytes)) if matches!(element, Kind::List(_)) => {
                 let Kind::List(inner) = element else { continue };
                 let parts = Fields(bytes).map(|part| read(inner, part?.1, room));
@@ -145,7 +145,8 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Str
 
 /// Go strings can hold any bytes. In JSON, Go writes invalid UTF-8 as U+FFFD.
 fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+    // The strict check is several times faster.
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned)
 }
 
 pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value, String> {
@@ -157,16 +158,16 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
         (Kind::Float, Wire::Fixed(bits)) => f64::from_bits(bits).into(),
         (Kind::Bytes, Wire::Bytes(bytes)) => STANDARD.encode(bytes).into(),
         (Kind::Struct(id), Wire::Bytes(bytes)) => object(*id, bytes, room)?,
-        (Kind::Quantity, Wire::Bytes(bytes)) => match parts(bytes)?.get(&1) {
+        (Kind::Quantity, Wire::Bytes(bytes)) => match parts(bytes)?[1] {
             Some(Wire::Bytes(amount)) => text(amount).into(),
             _ => "0".into(),
         },
         (Kind::IntOrString, Wire::Bytes(bytes)) => {
             let parts = parts(bytes)?;
-            match (parts.get(&1), parts.get(&2), parts.get(&3)) {
+            match (parts[1], parts[2], parts[3]) {
                 (Some(Wire::Number(1)), _, Some(Wire::Bytes(bytes))) => text(bytes).into(),
                 (Some(Wire::Number(1)), ..) => "".into(),
-                (_, Some(Wire::Number(number)), _) => (*number as i32).into(),
+                (_, Some(Wire::Number(number)), _) => (number as i32).into(),
                 _ => 0.into(),
             }
         }
@@ -175,7 +176,7 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
                 return Ok(Value::Null);
             }
             let parts = parts(bytes)?;
-            let number = |at| match parts.get(&at) {
+            let number = |at: usize| match parts[at] {
                 Some(Wire::Number(number)) => number.cast_signed(),
                 _ => 0,
             };
@@ -185,7 +186,8 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
             let moment = Moment { seconds: number(1).clamp(-62_167_219_200, 253_402_300_799), nanos };
             if *kind == Kind::Time { moment.text() } else { moment.micro_text() }.into()
         }
-        (Kind::Embedded, Wire::Bytes(bytes)) => match parts(bytes)?.get(&1) {
+        (Kind::Embedded, Wire::Bytes(bytes)) => match parts(bytes)?[1] {
+            Some(Wire::Bytes(json)) if let Some(packed) = Packed::new(json) => Map::from(packed).into(),
             Some(Wire::Bytes(json)) if !json.is_empty() => crate::json::value(json, STORED_DEPTH_MAX)
                 .map_err(|error| format!("embedded JSON: {error}"))?,
             _ => Value::Null,
@@ -195,9 +197,16 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
     })
 }
 
-/// The fields of a message. If a field is repeated, the last value is used.
-fn parts(bytes: &[u8]) -> Result<BTreeMap<u32, Wire<'_>>, String> {
-    Fields(bytes).collect()
+/// The fields of a small message, by their numbers. If a field is repeated, the last value is used.
+fn parts(bytes: &[u8]) -> Result<[Option<Wire<'_>>; 4], String> {
+    let mut parts = [None; 4];
+    for part in Fields(bytes) {
+        let (number, value) = part?;
+        if let Some(slot) = parts.get_mut(number as usize) {
+            *slot = Some(value);
+        }
+    }
+    Ok(parts)
 }
 
 fn schema_or(form: ShortForm, bytes: &[u8], room: Room<'_>) -> Result<Value, String> {

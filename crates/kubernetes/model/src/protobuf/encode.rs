@@ -1,7 +1,7 @@
 //! Encodes objects in protobuf.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use super::wire::{nested, put_bytes, put_fixed, put_number};
 use crate::{
@@ -20,17 +20,27 @@ pub fn encode(id: TypeId, object: &Value) -> Vec<u8> {
     out
 }
 
-fn structure(id: TypeId, map: &Map<String, Value>, out: &mut Vec<u8>) {
-    fields(id, Present::of(map), out);
+/// Like [`encode`], as if the object had no resource version. Copies only its metadata.
+pub fn encode_without_version(id: TypeId, object: &Value) -> Vec<u8> {
+    let mut metadata = object["metadata"].clone();
+    metadata.as_object_mut().and_then(|metadata| metadata.remove("resourceVersion"));
+    let mut out = Vec::with_capacity(2048);
+    fields(id, &|name| if name == "metadata" { Some(&metadata) } else { object.get(name) }, &mut out);
+    out
 }
 
-fn fields(id: TypeId, map: Present<'_>, out: &mut Vec<u8>) {
+fn structure(id: TypeId, map: &Map, out: &mut Vec<u8>) {
+    let present = Present::of(map);
+    fields(id, &|name| present.get(name), out);
+}
+
+fn fields<'v>(id: TypeId, member: &impl Fn(&str) -> Option<&'v Value>, out: &mut Vec<u8>) {
     for field in TYPES.get(id).fields.iter().filter(|field| field.number > 0) {
         match &field.kind {
             Kind::Struct(inner) if field.inline => {
-                nested(out, field.number, |out| fields(*inner, map, out));
+                nested(out, field.number, |out| fields(*inner, member, out));
             }
-            kind => match map.get(field.name) {
+            kind => match member(field.name) {
                 Some(Value::Null) | None => absent(field, out),
                 Some(value) => put(field.number, kind, value, out),
             },
@@ -98,7 +108,7 @@ fn put(number: u32, kind: &Kind, value: &Value, out: &mut Vec<u8>) {
             }
         }),
         (Kind::Embedded, value) => nested(out, number, |out| {
-            nested(out, 1, |out| serde_json::to_writer(out, value).expect("a tree can be written to memory"));
+            nested(out, 1, |out| value.write(out));
         }),
         (Kind::SchemaOr(form), value) => nested(out, number, |out| schema_or(*form, value, out)),
         // `typed::read` does not return other combinations.

@@ -1,4 +1,4 @@
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{Mask, decode, decode_up_to, encode, write_json};
 use crate::{

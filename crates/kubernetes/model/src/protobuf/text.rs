@@ -3,7 +3,6 @@
 use std::iter::Peekable;
 
 use serde::de::IgnoredAny;
-use serde_json::Value;
 
 use super::{
     decode::{DEPTH_MAX, entry, field_of, read},
@@ -54,7 +53,7 @@ impl Writer<'_> {
         for (at, (name, value)) in ty.zero.iter().enumerate() {
             if open.written & 1 << at == 0 {
                 self.name(name, &mut open);
-                self.json(value)?;
+                value.write(self.out);
             }
         }
         self.out.push(b'}');
@@ -73,8 +72,9 @@ impl Writer<'_> {
         self.out.extend_from_slice(b"\":");
     }
 
-    fn json(&mut self, value: &impl serde::Serialize) -> Written {
-        serde_json::to_writer(&mut *self.out, value).map_err(|_| Unusual)
+    fn text(&mut self, bytes: &[u8]) -> Written {
+        kube_json::write_string(str::from_utf8(bytes).map_err(|_| Unusual)?, self.out);
+        Ok(())
     }
 
     fn fields(&mut self, ty: &'static Type, bytes: &[u8], open: &mut Open, depth: usize) -> Written {
@@ -140,7 +140,7 @@ impl Writer<'_> {
                 let value = read(kind, value, depth.into()).map_err(|_| Unusual)?;
                 if !field.is_left_out(&value) {
                     self.name(field.name, open);
-                    self.json(&value)?;
+                    value.write(self.out);
                 }
                 return Ok(());
             }
@@ -158,20 +158,21 @@ impl Writer<'_> {
 
     fn value(&mut self, kind: &Kind, value: Wire<'_>, depth: usize) -> Written {
         match (kind, value) {
-            (Kind::Text, Wire::Bytes(bytes)) => self.json(&std::str::from_utf8(bytes).map_err(|_| Unusual)?),
-            (Kind::Int32, Wire::Number(number)) => self.json(&(number as i32)),
-            (Kind::Int64, Wire::Number(number)) => self.json(&number.cast_signed()),
+            (Kind::Text, Wire::Bytes(bytes)) => self.text(bytes),
             (Kind::Struct(id), Wire::Bytes(bytes)) => self.object(TYPES.get(*id), bytes, "", depth),
-            (kind, value) => self.json(&read(kind, value, depth.into()).map_err(|_| Unusual)?),
+            (kind, value) => {
+                read(kind, value, depth.into()).map(|value| value.write(self.out)).map_err(|_| Unusual)
+            }
         }
     }
 
     fn entry(&mut self, element: &Kind, value: Wire<'_>, depth: usize) -> Written {
         let Wire::Bytes(bytes) = value else { return Err(Unusual) };
-        let (key, value): (String, Value) = entry(element, bytes, depth.into()).map_err(|_| Unusual)?;
-        self.json(&key)?;
+        let (key, value) = entry(element, bytes, depth.into()).map_err(|_| Unusual)?;
+        kube_json::write_string(&key, self.out);
         self.out.push(b':');
-        self.json(&value)
+        value.write(self.out);
+        Ok(())
     }
 }
 

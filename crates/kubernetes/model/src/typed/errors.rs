@@ -1,7 +1,7 @@
 //! Go's error messages for values that do not fit their type.
 
 use golang::quote;
-use serde_json::Value;
+use kube_json::Value;
 
 use super::Source;
 use crate::types::{Kind, TYPES, TypeId};
@@ -36,7 +36,7 @@ pub(super) fn mismatch(source: Source, path: &[Step], value: &Value, kind: &Kind
     }
     let found = match (value, kind) {
         (Value::Number(number), Kind::Int32 | Kind::Int64 | Kind::IntOrString) => format!("number {number}"),
-        _ => golang::value::json_type(value).to_owned(),
+        _ => kube_json::go::json_type(value).to_owned(),
     };
     let fields = path
         .iter()
@@ -67,7 +67,7 @@ fn tree_mismatch(value: &Value, kind: &Kind) -> String {
     let found = match value {
         Value::Object(_) => "map",
         Value::Array(_) => "slice",
-        scalar => golang::value::type_name(scalar),
+        scalar => kube_json::go::type_name(scalar),
     };
     match (kind, found) {
         (Kind::List(_) | Kind::Bytes, _) => format!("cannot restore slice from {found}"),
@@ -142,8 +142,8 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
             rest.len() >= form.len() && rest.bytes().zip(form.bytes()).all(alike)
         };
         let Some(form) = forms.iter().find(fits) else {
-            let text = golang::value::shortened(text);
-            let rest = golang::value::shortened(rest);
+            let text = kube_json::go::shortened(text);
+            let rest = kube_json::go::shortened(rest);
             return Err(format!(
                 "parsing time {} as \"2006-01-02T15:04:05{fraction}Z07:00\": cannot parse {} as {}",
                 quote(&text),
@@ -157,8 +157,8 @@ pub(super) fn check_layout(text: &str, has_micros: bool) -> Result<(), String> {
         "" => Ok(()),
         _ => Err(format!(
             "parsing time {}: extra text: {}",
-            quote(&golang::value::shortened(text)),
-            quote(&golang::value::shortened(rest))
+            quote(&kube_json::go::shortened(text)),
+            quote(&kube_json::go::shortened(rest))
         )),
     }
 }
@@ -172,5 +172,5 @@ pub(super) fn out_of_range(text: &str) -> String {
         .into_iter()
         .find(|(_, at, range)| !range.contains(&number(*at)))
         .map_or("day", |(part, ..)| part);
-    format!("parsing time {}: {part} out of range", quote(&golang::value::shortened(text)))
+    format!("parsing time {}: {part} out of range", quote(&kube_json::go::shortened(text)))
 }

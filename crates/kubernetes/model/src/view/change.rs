@@ -1,13 +1,10 @@
 //! The code that all mutable views share. The views leave the tree in the form in which Go would serialize
 //! it.
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 
 use super::node::{NULL, Node, View};
-use crate::{
-    lookup::member,
-    types::{Field, Kind, TYPES},
-};
+use crate::types::{Field, Kind, TYPES};
 
 /// A mutable view of a value, which may be absent.
 pub trait ViewMut<'a>: Sized {
@@ -83,7 +80,7 @@ impl<'a> NodeMut<'a> {
     /// The tree. It is null if the value is absent.
     pub fn json(&self) -> &Value {
         let way = self.missing.iter().copied().chain(self.field);
-        way.fold(&*self.holder, |value, field| member(value, field.name).unwrap_or(&NULL))
+        way.fold(&*self.holder, |value, field| value.get(field.name).unwrap_or(&NULL))
     }
 
     /// Reads the value. Paths in the returned view are relative to this value.
@@ -153,7 +150,7 @@ impl<'a> NodeMut<'a> {
 }
 
 /// The fields of a value. A value that is not an object is replaced by an object.
-pub(super) fn fields_of(value: &mut Value) -> &mut Map<String, Value> {
+pub(super) fn fields_of(value: &mut Value) -> &mut Map {
     match value {
         Value::Object(map) => map,
         other => {

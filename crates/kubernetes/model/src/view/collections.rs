@@ -5,7 +5,7 @@ use std::{
     ops::{Deref, DerefMut},
 };
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     change::{NodeMut, ViewMut, fields_of},
@@ -151,7 +151,7 @@ impl<'a, T: View<'a>> IntoIterator for List<'a, T> {
 #[expect(clippy::len_without_is_empty, reason = "every view has `is_empty`")]
 impl<'a, T: View<'a>> Map<'a, T> {
     pub fn len(&self) -> usize {
-        self.0.json().as_object().map_or(0, serde_json::Map::len)
+        self.0.json().as_object().map_or(0, kube_json::Map::len)
     }
 
     /// The value of a key. It is absent if the map lacks the key.
@@ -164,18 +164,18 @@ impl<'a, T: View<'a>> Map<'a, T> {
     }
 
     pub fn keys(self) -> impl Iterator<Item = &'a str> {
-        self.0.json().as_object().into_iter().flat_map(|map| map.keys().map(String::as_str))
+        self.0.json().as_object().into_iter().flat_map(|map| map.keys().map(kube_json::Key::as_str))
     }
 
     pub fn iter(self) -> Entries<'a, T> {
-        Entries { map: self, entries: self.0.json().as_object().map(serde_json::Map::iter) }
+        Entries { map: self, entries: self.0.json().as_object().map(kube_json::Map::iter) }
     }
 }
 
 /// The keys and values of a map, sorted by key.
 pub struct Entries<'a, T> {
     map: Map<'a, T>,
-    entries: Option<serde_json::map::Iter<'a>>,
+    entries: Option<kube_json::table::Iter<'a, Value>>,
 }
 
 impl<'a, T: View<'a>> Iterator for Entries<'a, T> {

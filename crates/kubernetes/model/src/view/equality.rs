@@ -1,6 +1,6 @@
 //! Compares values by what they mean, and not by how they are written.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::node::NULL;
 use crate::{
@@ -27,7 +27,7 @@ pub(super) fn same(kind: &Kind, a: &Value, b: &Value, ignored: &[&str]) -> bool 
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(element, a, b, ignored))
         }
         Kind::Map(element) => {
-            let len = |map: &Value| map.as_object().map_or(0, serde_json::Map::len);
+            let len = |map: &Value| map.as_object().map_or(0, kube_json::Map::len);
             let mut entries = a.as_object().into_iter().flatten();
             len(a) == len(b)
                 && entries.all(|(key, a)| b.get(key).is_some_and(|b| same(element, a, b, ignored)))

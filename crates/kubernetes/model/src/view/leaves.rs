@@ -4,7 +4,7 @@
 use std::fmt;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::Value;
+use kube_json::Value;
 
 use super::views;
 use crate::{clock::Moment, quantity, types::Kind};

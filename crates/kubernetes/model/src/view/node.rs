@@ -1,15 +1,12 @@
 //! The code that all read-only views share.
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{
     equality::{has_path, same},
     path::{Path, Trail},
 };
-use crate::{
-    lookup::member,
-    types::{Field, Kind, TYPES, TypeId},
-};
+use crate::types::{Field, Kind, TYPES, TypeId};
 
 pub(super) static NULL: Value = Value::Null;
 
@@ -92,7 +89,7 @@ impl<'a> Node<'a> {
 
     fn member(&self, field: &'static Field) -> Node<'a> {
         Node {
-            value: member(self.value, field.name).unwrap_or(&NULL),
+            value: self.value.get(field.name).unwrap_or(&NULL),
             kind: &field.kind,
             name: field.name,
             is_plain: !field.pointer,
@@ -251,7 +248,7 @@ macro_rules! shown_as_json {
     ($($kind:ty),*) => {
         $(impl Shown for $kind {
             fn shown(self) -> Value {
-                serde_json::json!(self)
+                kube_json::json!(self)
             }
         })*
     };

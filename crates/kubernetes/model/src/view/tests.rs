@@ -1,4 +1,4 @@
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use super::{Path, Shown, View, ViewMut};
 use crate::api::core_v1::{Container, Pod, PodMut, Secret};

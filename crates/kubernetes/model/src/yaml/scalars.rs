@@ -1,7 +1,7 @@
 //! The types of scalars. Kubernetes reads YAML 1.1, in which `yes` is a Boolean and `010` is octal.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::Value;
+use kube_json::Value;
 
 use crate::json::number_of;
 
@@ -25,7 +25,7 @@ pub(super) fn resolve(text: &str, is_plain: bool, tag: Option<&str>) -> Result<V
         | ("bool", value @ Value::Bool(_))
         | ("float", value @ Value::Number(_)) => Ok(value),
         ("int", value) if value.is_i64() || value.is_u64() => Ok(value),
-        _ => Err(format!("yaml: cannot decode !!str `{}` as a !!{tag}", golang::value::shortened(text))),
+        _ => Err(format!("yaml: cannot decode !!str `{}` as a !!{tag}", kube_json::go::shortened(text))),
     }
 }
 

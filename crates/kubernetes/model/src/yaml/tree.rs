@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value};
+use kube_json::{Map, Value};
 use serde_saphyr::granit_parser::{Event, Options, Parser, ScalarStyle, StrInput};
 
 use super::scalars;
@@ -175,7 +175,7 @@ impl<'a> Builder<'a> {
                     earlier.is_some_and(|(_, was_merged)| self.reports_merged || !(was_merged || is_merged));
                 if is_duplicate && self.duplicates.len() < DUPLICATES_MAX {
                     self.duplicates
-                        .push(format!("line {line}: key {} already set in map", golang::value::syntax(&key)));
+                        .push(format!("line {line}: key {} already set in map", kube_json::go::syntax(&key)));
                 }
             }
         }
@@ -202,8 +202,8 @@ fn name_of(key: &Value) -> Result<String, String> {
         Value::Bool(_) | Value::Number(_) => Ok(key.to_string()),
         _ => Err(format!(
             "unsupported map key of type: {}, key: {}",
-            golang::value::type_name(key),
-            golang::value::plain(key)
+            kube_json::go::type_name(key),
+            kube_json::go::plain(key)
         )),
     }
 }

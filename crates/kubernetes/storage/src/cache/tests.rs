@@ -1,12 +1,12 @@
 use std::time::Duration;
 
+use kube_json::json;
 use kube_model::{
     catalog::{Catalog, Resource},
     codec,
     selector::Selector,
 };
 use mainstay_client::Value;
-use serde_json::json;
 
 use super::{
     state::{HISTORY_BYTES_MAX, HISTORY_TIME},

@@ -1,12 +1,12 @@
 //! The rules for one field, as a chain: `e.check(container.name()).required().format(Format::DnsLabel)`.
 
+use kube_json::Value;
 use kube_model::{
     names::Format,
     quantity::ONE,
     types::Kind,
     view::{IntOrString, Node, Quantity, Text, View},
 };
-use serde_json::Value;
 
 use super::Errors;
 

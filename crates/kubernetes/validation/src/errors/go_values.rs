@@ -40,7 +40,7 @@ fn written(node: Node<'_>, is_internal: bool) -> String {
                 elements.map(|element| written(element, is_internal)).collect::<Vec<_>>().join(",")
             )
         }
-        _ => golang::value::json(&node.shown()),
+        _ => kube_json::go::json(&node.shown()),
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::HashSet;
 
+use kube_json::Value;
 use kube_model::{
     api::meta_v1::{Condition, ObjectMeta},
     names::Format,
     view::{List, Map, Node, Shown, Text, View},
 };
-use serde_json::Value;
 
 use super::Errors;
 

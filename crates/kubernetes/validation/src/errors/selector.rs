@@ -37,7 +37,7 @@ pub(crate) fn is_empty(selector: LabelSelector<'_>) -> bool {
 
 /// Whether labels meet all conditions of a selector. A nil selector selects nothing.
 pub(crate) fn selects<'a>(selector: LabelSelector<'_>, labels: Map<'a, Text<'a>>) -> bool {
-    let value_of = |key: &str| labels.json().get(key).and_then(serde_json::Value::as_str);
+    let value_of = |key: &str| labels.json().get(key).and_then(kube_json::Value::as_str);
     let holds = |requirement: LabelSelectorRequirement<'_>| {
         let value = value_of(requirement.key().get());
         let is_listed = value.is_some_and(|value| requirement.values().contains(value));

@@ -3,8 +3,8 @@
 
 mod certificates;
 
+use kube_json::{Value, json};
 use kube_model::{catalog::split_api_version, patches::merge_patch, yaml};
-use serde_json::{Value, json};
 
 use crate::testing::{CATALOG, create, update};
 

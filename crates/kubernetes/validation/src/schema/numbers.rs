@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use serde_json::Value;
+use kube_json::Value;
 
 /// The largest number up to which a float can represent every integer.
 const EXACT_MAX: f64 = ((1u64 << 53) - 1) as f64;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use kube_cel::{Form, Patterns, Program, Trouble, Val};
+use kube_json::Value;
 use kube_model::{
     api::apiextensions_v1::ValidationRule,
     custom::{within, within_field},
 };
-use serde_json::Value;
 
 use super::{
     CAUSES_MAX, Schema,
@@ -156,7 +156,7 @@ impl Check {
         rules.all.iter().try_for_each(|rules| self.value(rules, schema, values, path))?;
         for (name, new) in values.new.as_object().into_iter().flatten() {
             let inner = Values { new, old: old.and_then(|old| old.get(name)), is_same };
-            match (rules.properties.get(name), &rules.others, schema.field_schema(name)) {
+            match (rules.properties.get(name.as_str()), &rules.others, schema.field_schema(name)) {
                 (Some(rules), _, Some(child)) => {
                     within_field(path, name, |path| self.value(rules, child, inner, path))?;
                 }
@@ -258,7 +258,7 @@ fn broken(rule: ValidationRule<'_>, schema: Schema<'_>, value: &Value, path: &st
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

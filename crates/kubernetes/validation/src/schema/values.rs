@@ -7,12 +7,12 @@ use std::{
 };
 
 use kube_cel::Pattern;
+use kube_json::{Map, Value};
 use kube_model::{
     api::meta_v1::PartialObjectMetadata,
     custom::{within, within_field},
     status::quoted,
 };
-use serde_json::{Map, Value};
 
 use super::{
     CAUSES_MAX, Schema, formats,
@@ -202,13 +202,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    fn object(
-        &mut self,
-        schema: Schema<'_>,
-        map: &Map<String, Value>,
-        old: Option<&Value>,
-        path: &mut String,
-    ) {
+    fn object(&mut self, schema: Schema<'_>, map: &Map, old: Option<&Value>, path: &mut String) {
         self.size(map.len(), schema.min_properties(), schema.max_properties(), "properties", path);
         let is_closed = *schema.additional_properties().json() == false;
         for (name, value) in map {

@@ -2,8 +2,8 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
+use kube_json::{Map, Value};
 use kube_model::api::apiextensions_v1::JSONSchemaPropsMut;
-use serde_json::{Map, Value};
 
 use super::Schema;
 use crate::prelude::*;
@@ -93,7 +93,7 @@ fn unquoted(text: &str) -> Option<(String, &str)> {
 /// The fields that identify an element of a list of type `map`.
 pub(super) fn keys_of(list: Schema<'_>, item: &Value) -> Value {
     let keys = list.x_kubernetes_list_map_keys().texts();
-    keys.filter_map(|key| Some((key.to_owned(), item.get(key)?.clone()))).collect::<Map<_, _>>().into()
+    keys.filter_map(|key| Some((key.to_owned(), item.get(key)?.clone()))).collect::<Map>().into()
 }
 
 /// Finds the old element that a list element replaces. Elements can only be matched in lists of

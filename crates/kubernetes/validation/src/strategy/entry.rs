@@ -2,8 +2,8 @@
 
 use std::marker::PhantomData;
 
+use kube_json::Value;
 use kube_model::view::{View, ViewMut};
-use serde_json::Value;
 
 use super::{Context, Rules, Strategy, Subresource};
 use crate::errors::{Errors, Warnings};

@@ -1,11 +1,11 @@
 //! The store keeps built-in kinds in protobuf, where an empty list or a zero time is the same as an absent field. A
 //! response must match what a later read returns.
 
+use kube_json::Value;
 use kube_model::{
     clock::Moment,
     types::{Field, Kind, TYPES},
 };
-use serde_json::Value;
 
 /// Removes each empty list, empty map and zero time in a value of this kind. A field that is always serialized becomes
 /// null instead.

@@ -1,4 +1,4 @@
-use serde_json::json;
+use kube_json::json;
 
 use super::*;
 use crate::testing::{CATALOG, create, update};

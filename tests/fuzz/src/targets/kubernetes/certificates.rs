@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+use kube_json::Value;
 use kube_model::object::set;
-use serde_json::Value;
 
 use super::{objects::EXAMPLES, writes::write};
 use crate::Target;

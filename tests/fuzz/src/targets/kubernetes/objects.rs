@@ -2,13 +2,13 @@
 
 use std::{fs, sync::LazyLock};
 
+use kube_json::{Value, json};
 use kube_model::{
     catalog::{Catalog, Resource, split_api_version},
     codec,
     object::{api_version_of, kind_of, meta_mut},
     yaml,
 };
-use serde_json::{Value, json};
 
 use crate::input::Input;
 
@@ -71,9 +71,10 @@ pub(super) fn changed(object: &Value, input: &mut Input<'_>) -> Value {
             (1..=3, Value::Array(list)) => list.extend(list.first().cloned()),
             (_, Value::Array(list)) => drop(list.pop()),
             (1..=3, Value::Object(map)) => {
-                drop(map.insert(text(input), map.values().next().cloned().unwrap_or(other)));
+                let value = map.values().next().cloned().unwrap_or(other);
+                map.insert(text(input), value);
             }
-            (_, Value::Object(map)) => map.clear(),
+            (_, Value::Object(map)) => *map = kube_json::Map::new(),
             (1..=3, Value::String(own)) => {
                 own.insert_str(own.floor_char_boundary(input.choice(32)), &text(input));
             }
@@ -98,10 +99,10 @@ pub(super) fn pointer(mut value: &Value, input: &mut Input<'_>) -> String {
             _ if choice % 8 == 0 && !path.is_empty() => None,
             // Most objects have their content after `apiVersion`, `kind` and `metadata`.
             Value::Object(map) if path.is_empty() && choice % 4 != 0 && map.contains_key("spec") => {
-                Some(("spec".to_owned(), &map["spec"]))
+                map.get("spec").map(|spec| ("spec".to_owned(), spec))
             }
             Value::Object(map) => {
-                map.iter().nth(choice / 8 % map.len().max(1)).map(|(name, value)| (name.clone(), value))
+                map.iter().nth(choice / 8 % map.len().max(1)).map(|(name, value)| (name.to_string(), value))
             }
             Value::Array(list) => list
                 .iter()

@@ -2,6 +2,7 @@
 
 use std::task::{Context, Poll, Waker};
 
+use kube_json::{Value, json};
 use kube_model::{
     catalog::{Resource, Schema},
     clock::Moment,
@@ -12,7 +13,6 @@ use kube_model::{
     user::User,
 };
 use kube_validation::{Options, Write, definitions};
-use serde_json::{Value, json};
 
 use super::objects::{EXAMPLES, changed, example, of_schema, pointer, seeds, text};
 use crate::{Target, input::Input};
@@ -48,7 +48,10 @@ fn patches(bytes: &[u8]) {
             .unwrap_or_default();
         match input.choice(4) {
             0 => map.insert("$patch".to_owned(), ["delete", "replace", "merge"][input.choice(3)].into()),
-            1 => map.insert("$retainKeys".to_owned(), map.keys().cloned().collect()),
+            1 => {
+                let names = map.keys().cloned().collect();
+                map.insert("$retainKeys", names)
+            }
             2 => map.insert(format!("$setElementOrder/{name}"), changed(&value, input)),
             _ => map.insert(format!("$deleteFromPrimitiveList/{name}"), value),
         };

@@ -3,6 +3,7 @@
 //! names.
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::certificates_v1::{CertificateSigningRequest, ClusterTrustBundle},
     request::Verb,
@@ -10,7 +11,6 @@ use kube_model::{
     view::View,
 };
 use rustls_pki_types::{CertificateSigningRequestDer, pem::PemObject};
-use serde_json::Value;
 use tls::der::element;
 
 use crate::{

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use kube_json::Value;
 use kube_model::{
     api::{
         core_v1::{PersistentVolumeClaim, PersistentVolumeClaimMut},
@@ -12,7 +13,6 @@ use kube_model::{
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use crate::{
     admission::attributes::Attributes,
@@ -64,7 +64,7 @@ fn default_class(cluster: &dyn Cluster, classes: BuiltIn, marks: &[&'static str]
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
     use crate::testing::Objects;

@@ -1,6 +1,7 @@
 //! Administrative access to devices, which is allowed only in namespaces with a specific label. This check cannot be
 //! disabled.
 
+use kube_json::Value;
 use kube_model::{
     api::{
         core_v1::Namespace,
@@ -9,7 +10,6 @@ use kube_model::{
     status::{Cause, Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};
 

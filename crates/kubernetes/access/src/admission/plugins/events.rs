@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::Event,
     status::{Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use crate::{
     admission::{attributes::Attributes, settings::LimitType},

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{Pod, PodMut},
     status::{Cause, Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use crate::{admission::attributes::Attributes, pods::containers, words::listed};
 

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{ContainerMut, LimitRange, LimitRangeItem, PersistentVolumeClaim, Pod, PodMut},
     quantity::ONE,
     status::Result,
     view::{Map, Quantity, View, ViewMut},
 };
-use serde_json::Value;
 
 use crate::{
     admission::attributes::Attributes,
@@ -194,7 +194,7 @@ impl Consumer<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{Pod, PodMut},
     object::{meta, name},
     status::{Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use crate::admission::{attributes::Attributes, settings::parse_labels};
 

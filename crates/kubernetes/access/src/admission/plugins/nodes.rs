@@ -2,6 +2,7 @@
 //! `PodResizeValidator`.
 
 use golang::quote;
+use kube_json::{Value, json};
 use kube_model::{
     api::{
         core_v1::{Binding, Node, NodeMut, Pod},
@@ -11,7 +12,6 @@ use kube_model::{
     status::{Cause, Result},
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use crate::{
     admission::attributes::{Attributes, Operation},

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::{
     api::meta_v1::OwnerReference,
     catalog::split_api_version,
@@ -11,7 +12,6 @@ use kube_model::{
     request::{Target, Verb},
     status::Result,
 };
-use serde_json::Value;
 
 use crate::{admission::attributes::Attributes, authorization::Decision, cluster::BuiltIn};
 

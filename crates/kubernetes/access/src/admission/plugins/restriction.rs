@@ -4,6 +4,7 @@ mod pods;
 mod tokens;
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::{
         certificates_v1::CertificateSigningRequest,
@@ -13,7 +14,6 @@ use kube_model::{
     status::Result,
     view::View,
 };
-use serde_json::Value;
 
 use super::certificates::{self, REQUESTS};
 use crate::{

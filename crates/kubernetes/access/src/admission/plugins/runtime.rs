@@ -1,6 +1,7 @@
 //! `RuntimeClass`: gives a new pod the overhead and the scheduling constraints of its class.
 
 use golang::quote;
+use kube_json::{Map, Value};
 use kube_model::{
     api::{
         core_v1::{Pod, PodMut, Toleration},
@@ -9,7 +10,6 @@ use kube_model::{
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::{Map, Value};
 
 use super::tolerations::without_redundant;
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};

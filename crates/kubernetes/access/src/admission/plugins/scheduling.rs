@@ -1,5 +1,6 @@
 //! `Priority` and `DefaultTolerationSeconds`: set the pod fields that control preemption and eviction.
 
+use kube_json::{Value, json};
 use kube_model::{
     api::{
         core_v1::{Pod, PodMut},
@@ -8,7 +9,6 @@ use kube_model::{
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use super::nodes::NOT_READY;
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};

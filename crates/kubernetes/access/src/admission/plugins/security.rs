@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kube_json::Value;
 use kube_model::{
     api::{
         apps_v1::Deployment,
@@ -11,7 +12,6 @@ use kube_model::{
     status::{Cause, Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use crate::{
     admission::attributes::Attributes,

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use golang::quote;
+use kube_json::{Value, json};
 use kube_model::{
     api::core_v1::{Container, ContainerMut, Pod, PodMut, PodSpec, PodSpecMut, ServiceAccount},
     random::generated,
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use crate::{
     admission::attributes::Attributes,

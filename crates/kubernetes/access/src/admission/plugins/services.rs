@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::{api::core_v1::Service, status::Result, view::View};
-use serde_json::Value;
 
 use crate::admission::attributes::Attributes;
 

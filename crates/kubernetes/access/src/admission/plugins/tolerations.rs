@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::{Value, json};
 use kube_model::{
     api::core_v1::{Pod, PodMut, Toleration},
     names::Format,
@@ -9,7 +10,6 @@ use kube_model::{
     status::{Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 use crate::{
     admission::{attributes::Attributes, settings::read_tolerations},

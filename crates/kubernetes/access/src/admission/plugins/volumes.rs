@@ -1,12 +1,12 @@
 //! `StorageObjectInUseProtection` and `PersistentVolumeClaimResize`.
 
+use kube_json::Value;
 use kube_model::{
     api::{core_v1::PersistentVolumeClaim, meta_v1::PartialObjectMetadataMut, storage_v1::StorageClass},
     catalog::Resource,
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use super::classes::STORAGE_CLASSES;
 use crate::{admission::attributes::Attributes, cluster::BuiltIn, pods::storage_class};

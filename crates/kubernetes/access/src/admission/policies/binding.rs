@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::{ParamRef, ValidatingAdmissionPolicyBinding},
     catalog::{Resource, split_api_version},
     selector::Selector,
     view::View,
 };
-use serde_json::Value;
 
 use crate::{
     admission::{attributes::Attributes, matching::Matcher},

@@ -7,12 +7,12 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use kube_json::Value;
 use kube_model::{
     catalog::Resource,
     object::{api_version_of, memory_of, meta},
     status::Result,
 };
-use serde_json::Value;
 
 use crate::cluster::Cluster;
 

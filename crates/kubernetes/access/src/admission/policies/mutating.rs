@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::{
         admissionregistration_v1::MutatingAdmissionPolicy,
@@ -14,7 +15,6 @@ use kube_model::{
     status::{Result, Status},
     view::{View, ViewMut},
 };
-use serde_json::Value;
 
 use super::{Invocation, Kind, Policies, refusal, subject};
 use crate::admission::{

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use kube_cel::{COST_MAX, Val, message_of};
+use kube_json::{Value, json};
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
     status::{Result, Status},
     view::View,
 };
-use serde_json::{Value, json};
 
 use super::{Evaluation, Invocation, Kind, Policies, refusal, subject};
 use crate::admission::{

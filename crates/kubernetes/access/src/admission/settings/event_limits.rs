@@ -6,8 +6,8 @@ use std::{
     time::Instant,
 };
 
+use kube_json::Value;
 use ring::digest::{SHA256, digest};
-use serde_json::Value;
 
 use crate::{
     admission::config::{check_type, items, word},
@@ -139,7 +139,7 @@ impl Limit {
 mod tests {
     use std::time::Duration;
 
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kube_json::Value;
 use kube_model::{
     names::{Format, problem},
     status::Cause,
 };
-use serde_json::Value;
 
 use crate::{
     admission::config::{NODE_SELECTORS, word},
@@ -28,9 +28,9 @@ impl NodeSelectors {
         if !all.is_null() && !all.is_object() {
             return Err(format!("{NODE_SELECTORS} must be a map"));
         }
-        let entry = |name: &String| {
+        let entry = |name: &kube_json::Key| {
             let labels = parse_labels(word(all, name)?).map_err(|why| format!("{name}: {why}"))?;
-            Ok::<_, String>((name.clone(), labels))
+            Ok::<_, String>((name.to_string(), labels))
         };
         all.as_object()
             .into_iter()

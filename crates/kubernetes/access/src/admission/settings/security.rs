@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::names::Format;
-use serde_json::Value;
 
 use crate::{
     admission::config::{check_type, items, word},

@@ -1,7 +1,7 @@
 //! The settings of `PodTolerationRestriction`.
 
+use kube_json::{Value, json};
 use kube_model::{api::core_v1::Toleration, names::Format, object::list, typed, types::TYPES, view::View};
-use serde_json::{Value, json};
 
 use crate::admission::config::check_type;
 

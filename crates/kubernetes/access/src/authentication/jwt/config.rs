@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use kube_json::{Value, json};
 use kube_model::{
     object::{list, text},
     yaml,
 };
-use serde_json::{Value, json};
 
 use super::{Anonymous, Issuer, keys::Keys, mapping::Mapping};
 use crate::{

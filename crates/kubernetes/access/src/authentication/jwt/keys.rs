@@ -6,9 +6,9 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kube_json::Value;
 use kube_model::object::{list, text};
 use rustls::ClientConfig;
-use serde_json::Value;
 use signing::{KeyType, PublicKey};
 use telemetry::log;
 
@@ -144,7 +144,7 @@ fn web_key(key: &Value) -> Option<PublicKey> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use kube_json::json;
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! Maps the claims of a verified token to a user, if both pass the configured validation rules.
 
 use kube_cel::{ANY, COST_MAX, Form, Program, Val};
+use kube_json::{Value, json};
 use kube_model::{
     object::{list, text},
     user::User,
 };
-use serde_json::{Value, json};
 
 use crate::{authentication::CREDENTIAL, files::check_fields};
 

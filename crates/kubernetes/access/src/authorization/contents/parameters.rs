@@ -1,6 +1,7 @@
 //! The parameters of admission policies. The server reads them with its own rights, and a policy can copy them into a
 //! message or an object. So the author of a policy or a binding must be allowed to read them.
 
+use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::{ParamKind, ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding},
     catalog::split_api_version,
@@ -9,7 +10,6 @@ use kube_model::{
     user::User,
     view::View,
 };
-use serde_json::Value;
 
 use super::Submission;
 use crate::{

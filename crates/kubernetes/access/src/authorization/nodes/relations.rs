@@ -2,12 +2,12 @@
 
 use std::collections::{HashMap, hash_map::Entry};
 
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{PersistentVolume, Pod},
     object::{meta, text},
     view::View,
 };
-use serde_json::Value;
 
 use crate::{
     cluster::BuiltIn,

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use kube_json::{Value, json};
 use kube_model::{
     api::rbac_v1::{ClusterRole, ClusterRoleMut},
     selector::Selector,
     view::{View, ViewMut},
 };
-use serde_json::{Value, json};
 
 /// Which cluster roles each aggregated role selects.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! The rules of roles, and the single rights that they consist of.
 
+use kube_json::{Value, json};
 use kube_model::{api::rbac_v1::PolicyRule, request::Target};
-use serde_json::{Value, json};
 
 use crate::words::{has_or_any, owned, path_matches};
 

@@ -1,5 +1,5 @@
+use kube_json::json;
 use kube_model::request::Verb;
-use serde_json::json;
 
 use super::*;
 

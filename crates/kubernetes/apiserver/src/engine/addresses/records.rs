@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use kube_json::{Value, json};
 use kube_model::{
     api::{core_v1::Service, networking_v1::IPAddressMut},
     catalog::{Catalog, Resource},
@@ -14,7 +15,6 @@ use kube_model::{
 };
 use kube_storage::{Revision, Value as Bytes};
 use kube_validation::kinds::service::family_of;
-use serde_json::{Value, json};
 use telemetry::log;
 
 use super::is_of_services;

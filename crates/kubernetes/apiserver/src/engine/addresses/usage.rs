@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
+use kube_json::Value;
 use kube_model::{
     api::{core_v1::Service, networking_v1::IPAddress},
     catalog::Resource,
@@ -12,7 +13,6 @@ use kube_model::{
     view::View,
 };
 use kube_storage::{Objects, Snapshot, raw};
-use serde_json::Value;
 
 use super::{node_ports, records};
 use crate::engine::Call;

@@ -59,3 +59,63 @@ async fn a_read_of_any_version_does_not_need_the_store() {
     assert_eq!(code(format!("{MAPS}/b?resourceVersion=0")).await, Some(404));
     assert_eq!(code(format!("{MAPS}/a")).await, None);
 }
+
+#[tokio::test]
+async fn a_patch_of_a_cached_object_does_not_read_the_store() {
+    let (api, slow) = start().await;
+    api.0.store.cache.latest().await.unwrap();
+    slow.is_paused.store(true, Ordering::Relaxed);
+    let patch = json!({"data": {"b": "new"}});
+    let patched = timeout(Duration::from_secs(20), api.ok("MERGE", &format!("{MAPS}/a"), &patch)).await;
+    assert_eq!(patched.unwrap()["data"]["b"], "new");
+}
+
+/// Stops the cache at the first value with the word `foreign`. Reads of the store go on.
+#[derive(Debug, Default)]
+struct StaleCache {
+    is_stopped: AtomicBool,
+}
+
+impl Gate for StaleCache {
+    fn hold(&self, value: &[u8]) -> Option<Passage> {
+        let stops =
+            value.windows(7).any(|word| word == b"foreign") && !self.is_stopped.swap(true, Ordering::Relaxed);
+        stops.then(|| Box::pin(std::future::pending()) as Passage)
+    }
+}
+
+#[tokio::test]
+async fn a_stale_cache_decides_no_patch() {
+    let test = |value: &str| json!([{"op": "test", "path": "/data/a", "value": value}]);
+    for (method, query, patch, expected) in [
+        ("MERGE", "", json!({"data": {"b": "new"}}), Some(json!({"a": "foreign", "b": "new"}))),
+        ("MERGE", "?dryRun=All", json!({"data": {"b": "new"}}), Some(json!({"a": "foreign", "b": "new"}))),
+        // For the cached object, the first changes nothing, the second fails, and the third succeeds.
+        ("MERGE", "", json!({"data": {"a": "cached"}}), Some(json!({"a": "cached"}))),
+        ("JSON", "", test("foreign"), Some(json!({"a": "foreign"}))),
+        ("JSON", "", test("cached"), None),
+    ] {
+        let gate = Arc::new(StaleCache::default());
+        let options = kube_storage::Options { gate: Some(Arc::clone(&gate) as _), ..Default::default() };
+        let api = Api(crate::testing::engine_with(&[], options).await);
+        let mut object =
+            api.ok("POST", MAPS, &json!({"metadata": {"name": "a"}, "data": {"a": "cached"}})).await;
+        let revision = revision_of(&object).unwrap().unwrap();
+        api.0.store.cache.at_least(revision).await.unwrap();
+        object["data"]["a"] = "foreign".into();
+        let other_server = api.0.store.reopen().await.unwrap();
+        other_server
+            .update_if(other_server.own_key("configmaps/default/a"), revision, object.to_vec())
+            .await
+            .unwrap();
+        until("the cache stops", async || gate.is_stopped.load(Ordering::Relaxed)).await;
+
+        let reply = api.ask(method, &format!("{MAPS}/a{query}"), &patch).await;
+        assert_eq!(reply.body.get("data"), expected.as_ref(), "{patch}: {reply:?}");
+        if query.is_empty()
+            && let Some(expected) = expected
+        {
+            assert_eq!(api.get(&format!("{MAPS}/a")).await["data"], expected);
+        }
+    }
+}

@@ -6,8 +6,8 @@ use std::sync::{
 };
 
 use bytes::Bytes;
+use kube_json::{Value, json};
 use kube_storage::{Encoding, Event, Object, Revision, Selection};
-use serde_json::{Value, json};
 
 use crate::{
     cluster::converters,

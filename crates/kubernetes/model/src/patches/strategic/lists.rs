@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{Field, Merge, NAME_BYTES, PATCH, unknown_directive};
 use crate::{
@@ -24,7 +24,7 @@ pub(super) struct List<'a> {
 /// # Errors
 /// If the value is not a list.
 pub(super) fn elements(value: &Value) -> Result<&[Value]> {
-    let wrong = || format!("expected a []interface {{}}, but received a {}", golang::value::type_name(value));
+    let wrong = || format!("expected a []interface {{}}, but received a {}", kube_json::go::type_name(value));
     value.as_array().map(Vec::as_slice).ok_or_else(|| Status::unclassified(wrong()))
 }
 
@@ -42,12 +42,12 @@ impl<'a> List<'a> {
         order: Option<&[Value]>,
     ) -> Result<()> {
         self.merge.spend(list.len() + changes.len())?;
-        let mut types = list.iter().chain(changes).map(golang::value::type_name);
+        let mut types = list.iter().chain(changes).map(kube_json::go::type_name);
         if types.next().is_some_and(|first| types.any(|other| other != first)) {
             let lists = Value::from(vec![Value::from(std::mem::take(list)), Value::from(changes)]);
             return Err(Status::unclassified(format!(
                 "list element types are not identical: {}",
-                golang::value::plain(&lists)
+                kube_json::go::plain(&lists)
             )));
         }
         let (directives, changes): (Vec<&Value>, Vec<&Value>) =
@@ -148,7 +148,7 @@ impl<'a> List<'a> {
         for change in changes.iter().filter(|change| change.get(PATCH).is_none()) {
             let name = self.name_of(change)?;
             if !rest.any(|next| *next == name) {
-                let [changes, order] = [changes, order].map(|list| golang::value::plain(&list.into()));
+                let [changes, order] = [changes, order].map(|list| kube_json::go::plain(&list.into()));
                 return Err(Status::unclassified(format!(
                     "The order in patch list:\n{changes}\n doesn't match $setElementOrder list:\n{order}\n"
                 )));
@@ -172,7 +172,7 @@ impl<'a> List<'a> {
             None if element.is_object() => {
                 format!(
                     "map: {} does not contain declared merge key: {}",
-                    golang::value::plain(element),
+                    kube_json::go::plain(element),
                     self.key
                 )
             }

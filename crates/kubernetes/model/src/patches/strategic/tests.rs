@@ -1,6 +1,6 @@
 //! The expected results match kube-apiserver.
 
-use serde_json::json;
+use kube_json::json;
 
 use super::*;
 

@@ -3,8 +3,8 @@
 use std::{collections::HashSet, sync::LazyLock};
 
 use kube_cel::{Fields, Form, Type, type_of};
+use kube_json::Value;
 use kube_model::api::admissionregistration_v1::{MatchCondition, Variable};
-use serde_json::Value;
 
 use crate::prelude::*;
 

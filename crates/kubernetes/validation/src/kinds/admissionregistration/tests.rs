@@ -1,4 +1,4 @@
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::testing::{Outcome, create, update};
 

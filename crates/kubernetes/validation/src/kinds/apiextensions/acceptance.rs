@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use kube_json::Value;
 use kube_model::{
     api::apiextensions_v1::{
         CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
@@ -10,7 +11,6 @@ use kube_model::{
     catalog::Resource,
     status::quoted,
 };
-use serde_json::Value;
 
 use crate::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Checks that the defaults in a schema are values that it allows.
 
+use kube_json::{Value, json};
 use kube_model::custom::prune_sent;
-use serde_json::{Value, json};
 
 use crate::{
     prelude::*,

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use kube_json::Value;
 use kube_model::status::quoted;
-use serde_json::Value;
 
 use super::rules;
 use crate::{

@@ -117,7 +117,7 @@ impl Walk<'_> {
         rules.iter().for_each(|rule| self.rule(rule, &form, position));
     }
 
-    fn rule(&mut self, rule: ValidationRule<'_>, form: &serde_json::Value, position: Position<'_>) {
+    fn rule(&mut self, rule: ValidationRule<'_>, form: &kube_json::Value, position: Position<'_>) {
         let old = if rule.optional_old_self().get() { Form::Optional(form) } else { Form::Schema(form) };
         let names = [("self", Form::Schema(form)), ("oldSelf", old)];
         let compile = |source: Text<'_>, wanted: &str, prefix: &str, subject: &str| match Program::typed(

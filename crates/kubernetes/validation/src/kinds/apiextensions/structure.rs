@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use serde_json::Value;
+use kube_json::Value;
 
 use super::{defaults, keywords, rules};
 use crate::{

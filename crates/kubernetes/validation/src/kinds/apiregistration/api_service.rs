@@ -1,7 +1,7 @@
 //! API services, which specify the server for each version of a group.
 
+use kube_json::Value;
 use kube_model::api::apiregistration_v1::{APIService, APIServiceMut};
-use serde_json::Value;
 
 use crate::{kinds::admissionregistration::client, prelude::*};
 

@@ -8,7 +8,7 @@ pub(super) fn is_zero(amount: IntOrString<'_>) -> bool {
 }
 
 /// Only the `RollingUpdate` strategy has defaults, but both amounts are always written.
-pub(super) fn default_amount(mut amount: IntOrStringMut<'_>, is_rolling: bool, default: serde_json::Value) {
+pub(super) fn default_amount(mut amount: IntOrStringMut<'_>, is_rolling: bool, default: kube_json::Value) {
     if !amount.is_set() {
         amount.set_json(if is_rolling { default } else { 0.into() });
     }

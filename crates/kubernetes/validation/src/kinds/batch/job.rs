@@ -5,11 +5,11 @@ mod policies;
 pub(super) mod spec;
 pub(super) mod status;
 
+use kube_json::json;
 use kube_model::api::{
     batch_v1::{Job, JobMut, JobSpec},
     core_v1::{Container, ContainerMut, PodSpec, PodSpecMut},
 };
-use serde_json::json;
 
 use crate::{
     kinds::core::{internal, pod::update::restore_node_affinity, pod_template, workload},

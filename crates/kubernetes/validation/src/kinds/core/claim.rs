@@ -1,10 +1,10 @@
 //! Persistent volume claims. Stateful sets and ephemeral volumes contain templates of a claim's spec.
 
+use kube_json::json;
 use kube_model::api::core_v1::{
     PersistentVolumeClaim as Claim, PersistentVolumeClaimMut as ClaimMut, PersistentVolumeClaimSpec as Spec,
     PersistentVolumeClaimSpecMut as SpecMut, TypedLocalObjectReference,
 };
-use serde_json::json;
 
 use super::{internal, resources};
 use crate::prelude::*;

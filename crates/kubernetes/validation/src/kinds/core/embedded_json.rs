@@ -1,6 +1,6 @@
 //! JSON inside a string, as in image pull secrets and in some annotations.
 
-use serde_json::Value;
+use kube_json::Value;
 
 /// Parses a text that must be `null` or a value of `kind`. `go_type` is what kube-apiserver's error calls that value.
 ///
@@ -39,5 +39,5 @@ fn syntax_error(text: &str, error: &serde_json::Error) -> String {
         "expected `,` or `]`" => "after array element",
         _ => "in literal",
     };
-    format!("invalid character {} {location}", golang::value::quoted_char(found))
+    format!("invalid character {} {location}", kube_json::go::quoted_char(found))
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use kube_json::Value;
 use kube_model::types::{Field, Kind, TYPES, Type};
-use serde_json::Value;
 use similar::TextDiff;
 
 use crate::prelude::*;
@@ -102,7 +102,7 @@ pub(crate) fn invalid_unshown(e: &mut Errors, at: impl Located, detail: &str) {
 }
 
 fn push(e: &mut Errors, node: Node<'_>, reason: &'static str, kind: &str, detail: &str) {
-    let message = format!("{kind}: {}{detail}", golang::value::shortened(&written(node, None)));
+    let message = format!("{kind}: {}{detail}", kube_json::go::shortened(&written(node, None)));
     e.push(Cause { reason, field: node.field_path().into(), message });
 }
 
@@ -110,7 +110,7 @@ fn push(e: &mut Errors, node: Node<'_>, reason: &'static str, kind: &str, detail
 pub(crate) fn diff<'a, 'b>(old: impl View<'a>, new: impl View<'b>) -> String {
     let [old, new] = [written(old.node(), Some(0)) + "\n", written(new.node(), Some(0)) + "\n"];
     let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_lines(&old, &new).unified_diff().to_string();
-    golang::value::shortened(&diff).into_owned()
+    kube_json::go::shortened(&diff).into_owned()
 }
 
 /// Formats a value on one line if `depth` is `None`, and otherwise indented, starting at that depth.
@@ -136,7 +136,7 @@ fn value(kind: &Kind, tree: &Value, depth: Option<usize>) -> String {
         (Kind::List(kind), Value::Array(list)) => {
             ('[', list.iter().map(|tree| value(kind, tree, deeper)).collect(), ']')
         }
-        _ => return golang::value::json(tree),
+        _ => return kube_json::go::json(tree),
     };
     match depth.filter(|_| !parts.is_empty()).map(|depth| " ".repeat(depth)) {
         Some(indent) => format!("{open}\n {indent}{}\n{indent}{close}", parts.join(&format!(",\n {indent}"))),

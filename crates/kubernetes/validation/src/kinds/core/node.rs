@@ -5,8 +5,8 @@ mod annotations;
 use std::collections::BTreeSet;
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::api::core_v1::{Node, NodeMut, NodeStatus, Taint};
-use serde_json::Value;
 
 use super::{addresses, resources};
 use crate::prelude::*;

@@ -8,13 +8,13 @@ pub(super) mod resize;
 pub(super) mod status;
 pub(crate) mod update;
 
+use kube_json::Value;
 use kube_model::api::{
     core_v1::{
         AppArmorProfileMut, ContainerMut, Pod, PodAffinityMut, PodAffinityTermMut, PodMut, PodSpecMut,
     },
     meta_v1::LabelSelectorMut,
 };
-use serde_json::Value;
 
 use super::{
     pod_resources,

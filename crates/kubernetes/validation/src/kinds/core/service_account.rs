@@ -47,7 +47,7 @@ impl Strategy for ServiceAccounts {
 fn keep_names_of_secrets(mut account: ServiceAccountMut<'_>) {
     for mut secret in account.secrets() {
         let name = secret.read().name().get().to_owned();
-        secret.set_json(serde_json::json!({}));
+        secret.set_json(kube_json::json!({}));
         secret.name().set(&name);
     }
 }

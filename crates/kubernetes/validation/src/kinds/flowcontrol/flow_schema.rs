@@ -1,9 +1,9 @@
 //! Flow schemas.
 
+use kube_json::{Value, json};
 use kube_model::api::flowcontrol_v1::{
     FlowSchema, FlowSchemaMut, FlowSchemaSpec, NonResourcePolicyRule, ResourcePolicyRule, Subject,
 };
-use serde_json::{Value, json};
 
 use super::conditions;
 use crate::prelude::*;

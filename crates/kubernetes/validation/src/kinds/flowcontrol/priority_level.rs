@@ -1,10 +1,10 @@
 //! Priority levels.
 
+use kube_json::json;
 use kube_model::api::flowcontrol_v1::{
     LimitedPriorityLevelConfiguration, PriorityLevelConfiguration, PriorityLevelConfigurationMut,
     PriorityLevelConfigurationSpec, QueuingConfiguration,
 };
-use serde_json::json;
 
 use super::conditions;
 use crate::prelude::*;

@@ -1,7 +1,7 @@
 //! Roles and cluster roles.
 
+use kube_json::Value;
 use kube_model::api::rbac_v1::{ClusterRole, ClusterRoleMut, PolicyRule, Role, RoleMut};
-use serde_json::Value;
 
 use crate::prelude::*;
 

@@ -4,11 +4,11 @@ mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kube_json::Value;
 use kube_model::api::resource_v1::{
     DeviceClaim, DeviceClaimMut, DeviceRequest, ExactDeviceRequest, ResourceClaim, ResourceClaimMut,
     ResourceClaimTemplate, ResourceClaimTemplateMut,
 };
-use serde_json::Value;
 
 pub(super) use self::status::Status;
 use super::{

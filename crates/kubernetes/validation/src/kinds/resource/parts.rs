@@ -3,10 +3,10 @@
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use kube_cel::{CALL_COST_MAX, Form, Program, Type};
+use kube_json::{Value, json};
 use kube_model::api::resource_v1::{
     DeviceSelector, DeviceTaint, DeviceToleration, OpaqueDeviceConfiguration,
 };
-use serde_json::{Value, json};
 
 use super::names;
 use crate::prelude::*;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use kube_json::{Value, json};
 use kube_model::clock::Moment;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
-use serde_json::{Value, json};
 
 use crate::testing::{create, update};
 

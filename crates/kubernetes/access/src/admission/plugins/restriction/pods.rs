@@ -1,13 +1,13 @@
 //! What a node may do to pods: create mirror pods, evict and delete its own pods, and update their status.
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::core_v1::{Pod, PodSpec, Volume},
     object::meta,
     status::{Named, Result, Status},
     view::View,
 };
-use serde_json::Value;
 
 use crate::{
     admission::attributes::{Attributes, Operation},

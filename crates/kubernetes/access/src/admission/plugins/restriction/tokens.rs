@@ -1,6 +1,7 @@
 //! The credentials that a node may request: only what one of its pods asks for.
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::{
     api::{
         authentication_v1::TokenRequest,
@@ -13,7 +14,6 @@ use kube_model::{
     status::Result,
     view::{Node, View},
 };
-use serde_json::Value;
 
 use super::pods::existing;
 use crate::{

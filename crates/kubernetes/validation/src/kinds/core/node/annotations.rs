@@ -1,7 +1,7 @@
 //! Two annotations of nodes that hold JSON for the scheduler.
 
+use kube_json::Value;
 use kube_model::api::{core_v1::Taint, meta_v1::OwnerReference};
-use serde_json::Value;
 
 use crate::{kinds::core::embedded_json, prelude::*};
 
@@ -17,7 +17,7 @@ pub(super) fn validate(
     let path = annotations.field_path();
     match parsed(annotations.get(TAINTS), "array", "[]v1.Taint") {
         Ok(list) => {
-            let holder = serde_json::json!({ "taints": list });
+            let holder = kube_json::json!({ "taints": list });
             taints(kube_model::api::core_v1::NodeSpec::of(&holder).taints().at(&path.child(TAINTS)), e);
         }
         Err(why) => e.invalid_value(&path, TAINTS, why),

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use golang::quote;
+use kube_json::Value;
 use kube_model::api::core_v1::{AppArmorProfile, PodSpec};
-use serde_json::Value;
 
 use super::{all_containers, is_windows};
 use crate::{kinds::core::tolerations, prelude::*};
@@ -76,7 +76,7 @@ fn tolerations_as_json(annotations: Annotations<'_>, e: &mut Errors) {
     if text.is_empty() {
         return;
     }
-    match serde_json::from_str::<Option<Vec<serde_json::Map<String, Value>>>>(text) {
+    match serde_json::from_str::<Option<Vec<kube_json::Map>>>(text) {
         Ok(list) => {
             let list = list.unwrap_or_default().into_iter().map(Value::Object).collect();
             tolerations::validate(List::of(&list).at(&annotations.field_path().child(TOLERATIONS)), e);
@@ -86,7 +86,7 @@ fn tolerations_as_json(annotations: Annotations<'_>, e: &mut Errors) {
                 Some(first) if !r#"[{"-0123456789tfn"#.contains(first) => {
                     format!(
                         "invalid character {} looking for beginning of value",
-                        golang::value::quoted_char(first)
+                        kube_json::go::quoted_char(first)
                     )
                 }
                 _ => error.to_string(),

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use kube_json::Value;
 use kube_model::api::core_v1::{Service, ServiceMut, ServiceSpec, ServiceSpecMut};
-use serde_json::Value;
 
 use super::{
     SET_ONCE, ports,

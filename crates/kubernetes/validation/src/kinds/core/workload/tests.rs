@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use kube_json::{Value, json};
 
 use crate::testing::{Outcome, create, update};
 

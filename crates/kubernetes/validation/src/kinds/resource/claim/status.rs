@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use kube_json::Value;
 use kube_model::api::resource_v1::{
     AllocatedDeviceStatus, AllocationResult, NetworkDeviceData, ResourceClaim, ResourceClaimMut,
     ResourceClaimStatus,
 };
-use serde_json::Value;
 
 use super::RequestNames;
 use crate::{

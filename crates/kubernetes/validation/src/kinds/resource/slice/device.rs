@@ -1,10 +1,10 @@
 //! One device of a slice.
 
+use kube_json::Value;
 use kube_model::api::{
     core_v1::NodeSelector,
     resource_v1::{Counter, Device, DeviceAttribute},
 };
-use serde_json::Value;
 
 use crate::{
     kinds::{

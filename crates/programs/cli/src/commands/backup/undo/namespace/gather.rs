@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use backup::undo::not_in_history;
 use client::prefix_end;
+use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, split_api_version},
     object::text,
 };
 use proto::etcdserverpb as pb;
-use serde_json::Value;
 
 use super::objects::{DEFINITIONS, Layout, Object, Objects, SERVICES, States, address_id, split};
 use crate::{commands::backup::past::Keys, fail::Done, kv};

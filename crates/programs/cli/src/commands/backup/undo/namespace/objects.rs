@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kube_json::Value;
 use kube_model::{
     catalog::Catalog,
     object::{self, list, number, text, texts},
 };
 use proto::mvccpb::KeyValue;
-use serde_json::Value;
 
 use crate::kubernetes::{self, Decoded};
 

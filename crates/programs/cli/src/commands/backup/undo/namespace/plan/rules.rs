@@ -5,12 +5,12 @@ use std::fmt;
 
 use backup::undo::Action;
 use bytes::Bytes;
+use kube_json::{Value, json};
 use kube_model::{
     catalog::split_api_version,
     clock::Moment,
     object::{at, copy, list, number, remove, set, text},
 };
-use serde_json::{Value, json};
 
 use super::Outcome;
 use crate::{

@@ -1,5 +1,5 @@
+use kube_json::{Value, json};
 use proto::mvccpb::KeyValue;
-use serde_json::{Value, json};
 
 use super::{super::objects::Objects, *};
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value;
+use crate::{Key, Value};
 
 /// Longest value in an error, in bytes.
 const SHOWN_MAX: usize = 16 << 10;
@@ -11,7 +11,7 @@ const SHOWN_MAX: usize = 16 << 10;
 #[must_use]
 pub fn json(value: &Value) -> String {
     const ESCAPED: [char; 5] = ['<', '>', '&', '\u{2028}', '\u{2029}'];
-    let text = value.to_string();
+    let text = String::from_utf8(value.to_vec()).expect("JSON is UTF-8");
     if !text.contains(ESCAPED) {
         return text;
     }
@@ -60,7 +60,7 @@ pub fn json_type(value: &Value) -> &'static str {
 /// A character as the syntax errors of `encoding/json` show it.
 #[must_use]
 pub fn quoted_char(letter: char) -> String {
-    let quoted = crate::quote(letter.encode_utf8(&mut [0; 4]));
+    let quoted = golang::quote(letter.encode_utf8(&mut [0; 4]));
     match letter {
         '\'' => r"'\''".to_owned(),
         '"' => "'\"'".to_owned(),
@@ -85,7 +85,7 @@ fn printed(value: &Value, as_syntax: bool) -> String {
 
 fn print(value: &Value, as_syntax: bool, out: &mut String) {
     let text = |text: &str| if as_syntax { Value::from(text).to_string() } else { text.to_owned() };
-    let parts: Vec<(Option<&String>, &Value)> = match value {
+    let parts: Vec<(Option<&Key>, &Value)> = match value {
         Value::Null => return out.push_str(if as_syntax { "interface {}(nil)" } else { "<nil>" }),
         Value::String(string) => return out.push_str(&text(string)),
         Value::Bool(_) | Value::Number(_) => return out.push_str(&value.to_string()),
@@ -111,7 +111,7 @@ fn print(value: &Value, as_syntax: bool, out: &mut String) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use crate::json;
 
     #[test]
     fn values_are_printed_as_by_go() {

@@ -1,0 +1,79 @@
+//! Writes a tree as JSON, byte for byte as `serde_json` does.
+
+use std::fmt;
+
+use crate::Value;
+
+impl Value {
+    /// Appends the value as JSON without spaces.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Value::Null => out.extend_from_slice(b"null"),
+            Value::Bool(true) => out.extend_from_slice(b"true"),
+            Value::Bool(false) => out.extend_from_slice(b"false"),
+            Value::Number(number) => write_by_library(number, out),
+            Value::String(text) => write_string(text, out),
+            Value::Array(list) => {
+                out.push(b'[');
+                for (index, element) in list.iter().enumerate() {
+                    if index > 0 {
+                        out.push(b',');
+                    }
+                    element.write(out);
+                }
+                out.push(b']');
+            }
+            Value::Object(map) => {
+                if let Some(packed) = map.packed() {
+                    return out.extend_from_slice(packed.text().as_bytes());
+                }
+                out.push(b'{');
+                for (index, (name, value)) in map.iter().enumerate() {
+                    if index > 0 {
+                        out.push(b',');
+                    }
+                    write_string(name, out);
+                    out.push(b':');
+                    value.write(out);
+                }
+                out.push(b'}');
+            }
+        }
+    }
+
+    /// The value as JSON without spaces.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(128);
+        self.write(&mut out);
+        out
+    }
+}
+
+/// Appends a text as a JSON string.
+pub fn write_string(text: &str, out: &mut Vec<u8>) {
+    // Without an early exit, the compiler checks many bytes at once.
+    let needs_escapes = text.bytes().fold(false, |found, byte| found | matches!(byte, b'"' | b'\\' | ..0x20));
+    if needs_escapes {
+        return write_by_library(text, out);
+    }
+    out.reserve(text.len() + 2);
+    out.push(b'"');
+    out.extend_from_slice(text.as_bytes());
+    out.push(b'"');
+}
+
+fn write_by_library(scalar: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {
+    serde_json::to_writer(out, scalar).expect("a scalar can be written to memory");
+}
+
+/// `{}` writes JSON without spaces, and `{:#}` indents it.
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match f.alternate() {
+            true => serde_json::to_vec_pretty(self).map_err(|_| fmt::Error)?,
+            false => self.to_vec(),
+        };
+        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
+    }
+}
