@@ -84,7 +84,7 @@ impl World {
         self.count_fired(machine_index);
         let plan = self.crash_plan();
         let machine = &mut self.machines[machine_index];
-        // The side file of the log is synced twice a second. If a disk loses a write and then loses power before the
+        // The side file of the log is synced later than the log. If a disk loses a write and then loses power before the
         // next such sync, nothing remains that could reveal the lost write (RELIABILITY.md, P3).
         let plan = if machine.hurt == Some(Hurt::Write) { CrashPlan::KeepUnsynced } else { plan };
         let image = machine.disk.crash(plan);

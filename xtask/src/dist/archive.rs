@@ -87,7 +87,7 @@ pub(crate) fn tarball(release: &Release, files: &Files) -> Result<Vec<u8>> {
     for (shell, name, script) in &files.manuals.completions {
         tree.insert(format!("completions/{shell}/{name}"), Entry::File(0o644, script.clone()));
     }
-    for name in ["LICENSE", "README.md"] {
+    for name in ["LICENSE", "NOTICE", "README.md"] {
         tree.insert(name.into(), Entry::File(0o644, release.read(name)?));
     }
     for name in ["etcd.conf.yml", "mainstay.service"] {

@@ -70,6 +70,7 @@ fn package(
     for (file, path) in files {
         data.insert((*path).into(), Entry::File(0o644, release.read(&source(file))?));
     }
+    data.insert(format!("usr/share/doc/{name}/NOTICE"), Entry::File(0o644, release.read("NOTICE")?));
     data.insert(
         format!("usr/share/doc/{name}/copyright"),
         Entry::File(0o644, release.read("packaging/deb/copyright")?),
