@@ -5,7 +5,7 @@ use std::ops;
 use crate::{Key, Map, Number};
 
 /// A JSON value.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "these are the types of JSON")]
 pub enum Value {
     #[default]

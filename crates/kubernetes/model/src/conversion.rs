@@ -86,7 +86,7 @@ fn name_claims(set: &mut Value) {
 fn rename<const N: usize>(object: &mut Value, names: [(&str, &str); N]) {
     let Value::Object(map) = object else { return };
     let taken: Vec<(&str, Value)> =
-        names.iter().filter_map(|(from, to)| Some((*to, map.remove(*from)?))).collect();
+        names.iter().filter_map(|(from, to)| Some((*to, map.remove(from)?))).collect();
     map.extend(taken.into_iter().map(|(name, value)| (name.to_owned(), value)));
 }
 

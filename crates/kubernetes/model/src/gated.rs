@@ -88,7 +88,7 @@ impl Closed {
         let mut warnings = BTreeSet::new();
         for Use { parent, name, gate } in new.iter().filter(|new| !in_use.contains(new.gate)) {
             if let Some(Value::Object(parent)) = object.pointer_mut(parent) {
-                parent.remove(*name);
+                parent.remove(name);
             }
             if self.release.cannot_honour(gate) {
                 warnings.insert(format!(
@@ -117,7 +117,7 @@ impl Closed {
                     let Field { name, kind, .. } = field;
                     if field.inline {
                         self.collect(kind, value, pointer, uses);
-                    } else if let Some(inner) = map.get(*name).filter(|inner| !inner.is_null()) {
+                    } else if let Some(inner) = map.get(name).filter(|inner| !inner.is_null()) {
                         uses.extend(self.gates.get(&field.row).map(|gate| Use {
                             parent: pointer.to_owned(),
                             name,

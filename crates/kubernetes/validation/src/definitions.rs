@@ -38,7 +38,7 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
     // Versions often have the same schema, which can take megabytes.
     let mut distinct: Vec<Arc<Root>> = Vec::new();
     let mut roots = BTreeMap::new();
-    for version in versions.iter() {
+    for version in versions {
         let root = Root::new(&root(version));
         let index = distinct.iter().position(|known| known.digest() == root.digest()).unwrap_or_else(|| {
             distinct.push(Arc::new(root));

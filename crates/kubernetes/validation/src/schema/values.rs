@@ -224,7 +224,7 @@ impl<'a> Check<'a> {
                 None => {}
             }
         }
-        for name in schema.required().texts().filter(|name| !map.contains_key(*name)).take(CAUSES_MAX) {
+        for name in schema.required().texts().filter(|name| !map.contains_key(name)).take(CAUSES_MAX) {
             self.causes.push(Cause::required(within_field(path, name, |path| path.clone()), ""));
         }
     }

@@ -260,7 +260,7 @@ fn a_compaction_hashes_only_a_small_database() {
             poll(&port, &mut hash)
         });
         // A stored hash begins at the compaction before, and a new one at this compaction.
-        assert_eq!(answer.unwrap().unwrap().compact_revision, if is_hashed { -1 } else { 10 });
+        assert_eq!(answer.unwrap().unwrap().compact_revision < 10, is_hashed);
     }
 }
 

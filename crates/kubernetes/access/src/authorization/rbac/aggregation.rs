@@ -104,7 +104,7 @@ impl Aggregation {
     pub fn rules_of<'a>(roles: impl Iterator<Item = &'a Value>) -> Vec<Value> {
         let mut seen = HashSet::new();
         let rules = roles.flat_map(|role| ClusterRole::of(role).rules().iter().map(|rule| rule.json()));
-        rules.filter(|rule| seen.insert(*rule)).cloned().collect()
+        rules.filter(|rule| seen.insert(rule.to_vec())).cloned().collect()
     }
 
     /// Sets the rules of the aggregated roles among these cluster roles. They must not select each other in a cycle.
