@@ -16,11 +16,14 @@ use serde_json::Value;
 use crate::{cargo, dist, report, root, target};
 
 /// The parts: the key in `figures.json`, and the command of `bench` with its options.
-const PARTS: [(&str, &str); 10] = [
+const PARTS: [(&str, &str); 13] = [
     (
         "everyday",
         "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-0,everyday-50,everyday-300",
     ),
+    ("cold", "compare --rounds 3 --members 3 --tls 1 --only cold-50,cold-300"),
+    ("quiet", "compare --rounds 3 --only quiet"),
+    (APISERVER, "-mix 1000 -rounds 3"),
     ("one-member", "compare --rounds 3 --requests 60000 --only put,put-4k,latency,get,update,list"),
     ("million-keys", "compare --rounds 1 --keys 1000000 --only memory"),
     ("maintenance", "compare --rounds 1 --keys 500000 --only stalls"),
@@ -36,6 +39,8 @@ const PARTS: [(&str, &str); 10] = [
 ];
 /// The soak test needs 55 GB and 40 minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
+/// Its options are those of the interop suite's `cmd/apiservers`.
+const APISERVER: &str = "apiserver";
 
 pub(crate) const SUITE: &str = "tests/interop/suite";
 
@@ -85,7 +90,8 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
     let is_wanted =
         |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
     let root = root()?;
-    let mainstay = format!("{} server", dist::build(&root)?.display());
+    let program = dist::build(&root)?;
+    let mainstay = format!("{} server", program.display());
     let tools = Tools::build(&root)?;
     let out = target(&root).join("bench");
     done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(root.join(SUITE)))?;
@@ -94,6 +100,8 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
             let mut bench = tools.compare(&mainstay, "tests/interop/bin/etcd-3.7", options);
             done(bench.arg("--out").arg(&out).current_dir(&root))?;
             fs::read(out.join("bench.json"))?
+        } else if name == APISERVER {
+            compare_apiservers(&root, &program, words)?
         } else {
             // The figures of a run that missed a target are stored too.
             Command::new(&tools.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
@@ -109,8 +117,22 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
     if names.is_empty() { failover(&[]) } else { Ok(true) }
 }
 
+/// Builds upstream's API server, and returns the figures of the comparison as JSON.
+fn compare_apiservers(root: &Path, program: &Path, options: &str) -> Result<Vec<u8>> {
+    done(&mut Command::new(root.join("tests/interop/kube-apiserver/build")))?;
+    let mut compare = Command::new("go");
+    compare.args(["run", "./cmd/apiservers"]).args(options.split(' ')).arg(program);
+    compare.args(["../bin/kube-apiserver", "../bin/etcd-3.7"]).current_dir(root.join(SUITE));
+    Ok(compare.stderr(Stdio::inherit()).output()?.stdout)
+}
+
 const FIGURES: &str = "docs/performance/figures.json";
 const PAGE: &str = "docs/performance.md";
+
+/// The page that has a table.
+fn page_of(table: &str) -> &'static str {
+    if table == SOAK { "docs/benchmarks.md" } else { PAGE }
+}
 
 /// Replaces the figures of one part, and writes the tables again.
 fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
@@ -118,7 +140,7 @@ fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
     all[part] = figures;
     fs::write(root.join(FIGURES), format!("{all:#}\n"))?;
     tables::all(&all).iter().try_for_each(|(name, table)| {
-        report::replace(&root.join(PAGE), &tables::begin(name), tables::END, table)
+        report::replace(&root.join(page_of(name)), &tables::begin(name), tables::END, table)
     })
 }
 
@@ -157,12 +179,14 @@ mod tests {
     #[test]
     fn the_page_is_short_and_shows_the_stored_figures() {
         let read = |name| fs::read_to_string(root().unwrap().join(name)).unwrap();
-        let page = read(PAGE);
         let figures = serde_json::from_str(&read(FIGURES)).unwrap();
         for (name, table) in tables::all(&figures) {
-            assert!(page.contains(&format!("{}\n{table}\n{}", tables::begin(name), tables::END)), "{table}");
+            assert!(
+                read(page_of(name)).contains(&format!("{}\n{table}\n{}", tables::begin(name), tables::END)),
+                "{table}"
+            );
             assert!(!table.contains("NaN"), "a figure is missing: {table}");
         }
-        assert!(page.lines().count() <= 100);
+        assert!(read(PAGE).lines().count() <= 100);
     }
 }

@@ -19,8 +19,8 @@ const LOADS: [(&str, u32); 3] = [
     ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
     ("--members 3 --tls 1 --only everyday-300", 100),
 ];
-/// The options and the weight of the API server's load, which uses fake nodes.
-const NODES: (&str, u32) = ("-nodes 200 -period 20s", 20);
+/// The same for the API server: fake nodes, which speak protobuf, and clients with JSON.
+const API_LOADS: [(&str, u32); 2] = [("-nodes 200 -period 20s", 20), ("-mix 1000", 5)];
 
 /// Builds an instrumented binary, runs the loads on it, and stores the profile.
 pub(crate) fn run() -> Result<bool> {
@@ -45,16 +45,17 @@ pub(crate) fn run() -> Result<bool> {
         done(bench.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
         merge.arg(format!("--weighted-input={weight},{}", folder.display()));
     }
-    let folder = counts.join("nodes");
-    let mut nodes = Command::new("go");
     done(&mut Command::new(root.join("tests/interop/kubeadm/install")))?;
-    nodes
-        .args(["run", "./cmd/apiservers"])
-        .args(NODES.0.split(' '))
-        .arg(binary)
-        .current_dir(root.join(SUITE));
-    done(nodes.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
-    merge.arg(format!("--weighted-input={},{}", NODES.1, folder.display()));
+    for (number, (options, weight)) in API_LOADS.into_iter().enumerate() {
+        let folder = counts.join(format!("api-{number}"));
+        let mut load = Command::new("go");
+        load.args(["run", "./cmd/apiservers"])
+            .args(options.split(' '))
+            .arg(&binary)
+            .current_dir(root.join(SUITE));
+        done(load.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
+        merge.arg(format!("--weighted-input={weight},{}", folder.display()));
+    }
     done(&mut merge)?;
     Ok(true)
 }

@@ -3,6 +3,7 @@
 mod clusters;
 mod everyday;
 mod plot;
+mod quiet;
 mod report;
 mod works;
 
@@ -73,6 +74,7 @@ impl Plan {
             let is_possible = match work.needs {
                 Needs::Nothing => true,
                 Needs::Keys => self.keys > 0,
+                Needs::Name => !self.only.is_empty(),
                 Needs::Clients => self.clients.is_some(),
             };
             named || self.only.is_empty() && is_possible

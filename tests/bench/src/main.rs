@@ -20,6 +20,7 @@ mod fanout;
 mod floor;
 mod followers;
 mod growth;
+mod large;
 mod load;
 mod maintenance;
 mod process;
@@ -56,11 +57,13 @@ const USAGE: &str = "usage:
   bench storm SERVER [--requests N]                      logins beside other requests
   bench followers ADDRESS PREFIX WATCHERS SECS           readers of one cache, for tests/interop/suite/cmd/caches
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
+  bench large SERVER [--gb N]                            puts beside a compaction and a backup; 45 GB free at TMPDIR
   bench soak SERVER [--gb N] [--minutes N] [--compaction-secs N]   the load of 100,000 nodes; 55 GB free at TMPDIR
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
 (a mix), login (as root; makes the user and enables authentication). With --rate so many a second are asked, and timed from when due.
 WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, watch-1000, watch-keys, leases,
-catch-up, compactions; with --keys also memory and stalls; with --clients, --members 3 and --tls 1 also everyday-0, -50 and -300";
+catch-up, compactions, quiet (needs strace); with --keys also memory and stalls; with --clients, --members 3 and --tls 1 also
+everyday-0, -50, -300, cold-50 and cold-300";
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -135,6 +138,8 @@ fn main() -> Result<()> {
             })?;
             scale::run(server, &plan)
         }
+        ["large", server] => large::run(server, 20_000_000_000),
+        ["large", server, "--gb", gigabytes] => large::run(server, gigabytes.parse::<u64>()? * 1_000_000_000),
         ["soak", server, rest @ ..] => {
             let mut plan = soak::Plan::default();
             options(rest, |name, value| {

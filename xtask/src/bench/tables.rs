@@ -1,5 +1,7 @@
 //! The tables of `docs/performance.md`, made from `figures.json`.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 pub(super) const END: &str = "<!-- end of bench -->";
@@ -8,8 +10,10 @@ pub(super) fn begin(table: &str) -> String {
     format!("<!-- {table}: written by cargo xtask bench -->")
 }
 
-/// The rows of the first table: a label, followed by the part, workload and name that locate the figure.
-const ROWS: [(&str, &str, &str, &str); 12] = [
+/// A label, followed by the part, workload and name that locate the figure.
+type Row = (&'static str, &'static str, &'static str, &'static str);
+
+const ROWS: [Row; 12] = [
     (
         "**Everyday**, 300 updates/s: CPU of all members, % of a processor",
         "everyday",
@@ -29,10 +33,35 @@ const ROWS: [(&str, &str, &str, &str); 12] = [
     ("lists per second (10,000 keys of 1 KiB each)", "one-member", "list", "lists/s"),
 ];
 
+const MORE_ROWS: [Row; 6] = [
+    (
+        "**Everyday**, the first ten seconds, 300 updates/s: CPU, %",
+        "cold",
+        "cold-300",
+        "CPU of all members, %",
+    ),
+    ("… 50 updates/s", "cold", "cold-50", "CPU of all members, %"),
+    ("**Quiet**, two writes of 500 B a second: syncs for each", "quiet", "quiet", "syncs per write"),
+    ("… KiB written to the disk for each", "quiet", "quiet", "KiB per write"),
+    (
+        "**API server** and store: CPU for a request, µs",
+        "apiserver",
+        "apiserver",
+        "CPU for a request of the mix, µs",
+    ),
+    (
+        "… with a validating webhook and a policy",
+        "apiserver",
+        "apiserver",
+        "the same with a validating webhook and a policy, µs",
+    ),
+];
+
 /// All tables with their names.
-pub(super) fn all(figures: &Value) -> [(&'static str, String); 3] {
+pub(super) fn all(figures: &Value) -> [(&'static str, String); 4] {
     [
-        ("comparison", comparison(figures)),
+        ("comparison", comparison(figures, "etcd 3.7", &ROWS)),
+        ("more", comparison(figures, "etcd 3.7, kube-apiserver 1.37", &MORE_ROWS)),
         ("threads", threads(&figures["threads"])),
         ("soak", soak(&figures["soak"])),
     ]
@@ -66,9 +95,9 @@ fn spread(values: &Value) -> String {
     format!("{median} ({min}–{max})")
 }
 
-fn comparison(figures: &Value) -> String {
-    let mut lines = vec!["| | Mainstay | etcd 3.7 | ratio | floor |\n|---|---|---|---|---|".to_owned()];
-    for (label, part, work, name) in ROWS {
+fn comparison(figures: &Value, peer: &str, rows: &[Row]) -> String {
+    let mut lines = vec![format!("| | Mainstay | {peer} | ratio | floor |\n|---|---|---|---|---|")];
+    for &(label, part, work, name) in rows {
         let row =
             items(&figures[part]["rows"]).iter().find(|row| row["work"] == work && row["figure"] == name);
         let row = row.unwrap_or(&Value::Null);
@@ -82,7 +111,8 @@ fn comparison(figures: &Value) -> String {
             floor.map(short).unwrap_or_default()
         ));
     }
-    let void = ["everyday", "one-member"].into_iter().flat_map(|part| items(&figures[part]["void"]));
+    let parts: BTreeSet<&str> = rows.iter().map(|(_, part, ..)| *part).collect();
+    let void = parts.into_iter().flat_map(|part| items(&figures[part]["void"]));
     lines.extend(void.map(|row| format!("\nVoid, because the generator was too busy: {row}")));
     lines.join("\n")
 }

@@ -17,6 +17,15 @@ const LENGTH: u32 = 5;
 
 /// Measures a load of `rate` updates per second; with 0, the clients only watch.
 pub(super) fn run(bench: &Bench<'_>, rate: u32) -> Result<Vec<Figure>> {
+    measure(bench, rate, &["-for", &format!("{}ms", (bench.plan.at_least * LENGTH).as_millis())])
+}
+
+/// Measures the first ten seconds of such a load.
+pub(super) fn run_cold(bench: &Bench<'_>, rate: u32) -> Result<Vec<Figure>> {
+    measure(bench, rate, &["-for", "10s", "-warm-up", "0s"])
+}
+
+fn measure(bench: &Bench<'_>, rate: u32, times: &[&str]) -> Result<Vec<Figure>> {
     let program = bench.plan.clients.as_ref().context("name the program of the clients with --clients")?;
     let (_, certificates) = bench.authority.context("the everyday load needs --tls 1")?;
     ensure!(bench.plan.members == 3, "the everyday load needs --members 3");
@@ -24,7 +33,7 @@ pub(super) fn run(bench: &Bench<'_>, rate: u32) -> Result<Vec<Figure>> {
     let mut clients = Command::new(program)
         .args(["-endpoints", &cluster.addresses.join(","), "-rate", &rate.to_string(), "-certs"])
         .arg(certificates)
-        .args(["-for", &format!("{}ms", (bench.plan.at_least * LENGTH).as_millis())])
+        .args(times)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -4,7 +4,7 @@ use std::{cell::Cell, fs, path::Path, time::Instant};
 
 use anyhow::{Context, Result};
 
-use super::{Plan, clusters, everyday};
+use super::{Plan, clusters, everyday, quiet};
 use crate::{
     authority::Authority,
     disk,
@@ -29,6 +29,8 @@ pub(crate) struct Work {
 pub(crate) enum Needs {
     Nothing,
     Keys,
+    /// It runs only if `--only` names it.
+    Name,
     /// These benchmarks also run on the [floor](crate::floor).
     Clients,
 }
@@ -129,6 +131,19 @@ pub(crate) const WORKS: &[Work] = &[
         needs: Needs::Clients,
         run: |bench| everyday::run(bench, 300),
     },
+    Work {
+        name: "cold-50",
+        what: "50 updates a second, without a warm-up",
+        needs: Needs::Clients,
+        run: |bench| everyday::run_cold(bench, 50),
+    },
+    Work {
+        name: "cold-300",
+        what: "300 updates a second, without a warm-up",
+        needs: Needs::Clients,
+        run: |bench| everyday::run_cold(bench, 300),
+    },
+    Work { name: "quiet", what: "two puts a second", needs: Needs::Name, run: quiet::run },
 ];
 
 impl Bench<'_> {

@@ -1,6 +1,6 @@
 // Command apiservers compares Mainstay's Kubernetes API server with kube-apiserver and etcd. It
-// measures start time, memory, creations, lists and watches in one run. With -nodes, it measures a
-// large cluster instead.
+// measures start time, memory, creations, lists and watches in one run. Instead, -nodes measures a
+// large cluster, -mix the CPU time of usual requests, and -crds the cost of CRDs.
 //
 //	go run ./cmd/apiservers MAINSTAY KUBE-APISERVER ETCD
 //
@@ -67,15 +67,30 @@ func compare(paths []string) (missed bool, err error) {
 		systems = append(systems, system{name: "kube-apiserver and etcd", api: paths[1], store: paths[2], isReal: true})
 	}
 	measure, rows, title := measure, rows, fmt.Sprintf("%d pods, %d watches", *pods, *watchers)
-	if *nodes > 0 {
+	switch {
+	case *nodes > 0:
 		systems, measure, rows, title = systems[1:], measureCluster, clusterRows, fmt.Sprintf("%d nodes", *nodes)
+	case *mix > 0:
+		systems, measure, rows, title = systems[1:], measureMix, mixRows(), fmt.Sprintf("%d requests of each kind", *mix)
+	case *definitions != "":
+		measure, rows, title = measureDefinitions, definitionRows, "CRDs"
 	}
-	var all []figures
-	for _, system := range systems {
+	measureOne := func(system system) (figures, error) {
 		fmt.Fprintln(os.Stderr, "measuring", system.name)
 		took, err := measure(system, dir)
 		if err != nil {
-			return false, fmt.Errorf("%s: %w", system.name, err)
+			return nil, fmt.Errorf("%s: %w", system.name, err)
+		}
+		return took, nil
+	}
+	if *rounds > 0 {
+		return false, printRounds(systems, rows, measureOne)
+	}
+	var all []figures
+	for _, system := range systems {
+		took, err := measureOne(system)
+		if err != nil {
+			return false, err
 		}
 		all = append(all, took)
 	}
@@ -85,7 +100,7 @@ func compare(paths []string) (missed bool, err error) {
 // measure starts the programs several times. The last start is used for the load.
 func measure(system system, dir string) (figures, error) {
 	took := figures{}
-	system.access = []string{"--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount"}
+	system.access = usualAccess
 	var ready, processor []float64
 	for round := range *starts + 1 {
 		// The first starts use the settings of envtest. The load needs a store that syncs its

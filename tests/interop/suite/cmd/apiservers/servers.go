@@ -18,9 +18,12 @@ import (
 const (
 	token          = "a-token"
 	schedulerToken = "token-of-scheduler"
+	developerToken = "token-of-developer"
 	// timeout is the maximum duration of a start.
 	timeout = 5 * time.Minute
 )
+
+var usualAccess = []string{"--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount"}
 
 // system is either one program with a built-in store, or an API server with a separate store.
 type system struct {
@@ -56,7 +59,8 @@ func (s system) start(parent string, quick bool) (*running, error) {
 	}
 	r := &running{dir: dir, niceness: s.niceness, url: fmt.Sprint("https://127.0.0.1:", port[0])}
 	tokens := filepath.Join(dir, "tokens")
-	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"+schedulerToken+",system:kube-scheduler,2\n"), 0o600); err != nil {
+	users := token + ",admin,1,system:masters\n" + schedulerToken + ",system:kube-scheduler,2\n" + developerToken + ",developer,3\n"
+	if err := os.WriteFile(tokens, []byte(users), 0o600); err != nil {
 		return nil, err
 	}
 	if err := identity(dir); err != nil {
@@ -162,7 +166,7 @@ func transport() *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 		ForceAttemptHTTP2: true,
-		// kube-apiserver would compress its responses, and Mainstay would not.
+		// Compression would hide the cost of the servers themselves.
 		DisableCompression: true,
 	}
 }

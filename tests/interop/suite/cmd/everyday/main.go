@@ -30,9 +30,6 @@ const (
 	keys       = 2000
 	valueBytes = 4096
 	timeout    = 30 * time.Second
-	// Members do one-time work in their first seconds: TLS handshakes for the probes of other members, and
-	// Mainstay's allocation of its disk reserve.
-	warmUp = 10 * time.Second
 )
 
 // An object is a key with no update in flight, with its last revision.
@@ -61,6 +58,9 @@ func main() {
 	certs := flag.String("certs", "", "a directory with ca.pem, cert.pem and key.pem")
 	rate := flag.Float64("rate", 300, "updates a second; with 0 the clients only watch")
 	length := flag.Duration("for", 10*time.Second, "how long to measure")
+	// Members do one-time work in their first seconds: TLS handshakes for the probes of other members, and
+	// Mainstay's allocation of its disk reserve.
+	warmUp := flag.Duration("warm-up", 10*time.Second, "how long the load runs before it is measured")
 	flag.Parse()
 
 	l := &load{value: strings.Repeat("v", valueBytes), idle: make(chan object, keys)}
@@ -71,7 +71,9 @@ func main() {
 	for _, client := range l.clients {
 		l.watch(client)
 	}
-	l.run(*rate, warmUp)
+	if *warmUp > 0 {
+		l.run(*rate, *warmUp)
+	}
 	fmt.Println("ready")
 	updates, gets := l.run(*rate, *length)
 	l.awaitEvents()

@@ -1,0 +1,77 @@
+//! Measures how long puts wait while a large database is compacted and backed up.
+
+use std::{path::Path, process::Command, thread, time::Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{
+    disk,
+    load::{self, Kind, Load, millis},
+    maintenance,
+    process::{Cluster, Setup},
+    scale,
+};
+
+const VALUE_BYTES: usize = 8 << 10;
+/// With its key, a value takes three pages of the database.
+const STORED_BYTES: u64 = 12 << 10;
+/// Puts per second beside each job.
+const RATE: u64 = 500;
+const CALM_SECS: u64 = 10;
+
+/// Fills a database to this size, and prints a row for each job.
+///
+/// # Errors
+/// Fails if there is too little disk space, or if a request or a command fails.
+pub(crate) fn run(server: &str, bytes: u64) -> Result<()> {
+    let scratch = tempfile::tempdir()?;
+    // The database, and the copy that a backup checks before it packs it.
+    scale::check_room(scratch.path(), bytes / 4 * 9)?;
+    let setup = Setup { flags: &["--quota-backend-bytes=-1"], ..Setup::new(server, scratch.path(), 1) };
+    let cluster = Cluster::set_up(&setup)?;
+    let keys = bytes / STORED_BYTES;
+    // A tenth of the rows is history.
+    for requests in [keys / 10 * 9, keys / 10] {
+        let fill = Load { requests, value_bytes: VALUE_BYTES, keys: 0, in_flight: 2, ..Load::new(Kind::Put) };
+        load::run(&cluster.targets, &fill)?;
+    }
+    scale::settle(&cluster)?;
+    let db = scratch.path().join("m0/member/snap/db").metadata()?;
+    println!(
+        "db: {:.1} GB; worst sync of the idle disk: {:.1} ms",
+        db.len() as f64 / 1e9,
+        millis(disk::worst_sync(scratch.path())?)
+    );
+    println!("| beside | seconds | p99 of a put, ms | longest, ms |\n|---|---|---|---|");
+    let program = server.split(' ').next().context("no program")?;
+    beside(&cluster, "nothing", || Ok(()))?;
+    let target = &cluster.targets[0];
+    beside(&cluster, "a compaction", || load::blocking(maintenance::compact(target)))?;
+    beside(&cluster, "a full backup", || {
+        back_up(program, &cluster.addresses[0], &scratch.path().join("backup"))
+    })?;
+    cluster.stop()
+}
+
+fn back_up(program: &str, endpoint: &str, to: &Path) -> Result<()> {
+    let output =
+        Command::new(program).args(["backup", "now", "--endpoints", endpoint, "--to"]).arg(to).output()?;
+    ensure!(output.status.success(), "the backup has failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// Sends puts until a job has ended, and prints their latencies.
+fn beside(cluster: &Cluster, name: &str, job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+    let puts =
+        Load { rate: Some(RATE as f64), requests: RATE * CALM_SECS, connections: 10, ..Load::new(Kind::Put) };
+    thread::scope(|scope| {
+        let running = scope.spawn(|| {
+            let begun = Instant::now();
+            job().map(|()| begun.elapsed().as_secs_f64())
+        });
+        let outcome = load::blocking(load::drive_while(&cluster.targets, puts, &|| !running.is_finished()))?;
+        let seconds = running.join().ok().context("the job has panicked")??;
+        println!("| {name} | {seconds:.0} | {:.1} | {:.1} |", millis(outcome.p99), millis(outcome.worst));
+        Ok(())
+    })
+}
