@@ -228,6 +228,7 @@ metrics! {
     grpc_server_msg_sent_total: Family<Counter> = "grpc_server_msg_sent_total", "Messages sent.", ["grpc_type", "grpc_service", "grpc_method"], &[];
     grpc_server_handling_seconds: Family<Histogram> = "grpc_server_handling_seconds", "Call latency. Recorded only with --metrics=extensive.", ["grpc_type", "grpc_service", "grpc_method"], BUCKETS_0_005_TO_10;
     promhttp_metric_handler_requests_total: Family<Counter> = "promhttp_metric_handler_requests_total", "Scrapes by HTTP code.", ["code"], &[];
+    build_info: Family<Gauge> = "mainstay_build_info", "Always 1; the label has the release of Mainstay that this member runs.", ["release"], &[];
     audit_lines_dropped_total: Counter = "mainstay_audit_lines_dropped_total", "Lines of the audit log that were dropped.", [], &[];
     encryption_key_info: Family<Gauge> = "mainstay_encryption_key_info", "1 for the key that encrypts the data keys of this member.", ["key_id", "source"], &[];
     encryption_data_key: Gauge = "mainstay_encryption_data_key", "Number of the data key that encrypts new data; 0 without encryption.", [], &[];

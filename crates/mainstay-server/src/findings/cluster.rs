@@ -1,6 +1,8 @@
 //! Computes the findings of a cluster from the figures of its members.
 
-use doctor::{Finding, Kind, Weight};
+use std::time::Duration;
+
+use doctor::{FIRST_RELEASE, Finding, Kind, Started, Weight};
 use proto::etcdserverpb::{ResponseHeader, StatusResponse};
 use types::MemberId;
 use ui::{Facts, Seen};
@@ -44,12 +46,18 @@ pub(super) fn findings(seen: &[Seen], summary: &node::Summary, learners: &[Membe
     found.extend(backup_answer(seen).as_ref().and_then(doctor::of_backup));
     found.extend(crate::placement::findings(seen, learners));
     doctor::of_encryption(&all_facts().map(encryption).collect::<Vec<_>>(), &mut found);
+    found.extend(doctor::of_releases(&all_facts().map(started).collect::<Vec<_>>()));
     found.extend(quota_findings(seen, &summary.quotas()));
     found
 }
 
 fn id(text: &str) -> u64 {
     u64::from_str_radix(text, 16).unwrap_or_default()
+}
+
+fn started(facts: &Facts) -> Started<'_> {
+    let release = if facts.release.is_empty() { FIRST_RELEASE } else { &facts.release };
+    Started { id: &facts.id, release, uptime: Duration::from_secs(facts.up_seconds) }
 }
 
 fn status(facts: &Facts) -> StatusResponse {
@@ -110,6 +118,17 @@ mod tests {
         let all = ["a", "b", "c", "d"].map(down);
         assert!(kinds(&all, &[]).contains(&Kind::Voters));
         assert!(!kinds(&all, &[MemberId(0xb)]).contains(&Kind::Voters));
+    }
+
+    #[test]
+    fn a_member_without_a_release_runs_the_first() {
+        let member = |id: &str, release: &str| {
+            let facts =
+                Facts { id: id.into(), release: release.into(), up_seconds: 90_000, ..Facts::default() };
+            Seen { id: id.into(), facts: Some(facts), error: None }
+        };
+        assert!(kinds(&[member("a", "1.0.0"), member("b", "")], &[]).contains(&Kind::MixedReleases));
+        assert!(!kinds(&[member("a", "1.0.0"), member("b", "1.0.0")], &[]).contains(&Kind::MixedReleases));
     }
 
     #[test]

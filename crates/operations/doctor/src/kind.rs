@@ -81,11 +81,12 @@ table! {
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
+    MixedReleases "mixed-releases" Alerts "members have run different releases of Mainstay for more than a day";
     Panic "panic" Alerts "a call or a task has ended on a bug";
     ChecksStalled "checks-stalled" Alerts "a member has not finished its checks for two minutes";
     Voters "voters" Advises "there is one voting member, or an even number";
     Zones "zones" Advises "a zone has half of the voting members or more, or a member has no zone";
-    MixedVersions "mixed-versions" Advises "members report different versions";
+    MixedVersions "mixed-versions" Advises "members report different versions of etcd";
     LeaderChanges "leader-changes" Advises "the leader has changed more than ten times since a member's start";
     OldRevisions "old-revisions" Advises "more than a million revisions are not compacted";
     FreeSpace "free-space" Advises "more than half of a large database file is free";

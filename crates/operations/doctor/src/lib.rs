@@ -11,6 +11,7 @@ mod pages;
 mod peer_port;
 mod placement;
 mod quotas;
+mod releases;
 mod seen;
 mod start;
 
@@ -24,5 +25,6 @@ pub use pages::from_metrics;
 pub use peer_port::PeerPort;
 pub use placement::{Layout, Placement, PlacementReport, Zone};
 pub use quotas::{is_filling, of_holders, of_quotas, of_unenforced_quotas, of_unreadable_quotas};
+pub use releases::{FIRST_RELEASE, Started, of_releases, release_of};
 pub use seen::{Quorum, Seen, states};
 pub use start::Awaited;

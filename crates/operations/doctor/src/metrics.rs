@@ -29,6 +29,12 @@ impl Metrics {
         self.samples.iter().find(|sample| sample.0 == name && sample.1 == labels).map(|sample| sample.2)
     }
 
+    /// The text of the only label of a series.
+    pub(crate) fn label(&self, name: &str, label: &str) -> Option<&str> {
+        let (_, labels, _) = self.samples.iter().find(|(other, ..)| other == name)?;
+        labels.strip_prefix(label)?.strip_prefix("=\"")?.strip_suffix('"')
+    }
+
     /// Only the histograms of disks.
     #[must_use]
     pub fn of_disks(&self) -> Metrics {

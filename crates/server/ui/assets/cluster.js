@@ -7,7 +7,8 @@ import { judge } from './state.js';
  * The figures of a member.
  * @typedef {object} Facts
  * @property {string} id
- * @property {string} version
+ * @property {string} version of etcd
+ * @property {string} release of Mainstay; empty for 0.1
  * @property {string} leader empty if it knows none
  * @property {boolean} learner
  * @property {number} term

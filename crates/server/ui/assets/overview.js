@@ -20,7 +20,7 @@ import { counted, number, plain, prose, size, time, when } from './text.js';
  * @property {Address[]} others members whose pages may know more
  */
 
-const HEAD = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Uptime', 'Version'];
+const HEAD = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Uptime', 'Release'];
 const HISTORY_PERIOD = 5000;
 /** A member that is behind by at most this many entries counts as up to date: those entries are still in flight. */
 const BEHIND_SOME = 100;
@@ -170,7 +170,7 @@ function row(member, { self, members, state, now }) {
       usage(facts.db_bytes, facts.quota_bytes),
       facts.disk_stalled ? h('span', { class: 'bad' }, 'stalled') : facts.sync_seconds > 0 ? time(facts.sync_seconds) : 'idle',
       time(facts.up_seconds),
-      facts.version,
+      h('span', { title: `answers as etcd ${facts.version}` }, facts.release || '0.1'),
     ]);
   } else if (error === null) cells = remark('It answers, but reports no statistics. This is normal for etcd.');
   else if (downSince === null) cells = remark(plain(error));

@@ -18,6 +18,8 @@ pub struct Facts {
     pub id: String,
     /// The version of etcd that it reports.
     pub version: String,
+    /// The release of Mainstay that it runs; empty for 0.1.
+    pub release: String,
     /// The id of the leader that it knows, in hex; empty if there is none.
     pub leader: String,
     /// Whether it is a learner, which has no vote.
@@ -80,6 +82,7 @@ impl Facts {
         Facts {
             id: summary.member_id.to_string(),
             version: summary.release.text().to_owned(),
+            release: env!("CARGO_PKG_VERSION").to_owned(),
             leader: summary.leader().map_or_else(String::new, |leader| leader.to_string()),
             learner: summary.is_learner(),
             term: summary.term(),

@@ -38,6 +38,8 @@ struct Report {
     name: String,
     /// A summary in one line.
     state: String,
+    /// The releases that its members run.
+    releases: Vec<String>,
     /// Sorted by severity, worst first.
     troubles: Vec<Trouble>,
     /// The members, as targets for Prometheus.
@@ -58,12 +60,21 @@ impl Report {
         self.troubles.iter().map(|trouble| trouble.health).max().unwrap_or(Health::Green)
     }
 
+    /// The state with the releases.
+    fn line(&self) -> String {
+        match self.releases.is_empty() {
+            true => self.state.clone(),
+            false => format!("{} ({})", self.state, self.releases.join(", ")),
+        }
+    }
+
     fn json(&self) -> Value {
         let troubles = self.troubles.iter().map(Trouble::json);
         let mut all = json!({
             "name": self.name,
             "health": self.health().name(),
             "state": self.state,
+            "releases": self.releases,
             "troubles": troubles.collect::<Value>(),
         });
         if let Some(backup) = &self.backup {
@@ -121,7 +132,7 @@ fn write(format: Format, reports: &[Report]) -> Done {
             report.name.clone(),
             health.name().to_owned(),
             // Names and errors come from the clusters, and may contain control characters.
-            worst.map_or_else(|| report.state.clone(), |trouble| shown(trouble.what.as_bytes())),
+            worst.map_or_else(|| report.line(), |trouble| shown(trouble.what.as_bytes())),
         ];
         let tone = match health {
             Health::Green => Tone::Good,

@@ -11,6 +11,7 @@ use client::Client;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
+use super::releases::Releases;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -19,12 +20,22 @@ use crate::{
     table::Row,
 };
 
-const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS"];
+const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS", "RELEASE"];
 
 pub(crate) async fn list(context: Context) -> Done {
     let client = context.connect().await?;
     let members = all(&client).await?;
-    output::rows(context.format, HEADS, members.iter().map(row).collect())
+    let addresses =
+        members.iter().filter_map(|member| Some((member.id, member.client_ur_ls.first()?.clone())));
+    let releases = Releases::ask_at(client.settings(), addresses).await;
+    let with_release = |member: &pb::Member| {
+        let release = releases.of(member.id);
+        let mut row = row(member);
+        row.fields.insert("release".into(), json!(release));
+        row.cells.push(release.unwrap_or_default().to_owned());
+        row
+    };
+    output::rows(context.format, HEADS, members.iter().map(with_release).collect())
 }
 
 async fn all(client: &Client) -> Done<Vec<pb::Member>> {

@@ -19,6 +19,7 @@ pub(crate) mod member;
 mod placement;
 pub(crate) mod quota;
 pub(crate) mod recover;
+mod releases;
 mod reports;
 mod space_pages;
 pub(crate) mod status;

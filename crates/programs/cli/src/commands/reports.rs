@@ -1,4 +1,4 @@
-//! Fetches a page with JSON from each member.
+//! Fetches a page from each member.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::{task::JoinSet, time::timeout};
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ids and reports of the members that serve the page, in the order of their ids. etcd serves none.
-pub(super) async fn ask<T: DeserializeOwned + Send + 'static>(
+pub(super) async fn ask<T: DeserializeOwned>(
     settings: &Settings,
     seen: &[Seen],
     route: Route,
@@ -22,30 +22,37 @@ pub(super) async fn ask<T: DeserializeOwned + Send + 'static>(
 }
 
 /// The reports of the endpoints that serve the page, whether or not they answer calls.
-pub(super) async fn ask_endpoints<T: DeserializeOwned + Send + 'static>(
-    settings: &Settings,
-    route: Route,
-) -> Vec<T> {
+pub(super) async fn ask_endpoints<T: DeserializeOwned>(settings: &Settings, route: Route) -> Vec<T> {
     let reports = ask_at(settings, (0..).zip(settings.endpoints.iter().cloned()), route).await;
     reports.into_iter().map(|(_, report)| report).collect()
 }
 
 /// Each address has a number, which its report gets, and by which the reports are sorted.
-pub(super) async fn ask_at<T: DeserializeOwned + Send + 'static>(
+pub(super) async fn ask_at<T: DeserializeOwned>(
     settings: &Settings,
     addresses: impl Iterator<Item = (u64, String)>,
     route: Route,
 ) -> Vec<(u64, T)> {
+    let pages = pages(settings, addresses, route).await;
+    pages.into_iter().filter_map(|(id, page)| Some((id, serde_json::from_str(&page).ok()?))).collect()
+}
+
+/// Like [`ask_at`], for pages of any format.
+pub(super) async fn pages(
+    settings: &Settings,
+    addresses: impl Iterator<Item = (u64, String)>,
+    route: Route,
+) -> Vec<(u64, String)> {
     let mut asked = JoinSet::new();
     for (id, address) in addresses {
         let settings = settings.clone();
         asked.spawn(async move {
             let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
             let page = timeout(TIMEOUT, fetch(&endpoint, &settings, route.path())).await.ok()?.ok()?;
-            Some((id, serde_json::from_str(&page).ok()?))
+            Some((id, page))
         });
     }
-    let mut reports: Vec<(u64, T)> = asked.join_all().await.into_iter().flatten().collect();
-    reports.sort_by_key(|(id, _)| *id);
-    reports
+    let mut pages: Vec<(u64, String)> = asked.join_all().await.into_iter().flatten().collect();
+    pages.sort_by_key(|(id, _)| *id);
+    pages
 }

@@ -15,6 +15,7 @@ use super::{
     backup::{answer, span},
     doctor::endpoints,
     findings, placement,
+    releases::Releases,
 };
 use crate::{
     context::Context,
@@ -173,11 +174,12 @@ pub(crate) async fn status(context: Context) -> Done {
     let (seen, alarms) = look(&context).await?;
     let (mut state, mut line) = judge(&seen, &alarms);
     let settings = context.settings()?;
-    let (backup, events, found, separate) = tokio::join!(
+    let (backup, events, found, separate, releases) = tokio::join!(
         super::backup::members::ask(&settings, &seen),
         events::ask(&settings, &seen),
         findings::ask(&settings, &seen),
-        endpoints::look(&settings, &seen)
+        endpoints::look(&settings, &seen),
+        Releases::ask(&settings, &seen)
     );
     let problems: Vec<Finding> = separate.into_iter().chain(problems(&seen, &alarms, found)).collect();
     if !problems.is_empty() {
@@ -211,6 +213,7 @@ pub(crate) async fn status(context: Context) -> Done {
             output::say(format!("{reasons}\n"))?;
         }
         output::say(text_of(&problems, Screen::of_stdout()))?;
+        output::say(releases.text(&seen))?;
         output::say(placement::text(layout))?;
         if let Some(backup) = &backup {
             output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
@@ -222,6 +225,7 @@ pub(crate) async fn status(context: Context) -> Done {
         output::say(events::text(&events.unwrap_or_default(), backup::clock().0, Screen::of_stdout()))?;
     } else {
         for ((row, one), member) in rows.iter_mut().zip(&seen).zip(&keys) {
+            row.fields.insert("release".into(), json!(releases.of(one.id)));
             row.fields.extend(placement::fields(layout, one));
             row.fields.extend((!problems.is_empty()).then(|| ("findings".to_owned(), json!(problems))));
             row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));

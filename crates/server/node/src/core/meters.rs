@@ -211,6 +211,7 @@ pub(super) fn show_facts(state: &State, local: &Local) {
     let m = metrics();
     m.server_id.with(&[&local.member_id.to_string()]).set(1);
     m.server_version.with(&[local.config.release.text()]).set(1);
+    m.build_info.with(&[env!("CARGO_PKG_VERSION")]).set(1);
     m.server_go_version.with(&["none; built with Rust"]).set(1);
     m.server_quota_backend_bytes.set(local.config.quota_reported);
     for (name, stage, on) in &local.config.features {

@@ -83,7 +83,7 @@ fn card(report: &Report) -> String {
     format!(
         "<li class=\"is-{tone}\"><p class=\"word {tone}\">{word}</p><h2>{}</h2><p class=\"muted\">{}</p>{}</li>",
         escaped(&report.name),
-        escaped(&report.state),
+        escaped(&report.line()),
         if troubles.is_empty() { troubles } else { format!("<dl>{troubles}</dl>") }
     )
 }
@@ -102,7 +102,14 @@ mod tests {
             next: "run `a <b>` ` c".into(),
         };
         let troubles = healths.iter().map(trouble).collect();
-        Report { name: name.into(), state: "1 member".into(), troubles, targets: vec![], backup: None }
+        Report {
+            name: name.into(),
+            state: "1 member".into(),
+            releases: vec![],
+            troubles,
+            targets: vec![],
+            backup: None,
+        }
     }
 
     fn rendered(reports: &[Report]) -> String {

@@ -108,7 +108,8 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
     let others = findings::beyond(&own, look.findings.clone());
     troubles.extend(others.iter().filter(|finding| finding.alerts()).map(Trouble::of));
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
-    Report { name: cluster.name.clone(), state, troubles, targets: targets(cluster, look), backup }
+    let releases = look.releases.distinct();
+    Report { name: cluster.name.clone(), state, releases, troubles, targets: targets(cluster, look), backup }
 }
 
 fn summary(seen: &[Seen]) -> String {
@@ -324,6 +325,7 @@ mod tests {
             backup: None,
             kept: None,
             findings: Vec::new(),
+            releases: Default::default(),
         };
         change(&mut look, &mut members);
         look.members = Ok(members);

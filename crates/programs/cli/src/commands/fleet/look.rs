@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 
 use super::{backups::Found, certificate, file::Cluster};
 use crate::{
-    commands::{backup::members as keepers, findings, status::members},
+    commands::{backup::members as keepers, findings, releases::Releases, status::members},
     fail::Failed,
 };
 
@@ -23,6 +23,7 @@ pub(super) struct Look {
     pub(super) kept: Option<backup::Summary>,
     /// What the members have found by themselves.
     pub(super) findings: Vec<doctor::Finding>,
+    pub(super) releases: Releases,
 }
 
 pub(super) async fn look(cluster: &Cluster) -> Look {
@@ -48,5 +49,6 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
         Ok(seen) => findings::ask(settings, seen).await,
         Err(_) => findings::of_waiting(settings).await,
     };
-    Look { members, alarms, certificates, backup, kept, findings }
+    let releases = Releases::ask(settings, members.as_deref().unwrap_or_default()).await;
+    Look { members, alarms, certificates, backup, kept, findings, releases }
 }

@@ -191,7 +191,14 @@ mod tests {
 
     fn report(name: &str) -> Report {
         let targets = vec![Target { authority: "db1:2379".into(), secure: true }];
-        Report { name: name.into(), state: "1 member".into(), troubles: vec![], targets, backup: None }
+        Report {
+            name: name.into(),
+            state: "1 member".into(),
+            releases: vec![],
+            troubles: vec![],
+            targets,
+            backup: None,
+        }
     }
 
     #[test]

@@ -1,0 +1,55 @@
+//! Asks members which release they run, for `status`, `member list` and `fleet`.
+
+use std::collections::BTreeMap;
+
+use client::Settings;
+use doctor::{Metrics, Seen, states};
+use routes::Route;
+
+use super::reports;
+use crate::output::shown;
+
+/// The releases of members by their ids: `1.0.0`, `0.1` or `etcd`. Members whose metrics cannot be read are missing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Releases(BTreeMap<u64, String>);
+
+impl Releases {
+    /// Asks the members that have answered.
+    pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Releases {
+        Releases::ask_at(settings, states(seen).map(|(one, _)| (one.id, one.endpoint.clone()))).await
+    }
+
+    /// Asks the members with these ids and addresses.
+    pub(super) async fn ask_at(
+        settings: &Settings,
+        addresses: impl Iterator<Item = (u64, String)>,
+    ) -> Releases {
+        let pages = reports::pages(settings, addresses, Route::Metrics).await;
+        let release = |(id, page): (u64, String)| {
+            Some((id, shown(doctor::release_of(&Metrics::read(&page), id)?.as_bytes())))
+        };
+        Releases(pages.into_iter().filter_map(release).collect())
+    }
+
+    pub(super) fn of(&self, id: u64) -> Option<&str> {
+        self.0.get(&id).map(String::as_str)
+    }
+
+    /// Each release once, sorted.
+    pub(super) fn distinct(&self) -> Vec<String> {
+        let mut all: Vec<String> = self.0.values().cloned().collect();
+        all.sort_unstable();
+        all.dedup();
+        all
+    }
+
+    /// The line below the table of `status`; empty if no release is known.
+    pub(super) fn text(&self, seen: &[Seen]) -> String {
+        let group = |release: &String| {
+            let members = seen.iter().filter(|one| self.of(one.id) == Some(release));
+            format!("{release} ({})", members.map(Seen::label).collect::<Vec<_>>().join(", "))
+        };
+        let groups: Vec<String> = self.distinct().iter().map(group).collect();
+        if groups.is_empty() { String::new() } else { format!("\nrelease: {}\n", groups.join(", ")) }
+    }
+}
