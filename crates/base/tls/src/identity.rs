@@ -18,10 +18,10 @@ use crate::{
 pub enum IdentityError {
     /// The file of the certificate is invalid.
     #[error("{0}")]
-    Certificate(FileError),
+    Certificate(#[source] FileError),
     /// The file of the key is invalid.
     #[error("{0}")]
-    Key(FileError),
+    Key(#[source] FileError),
     /// Both files are valid, but do not belong together.
     #[error("certificate {0}, key {1}: {2}")]
     Pair(PathBuf, PathBuf, String),
@@ -50,6 +50,7 @@ pub fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey, Identity
 
 /// A certificate and its key, which are read for each handshake, because they may be replaced at any time.
 #[derive(Debug)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub struct Shown {
     certificate: PathBuf,
     key: PathBuf,

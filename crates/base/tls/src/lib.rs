@@ -1,16 +1,20 @@
-//! Certificates and keys for servers, clients and members. They are read from files and verified with the
-//! same results as in Go's library.
+//! Certificates and keys, read from files and verified with the same results as in Go's library.
 //!
-//! [`ServerTls`] and [`ClientTls`] contain the settings, and create configurations of `rustls` for listeners
-//! and for connections. Both verify the other side with the same [`Verifier`].
+//! [`ClientTls`] creates a configuration of `rustls` that trusts the servers that etcd's clients trust.
+//! [`certificates`], [`key`] and [`identity()`] read files, and [`explain`] says why a handshake has failed.
 //!
-//! Other crates handle sockets and handshakes, and decide when to reload files (`serve`, `client`,
-//! `peer`).
+//! The feature `internal` is for Mainstay's own crates: the settings of listeners, the verifier, and a reader of DER.
+//! Without the feature these items still work, but are deprecated and left out of the documentation.
+
+// Other crates handle sockets and handshakes, and decide when to reload files (`serve`, `client`, `peer`).
+
+#![cfg_attr(not(feature = "internal"), allow(deprecated))]
 
 mod by_name;
 mod chain;
 mod client;
 mod curve;
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub mod der;
 #[doc(hidden)]
 pub mod fuzzing;

@@ -16,6 +16,7 @@ use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyD
 use crate::der;
 
 /// Minimum length of RSA keys, in bits.
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub const RSA_BITS_MIN: usize = 2048;
 
 /// The reason why a file is unusable.
@@ -23,7 +24,7 @@ pub const RSA_BITS_MIN: usize = 2048;
 pub enum FileError {
     /// The file cannot be read.
     #[error("cannot read {0}: {1}")]
-    Read(PathBuf, io::Error),
+    Read(PathBuf, #[source] io::Error),
     /// The file has the wrong content.
     #[error("{0}: {1}")]
     Content(PathBuf, String),
@@ -178,6 +179,7 @@ pub(crate) fn short_rsa(bits: usize) -> String {
 ///
 /// # Errors
 /// If the file has no revocation list, the error describes what it has instead.
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
     read(path, revocations_in)
 }

@@ -22,6 +22,7 @@ use crate::{
 /// The TLS settings of a listener. Files are read again when they change. The field comments name the flags
 /// for client listeners; [`TlsSetting`] has all flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub struct ServerTls {
     /// `--cert-file`: the certificate chain in PEM.
     pub cert: PathBuf,
@@ -52,6 +53,7 @@ pub struct ServerTls {
 
 /// Further settings of a server that verifies certificates for each request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub struct Extras {
     /// The authorities of proxies. Proxy certificates are verified separately from user certificates.
     pub proxy_ca: Option<PathBuf>,
@@ -61,6 +63,7 @@ pub struct Extras {
 
 /// The result of [`ServerTls::deferred`].
 #[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub struct DeferredTls {
     /// For handshakes.
     pub config: Arc<ServerConfig>,
@@ -72,6 +75,7 @@ pub struct DeferredTls {
 
 /// The supported versions of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub enum TlsVersion {
     /// `TLS1.2`
     Tls12,
@@ -81,6 +85,7 @@ pub enum TlsVersion {
 
 /// The kind of clients that a listener is for. Each has its own flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub enum TlsSide {
     /// Clients.
     Client,
@@ -100,6 +105,7 @@ impl TlsSide {
 
 /// A TLS setting, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub enum TlsSetting {
     /// The server's certificate.
     Cert,
@@ -148,19 +154,20 @@ impl TlsSetting {
 
 /// The reason why TLS cannot be configured.
 #[derive(Debug, thiserror::Error)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub enum TlsError {
     /// A file is invalid.
     #[error("{1}")]
-    File(TlsSetting, FileError),
+    File(TlsSetting, #[source] FileError),
     /// The certificate and the key do not belong together.
     #[error("{0}")]
-    Pair(IdentityError),
+    Pair(#[source] IdentityError),
     /// Clients need a certificate, but there are no trusted authorities.
     #[error("certificates are required, but no trusted CA file is given")]
     NoTrustedCa(TlsSetting),
     /// A certificate of the CA file or a revocation list is invalid.
     #[error("{0}: {1}")]
-    Verifier(PathBuf, VerifierError),
+    Verifier(PathBuf, #[source] VerifierError),
     /// A certificate cannot have this host name.
     #[error("{0}")]
     HostName(#[from] BadName),
@@ -174,7 +181,7 @@ pub enum TlsError {
     Versions,
     /// No cipher suite is possible with these settings.
     #[error("no usable TLS configuration: {0}")]
-    Unusable(Error),
+    Unusable(#[source] Error),
 }
 
 impl TlsError {

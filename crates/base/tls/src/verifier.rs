@@ -20,10 +20,11 @@ use crate::{
 
 /// The reason why certificates cannot be verified.
 #[derive(Debug, thiserror::Error)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub enum VerifierError {
     /// A trusted certificate is invalid.
     #[error("{0}")]
-    Authority(Error),
+    Authority(#[source] Error),
     /// A revocation list is invalid.
     #[error("the revocation list cannot be read: {0}")]
     Revocations(webpki::Error),
@@ -31,6 +32,7 @@ pub enum VerifierError {
 
 /// Requires a certificate that chains to a trusted CA.
 #[derive(Debug)]
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub struct Verifier {
     trust: Trust,
     /// The CA names that are sent to clients, so that a client with several certificates can choose.
@@ -226,6 +228,7 @@ impl ClientCertVerifier for Deferred {
 }
 
 /// Whether a handshake has failed because the certificate has none of the allowed names.
+#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub fn has_wrong_name(error: &io::Error) -> bool {
     matches!(inner(error), Some(Error::InvalidCertificate(CertificateError::NotValidForName)))
 }

@@ -257,7 +257,10 @@ impl Watch {
                     self.pause = Pause::default();
                     self.hear(reply);
                 }
-                Ok(None) | Err(_) => self.set_exchange(None),
+                Ok(None) | Err(_) => {
+                    tracing::debug!(revision = %self.position(), "a watch was interrupted, and will resume");
+                    self.set_exchange(None);
+                }
             }
         }
     }

@@ -83,6 +83,8 @@ pub(super) struct Member {
     connections: Mutex<Vec<Connection>>,
     /// Held while a call connects, so that concurrent calls share the new connection.
     connecting: tokio::sync::Mutex<()>,
+    /// Whether a loss or a failure was reported, and no connection was opened since.
+    is_lost: AtomicBool,
     /// Shared with the pool.
     needs_check: Arc<AtomicBool>,
 }
@@ -106,6 +108,7 @@ impl Pool {
                 silence: options.silence,
                 connections: Mutex::default(),
                 connecting: tokio::sync::Mutex::new(()),
+                is_lost: AtomicBool::new(false),
                 needs_check: Arc::clone(&needs_check),
             }))
         };
@@ -157,7 +160,7 @@ impl Pool {
 
     /// Removes a broken connection.
     pub(crate) fn forget(&self, member: usize, broken: &Connection) {
-        self.needs_check.store(true, Ordering::Relaxed);
+        self.members[member].note_loss("the connection broke");
         self.members[member].kept().retain(|kept| !Arc::ptr_eq(&kept.load, &broken.load));
     }
 
@@ -301,8 +304,18 @@ impl Member {
 
     /// Closes all connections. Their calls fail as if the member had exited.
     pub(super) fn disconnect(&self) {
-        self.needs_check.store(true, Ordering::Relaxed);
+        self.note_loss(SILENT);
         self.kept().drain(..).for_each(|connection| connection.close());
+    }
+
+    /// Only the first loss is a warning, because a member that is down fails every new attempt.
+    fn note_loss(&self, reason: &str) {
+        self.needs_check.store(true, Ordering::Relaxed);
+        if self.is_lost.swap(true, Ordering::Relaxed) {
+            tracing::debug!(endpoint = %self.endpoint, reason, "still not connected");
+        } else {
+            tracing::warn!(endpoint = %self.endpoint, reason, "not connected");
+        }
     }
 
     fn kept(&self) -> MutexGuard<'_, Vec<Connection>> {
@@ -316,7 +329,7 @@ impl Member {
         let mut has_unused = false;
         kept.retain(|connection| !connection.has_ended());
         if kept.len() < before {
-            self.needs_check.store(true, Ordering::Relaxed);
+            self.note_loss("the connection has ended");
         }
         // At most one idle connection is kept.
         kept.retain(|connection| connection.load.calls() > 0 || !std::mem::replace(&mut has_unused, true));
@@ -336,10 +349,13 @@ impl Member {
         match opened {
             Ok(connection) => {
                 kept.push(connection.clone());
+                if self.is_lost.swap(false, Ordering::Relaxed) {
+                    tracing::info!(endpoint = %self.endpoint, "connected again");
+                }
                 Ok(connection)
             }
             Err(reason) => {
-                self.needs_check.store(true, Ordering::Relaxed);
+                self.note_loss(&reason);
                 // The server may limit connections, too. The call then waits for a free stream.
                 least_used(&kept).ok_or(reason)
             }
