@@ -1,12 +1,14 @@
 //! The configuration of an embedded member. It consists of the server's flags, so it follows the same rules as the
 //! binary's configuration.
 
+mod setters;
+
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use config::{Command, LoadError, Notice, Settings, Sources};
 use telemetry::{log, scope::Sink};
 
-use crate::{Error, port::Port, setup::Embedded};
+use crate::{Error, features, port::Port, setup::Embedded};
 
 /// Much shorter than the binary's timeout. A client often runs on the same thread that waits for the stop, and then
 /// cannot confirm that it has no more calls.
@@ -75,7 +77,7 @@ impl Config {
         }
     }
 
-    /// Sets a flag of `mainstay server`, such as `.flag("quota-backend-bytes", 8_u64 << 30)`. Flags for the log, the web
+    /// Sets a flag of `mainstay server`, such as `.flag("max-txn-ops", 512)`. Flags for the log, the web
     /// page, locked memory and a configuration file are refused at the start.
     pub fn flag(mut self, name: &str, value: impl fmt::Display) -> Config {
         self.flags.push((name.trim_start_matches('-').to_owned(), value.to_string()));
@@ -152,7 +154,10 @@ impl Config {
             default_host: &config::default_host,
         };
         match config::load(&sources) {
-            Ok(Command::Start(settings)) => Ok((config::without_passwords(&args), *settings)),
+            Ok(Command::Start(settings)) => {
+                features::check(&settings).map_err(|error| Error::Config(error.to_string()))?;
+                Ok((config::without_passwords(&args), *settings))
+            }
             Ok(Command::Help | Command::Version) => {
                 Err(Error::Config("these flags do not start a member".into()))
             }

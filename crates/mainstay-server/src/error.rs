@@ -1,6 +1,6 @@
 //! The errors of the library.
 
-/// Why a member does not run.
+/// Why a member does not run. The texts include those of all causes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

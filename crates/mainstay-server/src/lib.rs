@@ -17,6 +17,8 @@
 //!
 //! [`TestCluster`] starts several members, and kills, pauses and restarts them.
 //!
+//! The features `backups`, `discovery` and `traces` are on by default. Without one of them, its flags are refused.
+//!
 //! A member runs on dedicated threads. It sets no allocator, catches no signal, changes no limit of the process and
 //! reads no `ETCD_*` variable. Each member has separate metrics, and it logs only to [`Config::log`].
 
@@ -44,9 +46,11 @@ mod builder;
 mod causes;
 mod corruption;
 mod directory;
+#[cfg(feature = "discovery")]
 mod discover;
 mod donor;
 mod error;
+mod features;
 mod findings;
 mod founding;
 mod housekeeping;

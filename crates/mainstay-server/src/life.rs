@@ -8,7 +8,7 @@ use telemetry::log;
 
 use crate::{
     backups::{self, Backup},
-    causes, directory, discover,
+    causes, directory,
     founding::{self, Confirmed, Doubt},
     join, maintenance,
     plan::{self, Plan},
@@ -56,10 +56,12 @@ impl Prepared {
     pub fn new(mut settings: Settings, command_line: Vec<String>) -> Result<Prepared> {
         let held = join::settle(&mut settings)?;
         self_signed::make(&mut settings)?;
+        #[cfg_attr(not(feature = "discovery"), expect(unused_mut))]
         let mut plan = plan::plan(&settings)?;
         let backup = backups::plan(&settings)?;
         directory::look(&plan.node);
-        discover::find_members(&mut plan.node, &settings)?;
+        #[cfg(feature = "discovery")]
+        crate::discover::find_members(&mut plan.node, &settings)?;
         starting::announce(&settings, &plan.node);
         Ok(Prepared { settings, command_line, plan, backup, held, embedded: Embedded::default() })
     }

@@ -53,6 +53,7 @@ pub struct Running {
     pub(crate) housekeeping: Housekeeping,
     lookout: Option<Lookout>,
     audit: Option<Arc<rpc::AuditLog>>,
+    #[cfg(feature = "traces")]
     traces: Option<traces::Exporter>,
     /// `None` if the directory is unencrypted.
     keys: Option<KeyThread>,
@@ -146,7 +147,10 @@ impl Running {
         let sockets = rpc::open(&for_clients)?;
         let metrics_sockets = rpc::open(&for_metrics)?;
         let audit = network.audit.clone().map(open_audit_log).transpose()?;
+        #[cfg(feature = "traces")]
         let (tracer, traces) = network.tracing.as_ref().map(start_traces).transpose()?.unzip();
+        #[cfg(not(feature = "traces"))]
+        let tracer: Option<Arc<Tracer>> = None;
         let election_timeout = config.tick * config.election_ticks;
         let timeout = config.request_timeout();
         let names = startup_pages::site_names(&config, &network.listen);
@@ -322,6 +326,7 @@ impl Running {
             housekeeping,
             lookout,
             audit,
+            #[cfg(feature = "traces")]
             traces,
             keys,
             exposure,
@@ -387,6 +392,7 @@ impl Running {
         self.housekeeping.join();
         self.peers.shutdown(Duration::ZERO);
         // Traces are sent last, because the collector may be slow and must not delay the leadership transfer.
+        #[cfg(feature = "traces")]
         self.traces.into_iter().for_each(traces::Exporter::close);
         stopped.map_err(|reason| match summary.has_lost_log() {
             true => replace::Lost(reason).into(),
@@ -408,6 +414,7 @@ fn open_audit_log(settings: config::Audit) -> Result<Arc<rpc::AuditLog>> {
 }
 
 /// Starts sending traces to the collector, which may not be available yet.
+#[cfg(feature = "traces")]
 fn start_traces(settings: &config::Tracing) -> Result<(Arc<Tracer>, traces::Exporter)> {
     let (tracer, finished) = Tracer::new(settings.samples_per_million);
     let tracer = Arc::new(tracer);

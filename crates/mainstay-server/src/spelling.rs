@@ -58,7 +58,7 @@ fn lead_alike(one: &[String], other: &[String]) -> bool {
 
 fn resolve(address: &str) -> io::Result<SocketAddr> {
     let found: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
-    let preferred = discovery::preferred(found.iter().map(SocketAddr::ip));
+    let preferred = golang::preferred_address(found.iter().map(SocketAddr::ip));
     found
         .into_iter()
         .find(|address| Some(address.ip()) == preferred)

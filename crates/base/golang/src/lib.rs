@@ -5,11 +5,13 @@
 pub mod duration;
 mod files;
 pub mod json;
+mod net;
 mod number;
 mod text;
 pub mod url;
 pub mod yaml;
 
 pub use files::{io_text, join, path_error};
+pub use net::preferred_address;
 pub use number::{NumberError, parse_bool, parse_signed, parse_unsigned};
 pub use text::{byte_list, hex, quote, quote_bytes, quote_list};

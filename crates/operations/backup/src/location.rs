@@ -1,5 +1,6 @@
 //! Where a backup is kept: a directory or a bucket.
 
+#[cfg(feature = "object-stores")]
 mod bucket;
 mod directory;
 pub(crate) mod packing;
@@ -16,7 +17,6 @@ use std::{
     time::Duration,
 };
 
-use bucket::{Bucket, Provider};
 use directory::Directory;
 pub use packing::Packing;
 use scratch::Scratch;
@@ -143,6 +143,23 @@ impl Drop for Call<'_> {
     }
 }
 
+#[cfg(feature = "object-stores")]
+fn open_bucket(scheme: &str, name: &str, access: Access) -> std::result::Result<Target, String> {
+    let Some(provider) = bucket::Provider::of(scheme) else {
+        return Err(format!(
+            "{scheme}:// is not supported; use a directory, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
+             az://CONTAINER/FOLDER or gs://BUCKET/FOLDER"
+        ));
+    };
+    let (url, store) = bucket::Bucket::open(provider, name, access)?;
+    Ok(Target::new(url, Arc::new(store)))
+}
+
+#[cfg(not(feature = "object-stores"))]
+fn open_bucket(scheme: &str, _name: &str, _access: Access) -> std::result::Result<Target, String> {
+    Err(format!("{scheme}:// is not supported by this build; use a directory"))
+}
+
 impl Target {
     /// Opens a target from a path, `file://FOLDER`, `s3://BUCKET/FOLDER`, `az://CONTAINER/FOLDER`, or `gs://BUCKET/FOLDER`.
     ///
@@ -177,16 +194,7 @@ impl Target {
                 return misused("the path after file:// must begin with a slash: file:///var/backups/etcd");
             }
             Some((scheme, name)) => {
-                let Some(provider) = Provider::of(scheme) else {
-                    return misused(&format!(
-                        "{scheme}:// is not supported; use a directory, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
-                         az://CONTAINER/FOLDER or gs://BUCKET/FOLDER"
-                    ));
-                };
-                return match Bucket::open(provider, name, access) {
-                    Ok((url, store)) => Ok(Target::new(url, Arc::new(store))),
-                    Err(reason) => misused(&reason),
-                };
+                return open_bucket(scheme, name, access).or_else(|reason| misused(&reason));
             }
         };
         let doubt = spelling::slip(path);

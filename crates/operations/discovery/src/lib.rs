@@ -15,4 +15,4 @@ mod srv;
 pub use clients::{ClientEndpoint, client_endpoints};
 pub use error::DiscoveryError;
 pub use service::join;
-pub use srv::{Found, Names, Service, SystemNames, from_dns, preferred};
+pub use srv::{Found, Names, Service, SystemNames, from_dns};

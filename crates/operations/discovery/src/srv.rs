@@ -6,6 +6,7 @@ use std::{
     pin::Pin,
 };
 
+use golang::preferred_address;
 use hickory_resolver::{TokioResolver, proto::rr::RData};
 use telemetry::log;
 
@@ -31,7 +32,7 @@ pub trait Names {
     /// Fails if there are none, or if no name server responds.
     async fn services(&self, name: &str) -> io::Result<Vec<Service>>;
 
-    /// The address that etcd would use for a host: see [`preferred`].
+    /// The address that etcd would use for a host: see [`preferred_address`].
     ///
     /// # Errors
     /// Like [`Names::services`].
@@ -80,7 +81,7 @@ impl SystemNames {
     fn ask_for_address<'a>(&'a self, host: &'a str) -> Asked<'a, IpAddr> {
         Box::pin(async move {
             let none = || io::Error::new(io::ErrorKind::NotFound, format!("no address of {host}"));
-            preferred(self.0.lookup_ip(host).await.map_err(io::Error::other)?.iter()).ok_or_else(none)
+            preferred_address(self.0.lookup_ip(host).await.map_err(io::Error::other)?.iter()).ok_or_else(none)
         })
     }
 }
@@ -93,13 +94,6 @@ impl Names for SystemNames {
     async fn address(&self, host: &str) -> io::Result<IpAddr> {
         self.ask_for_address(host).await
     }
-}
-
-/// Picks the same address as Go's `net.ResolveTCPAddr`: the first IPv4 address, or else the first address. Members
-/// are identified by this address.
-pub fn preferred(addresses: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-    let addresses: Vec<IpAddr> = addresses.collect();
-    addresses.iter().find(|address| address.is_ipv4()).or(addresses.first()).copied()
 }
 
 /// The members in DNS.

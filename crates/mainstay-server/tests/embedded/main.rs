@@ -1,6 +1,8 @@
 //! Members inside this process, as users of the library start them.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
+mod reconnections;
+
 use std::{
     io::{ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
@@ -251,8 +253,8 @@ async fn a_write_survives_its_leader() -> Result<(), Box<dyn std::error::Error>>
 
 #[test]
 fn the_manual_shows_code_that_is_compiled() {
-    let sources = [include_str!("../examples/embedded.rs"), include_str!("embedded.rs")];
-    let blocks = include_str!("../../../docs/embed.md").split("```rust\n").skip(1);
+    let sources = [include_str!("../../examples/embedded.rs"), include_str!("main.rs")];
+    let blocks = include_str!("../../../../docs/embed.md").split("```rust\n").skip(1);
     let blocks: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(blocks.len(), sources.len());
     for (block, source) in blocks.iter().zip(sources) {
