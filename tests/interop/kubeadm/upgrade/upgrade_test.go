@@ -41,7 +41,7 @@ func TestKubeadmAcceptsTheDocumentedTag(t *testing.T) {
 			"--ignore-preflight-errors=all"))
 		return n.Run("kubectl", "get", "pod", "etcd-node", "--namespace=kube-system", "--output=jsonpath={.spec.containers[0].image}")
 	}
-	if image := upgrade("0.1.0"); image != "node.test/etcd:"+etcdTag {
+	if image := upgrade("1.0.0"); image != "node.test/etcd:"+etcdTag {
 		t.Errorf("kubeadm takes Mainstay's own version for a newer etcd: %s", image)
 	}
 	if image := upgrade(documented[1]); image != "node.test/etcd:"+documented[1] {
