@@ -75,7 +75,7 @@ pub enum Access {
     /// know yet, so it cannot have them confirmed.
     NotAUser,
     /// A caller whose certificate only members can have, or a member that confirms the request at its peer URL. etcd
-    /// and earlier releases cannot confirm, so requests in their name are accepted.
+    /// and release 0.1 cannot confirm, so requests in their name are accepted.
     Member,
     /// Like [`Access::Member`], also while authentication is disabled, and never in the name of a member that cannot
     /// confirm.

@@ -33,7 +33,7 @@ const MEANINGS: [(Access, &str); 8] = [
     ),
     (
         Access::Member,
-        "callers with a certificate that only members can have, and members that confirm the request. etcd and earlier releases cannot confirm, so requests in their name are accepted",
+        "callers with a certificate that only members can have, and members that confirm the request. etcd and release 0.1 cannot confirm, so requests in their name are accepted",
     ),
     (
         Access::MemberAlways,

@@ -104,11 +104,18 @@ type year struct {
 	shown map[string]bool
 	// hasSuffered is set from the first mishap on.
 	hasSuffered bool
+	// libraries give a program the clock and the disk of its machine.
+	libraries []string
 }
 
-func setUp(t *testing.T, target harness.Binary) *year {
-	y := &year{T: t, dir: t.TempDir(), shown: map[string]bool{}}
-	var libraries []string
+// wrapper returns a script that stands in for a binary.
+func (y *year) wrapper(binary string) []byte {
+	return fmt.Appendf(nil, program, strings.Join(y.libraries, ":"), binary)
+}
+
+// prepare makes the operator's machine.
+func prepare(t *testing.T, target harness.Binary) *year {
+	y := &year{T: t, dir: t.TempDir(), shown: map[string]bool{}, functions: remote + habits}
 	for _, name := range []string{"faulty_machine", "moved_clock"} {
 		library := y.path(name + ".so")
 		rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", library, "tests/e2e/examples/"+name+".rs")
@@ -116,16 +123,19 @@ func setUp(t *testing.T, target harness.Binary) *year {
 		if out, err := rustc.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		libraries = append(libraries, library)
+		y.libraries = append(y.libraries, library)
 	}
 	y.check(os.Mkdir(y.path("bin"), 0o755))
-	y.check(os.WriteFile(y.path("bin/mainstay"), fmt.Appendf(nil, program, strings.Join(libraries, ":"), target.Path), 0o755))
+	y.check(os.WriteFile(y.path("bin/mainstay"), y.wrapper(target.Path), 0o755))
 	keeper := command(t, target, y.dir, "trap 'kill -9 0' TERM; sleep 1d & wait")
 	y.check(keeper.Start())
 	y.group = keeper.Process.Pid
 	t.Cleanup(y.tearDown)
+	return y
+}
 
-	y.functions = remote + habits
+func setUp(t *testing.T, target harness.Binary) *year {
+	y := prepare(t, target)
 	production := manualPaths.Replace(strings.Join(blocks(page(t, "production")), ""))
 	production = replace(t, production, "ETCD_UI=true\n", "ETCD_UI=true\n"+quota+"\n")
 	y.sh(network + hardware + production + controlPlane + `{ declare -p backup_key; declare -f start; } > kept`)
@@ -199,11 +209,19 @@ func (y *year) setDay(day int) {
 	}
 }
 
-func (y *year) setClock(machine string, ahead int64) {
+// The positions of the two numbers in a machine's file of clocks.
+const (
+	allClocks    = 0
+	calendarOnly = 8
+)
+
+func (y *year) setClock(machine string, ahead int64) { y.writeClock(machine, calendarOnly, ahead) }
+
+func (y *year) writeClock(machine string, position, ahead int64) {
 	file, err := os.OpenFile(y.path(machine+"/clock"), os.O_WRONLY, 0)
 	y.check(err)
 	defer file.Close()
-	_, err = file.WriteAt(binary.NativeEndian.AppendUint64(nil, uint64(ahead)), 8)
+	_, err = file.WriteAt(binary.NativeEndian.AppendUint64(nil, uint64(ahead)), position)
 	y.check(err)
 }
 
