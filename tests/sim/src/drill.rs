@@ -78,7 +78,7 @@ impl World {
                 // The first writes may be at any stage when the leader is lost.
                 let lost_at = self.now + self.chance.below(3 * hop);
                 let silence = if trouble == LeaderKilled { 0 } else { silence_max };
-                let bar = slowest_clock(silence + election);
+                let wait_max = slowest_clock(silence + election);
                 others.iter().for_each(|machine_index| self.probe(*machine_index, write()));
                 while self.heap.next_at().is_some_and(|at| at < lost_at) {
                     self.run_until(self.now + 1)?;
@@ -87,8 +87,8 @@ impl World {
                     LeaderKilled => self.kill(leader),
                     _ => self.machines[leader].paused_until = self.now + 10 * timeout,
                 }
-                self.expect_answers(trouble, &others, bar, true)?;
-                self.expect(trouble, &others, [write(), read()], bar, true)
+                self.expect_answers(trouble, &others, wait_max, true)?;
+                self.expect(trouble, &others, [write(), read()], wait_max, true)
             }
             SlowDisk => {
                 // An append that overtakes another is rejected. The leader then probes the follower, and sends no more
@@ -154,29 +154,32 @@ impl World {
         trouble: Trouble,
         machine_indexes: &[usize],
         asks: impl IntoIterator<Item = Ask>,
-        bar: u64,
+        wait_max: u64,
         served: bool,
     ) -> Checked {
         for ask in asks {
             machine_indexes.iter().for_each(|machine_index| self.probe(*machine_index, ask.clone()));
-            self.expect_answers(trouble, machine_indexes, bar, served)?;
+            self.expect_answers(trouble, machine_indexes, wait_max, served)?;
         }
         Ok(())
     }
 
-    /// The calls at these members must complete within `bar`. They must succeed if `served` is set, and fail otherwise.
+    /// The calls at these members must complete within `wait_max`. They must succeed if `served` is set, and fail otherwise.
     fn expect_answers(
         &mut self,
         trouble: Trouble,
         machine_indexes: &[usize],
-        bar: u64,
+        wait_max: u64,
         served: bool,
     ) -> Checked {
         let begun = self.now;
         while machine_indexes.iter().any(|machine_index| self.is_probed(*machine_index)) {
             self.run_until(self.now + 1)?;
-            if self.now - begun > bar {
-                return violation(format!("{trouble:?}: a client waits for more than {} ms", bar / MILLIS));
+            if self.now - begun > wait_max {
+                return violation(format!(
+                    "{trouble:?}: a client waits for more than {} ms",
+                    wait_max / MILLIS
+                ));
             }
         }
         machine_indexes.iter().try_for_each(|machine_index| match self.probed.get(machine_index) {

@@ -88,13 +88,13 @@ fn missed(minutes: &[Minute]) -> Vec<&'static str> {
         let mut all = whole(minutes);
         all.update_ms(0.99) - all.sync_ms(0.99) > BEYOND_DISK_MAX
     };
-    let bars = [
+    let limits = [
         (is_slow(minutes), "p99"),
         (is_slow(last), "p99 in the last third"),
         (resident_max(minutes) > RESIDENT_MIB_MAX, "resident memory"),
         (resident_max(last) as f64 > GROWTH_MAX * resident_max(earlier) as f64, "flat memory"),
     ];
-    bars.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, bar)| bar).collect()
+    limits.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, limit)| limit).collect()
 }
 
 /// Prints the figures, and fails if a target was missed. `database` is the database size at the end, in bytes.
