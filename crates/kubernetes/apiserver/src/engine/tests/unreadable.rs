@@ -108,9 +108,10 @@ async fn everything_heals_when_the_key_service_recovers() {
     });
     api.overwrite_encrypted("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/b", &binding, &peer)
         .await;
-    api.ok("DELETE", "/api/v1/namespaces/n", &Value::Null).await;
     let read_gear = Target::read(&Method::GET, &format!("{gears}/a"), &Query::default());
     until("unknown", async || api.0.registry.check_known(&read_gear).is_err_and(|why| why.code == 503)).await;
+    // Any earlier, the controller could delete the gear by the definition that it still knows.
+    api.ok("DELETE", "/api/v1/namespaces/n", &Value::Null).await;
     let finalize = json!({"spec": {"finalizers": null}});
     api.refused("MERGE", "/api/v1/namespaces/n/finalize", &finalize, 500, "gears.example.com").await;
     api.refused("POST", MAPS, &map("second"), 500, "1 stored configmaps cannot be read").await;
