@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn each_bar_can_be_missed() {
+    fn each_limit_can_be_missed() {
         let minute = |(update, sync, resident_mib): (u32, u64, u64)| Minute {
             updates: vec![update * 1000; 100],
             syncs: vec![Duration::from_millis(sync); 100],
