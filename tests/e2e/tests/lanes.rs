@@ -63,8 +63,9 @@ impl Repository {
         self.write("../ran", "");
         let output = self.command("bash").arg(".ci/run").args(arguments).output().unwrap();
         let ran = fs::read_to_string(self.dir.path().join("ran")).unwrap();
-        let (always, mut others): (Vec<String>, Vec<String>) =
+        let (mut always, mut others): (Vec<String>, Vec<String>) =
             ran.lines().map(str::to_owned).partition(|lane| ALWAYS.contains(&lane.as_str()));
+        always.sort();
         if arguments.is_empty() {
             assert_eq!(always, ALWAYS, "{output:?}");
         }

@@ -70,12 +70,15 @@ func binaries() []binary {
 // modules and stops if one connection fails, but it keeps the modules that it already has.
 const tries = 3
 
+// withoutOptimising names the client library that the S3 server links, and hardly calls.
+const withoutOptimising = "-gcflags=github.com/aws/...=-N -l -dwarf=false"
+
 // build runs the Go tool in the module's directory.
 func (b binary) build(interop string) error {
 	start := time.Now()
 	var err error
 	for range tries {
-		cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join("..", "bin", b.name), b.path)
+		cmd := exec.Command("go", "build", withoutOptimising, "-ldflags=-s -w", "-o", filepath.Join("..", "bin", b.name), b.path)
 		cmd.Dir = filepath.Join(interop, b.module)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
