@@ -11,7 +11,7 @@ const OTHERS: [&str; 5] = ["kubernetes", "page", "simulator", "store", "tools"];
 const LANE: &str = r#"#!/bin/sh
 # A stand-in.
 lane="$(basename "$0")"
-[ "$1" = --prepare ] || echo "$lane" >>../ran
+echo "$lane" >>../ran
 [ ! -e "../panic-$lane" ] || echo "a panic" >>"$MAINSTAY_TEST_PANIC_LOG"
 [ ! -e "../fail-$lane" ]
 "#;
