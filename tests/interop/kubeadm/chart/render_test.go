@@ -173,9 +173,15 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 }
 
 func TestFirstValuesKeepTheirEffect(t *testing.T) {
+	// The version, and with it the default image, changes with each release.
+	first := t.TempDir()
+	must(t, os.CopyFS(first, os.DirFS("testdata/first-chart")))
+	description, err := os.ReadFile(node.Path(t, "packaging/chart/Chart.yaml"))
+	must(t, err)
+	must(t, os.WriteFile(first+"/Chart.yaml", description, 0o600))
 	for _, values := range []string{"", "replicas: 1", "replicas: 2", "replicas: '4'", "replicas: 9", "clusterDomain: kube.test.", firstValues} {
 		current := render(t, values)
-		for name, old := range renderChart(t, "testdata/first-chart", values) {
+		for name, old := range renderChart(t, first, values) {
 			if path := missing(old, current[name], name); path != "" {
 				t.Errorf("%s has changed with %q", path, values)
 			}
