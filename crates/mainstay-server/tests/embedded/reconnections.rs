@@ -39,6 +39,8 @@ impl Subscriber for Lines {
 #[tokio::test]
 async fn a_restart_is_one_warning_and_one_line_when_it_is_over() {
     let lines = Lines::default();
+    // With only one subscriber, `tracing` lets the thread of another test, which has none, switch an event off for all.
+    let _second = tracing::Dispatch::new(Lines::default());
     let _guard = tracing::subscriber::set_default(lines.clone());
     let mut cluster = TestCluster::start(1).unwrap();
     let client = cluster.client().await.unwrap();

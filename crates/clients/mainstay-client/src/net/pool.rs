@@ -160,8 +160,13 @@ impl Pool {
 
     /// Removes a broken connection.
     pub(crate) fn forget(&self, member: usize, broken: &Connection) {
-        self.members[member].note_loss("the connection broke");
-        self.members[member].kept().retain(|kept| !Arc::ptr_eq(&kept.load, &broken.load));
+        self.needs_check.store(true, Ordering::Relaxed);
+        let member = &self.members[member];
+        let removed = member.kept().extract_if(.., |kept| Arc::ptr_eq(&kept.load, &broken.load)).count();
+        // Each call on it reports the break, and the last may do so after a new connection was opened.
+        if removed > 0 {
+            member.note_loss("the connection broke");
+        }
     }
 
     /// Whether the leader may have been lost. Other members keep forwarding writes to a lost leader until they notice
@@ -355,9 +360,9 @@ impl Member {
                 Ok(connection)
             }
             Err(reason) => {
-                self.note_loss(&reason);
+                self.needs_check.store(true, Ordering::Relaxed);
                 // The server may limit connections, too. The call then waits for a free stream.
-                least_used(&kept).ok_or(reason)
+                least_used(&kept).ok_or(reason).inspect_err(|reason| self.note_loss(reason))
             }
         }
     }
