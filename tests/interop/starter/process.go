@@ -6,6 +6,7 @@
 package starter
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -145,7 +146,33 @@ func (p *Process) ExitError() error {
 func (p *Process) Signal(signal syscall.Signal) error { return p.Cmd.Process.Signal(signal) }
 
 // Pause stops the process temporarily, like a machine that hangs.
-func (p *Process) Pause() error { return p.Signal(syscall.SIGSTOP) }
+// It waits until the process has stopped: on a busy machine, threads go on for a while after the signal.
+func (p *Process) Pause() error {
+	if err := p.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	for end := time.Now().Add(pauseTimeout); p.hasRunningThread(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			return fmt.Errorf("the process has not stopped after %v", pauseTimeout)
+		}
+	}
+	return nil
+}
+
+const pauseTimeout = 30 * time.Second
+
+// hasRunningThread leaves out threads that wait for a disk, which some tests make hang.
+func (p *Process) hasRunningThread() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Cmd.Process.Pid))
+	for _, path := range threads {
+		// A thread that has ended has no file.
+		status, _ := os.ReadFile(path)
+		if bytes.Contains(status, []byte("\nState:\tR")) || bytes.Contains(status, []byte("\nState:\tS")) {
+			return true
+		}
+	}
+	return false
+}
 
 // Resume continues the process after [Process.Pause].
 func (p *Process) Resume() error { return p.Signal(syscall.SIGCONT) }
