@@ -42,6 +42,7 @@ pub(crate) struct Network {
     /// `--mainstay-audit-log`.
     pub(crate) audit: Option<config::Audit>,
     /// `--enable-distributed-tracing`.
+    #[cfg_attr(not(feature = "traces"), expect(dead_code))]
     pub(crate) tracing: Option<config::Tracing>,
     /// `--warning-unary-request-duration`, and `--warning-apply-duration` for reads.
     pub(crate) slow: rpc::Slow,
