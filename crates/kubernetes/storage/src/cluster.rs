@@ -1,30 +1,51 @@
 //! The store in a cluster of Mainstay or etcd.
 
+mod batches;
+
 use std::time::Duration;
 
 use mainstay_client::{Client, Compare, Entry, Key, Keys, LeaseId, Op, Revision, Value, Watch};
 
+use self::batches::Batches;
 use crate::{
     backend::{Answer, Backend, Feed, Next, Outcome, Span, Write},
     error::Error,
 };
 
 #[derive(Debug)]
-pub(crate) struct Cluster(pub(crate) Client);
+pub(crate) struct Cluster {
+    client: Client,
+    batches: Batches,
+}
+
+impl Cluster {
+    /// The current runtime must be the one that drives the client's connections.
+    pub(crate) fn new(client: Client) -> Cluster {
+        Cluster { client, batches: Batches::new() }
+    }
+
+    /// `lost` makes the error for a call that the server's shutdown has cut off.
+    fn batched<T: Send + 'static>(&self, call: Answer<T>, lost: fn(String) -> Error) -> Answer<T> {
+        let batches = self.batches.clone();
+        Box::pin(async move {
+            batches.run(call).await.ok_or_else(|| lost("the API server is stopping".to_owned()))?
+        })
+    }
+}
 
 impl Backend for Cluster {
     fn get(&self, key: &str) -> Answer<Option<Entry>> {
-        let read = self.0.get(key).into_future();
-        Box::pin(async move { Ok(read.await?) })
+        let read = self.client.get(key).into_future();
+        self.batched(Box::pin(async move { Ok(read.await?) }), |reason| Error::Unavailable { reason })
     }
 
     fn revision(&self, probe: &str) -> Answer<Revision> {
-        let read = self.0.range(probe);
+        let read = self.client.range(probe);
         Box::pin(async move { Ok(read.await?.revision) })
     }
 
     fn list(&self, span: Span) -> Answer<(Revision, Vec<Entry>)> {
-        let range = self.0.range(Keys::range(span.start..span.end)).limit(span.limit);
+        let range = self.client.range(Keys::range(span.start..span.end)).limit(span.limit);
         let mut range = range.at(span.at.unwrap_or_default());
         Box::pin(async move {
             let mut entries = Vec::new();
@@ -36,28 +57,28 @@ impl Backend for Cluster {
     }
 
     fn watch(&self, prefix: &str, after: Revision, with_previous: bool) -> Answer<Box<dyn Feed>> {
-        let watch = self.0.watch(Keys::prefix(prefix)).after(after, None).with_progress();
+        let watch = self.client.watch(Keys::prefix(prefix)).after(after, None).with_progress();
         let watch = if with_previous { watch.with_previous() } else { watch };
         Box::pin(async move { Ok(Box::new(watch.await?) as Box<dyn Feed>) })
     }
 
     fn commit(&self, write: Write) -> Answer<Outcome> {
-        Box::pin(commit(self.0.clone(), write))
+        self.batched(Box::pin(commit(self.client.clone(), write)), |reason| Error::OutcomeUnknown { reason })
     }
 
     fn delete_if(&self, key: &str, revision: Revision) -> Answer<Revision> {
-        let client = self.0.clone();
+        let client = self.client.clone();
         let key = Key::from(key);
         Box::pin(async move { Ok(client.delete_if(key, revision).await?) })
     }
 
     fn lease(&self, ttl: Duration) -> Answer<LeaseId> {
-        let client = self.0.clone();
+        let client = self.client.clone();
         Box::pin(async move { Ok(client.lease(ttl).await?.id()) })
     }
 
     fn compact(&self, revision: Revision) -> Answer<()> {
-        let client = self.0.clone();
+        let client = self.client.clone();
         Box::pin(async move { Ok(client.compact(revision).await?) })
     }
 }

@@ -94,7 +94,7 @@ impl Store {
     /// # Errors
     /// When the objects cannot be listed or watched.
     pub async fn open(client: Client, options: Options) -> Result<Store, Error> {
-        Store::over(Arc::new(Cluster(client)), options).await
+        Store::over(Arc::new(Cluster::new(client)), options).await
     }
 
     /// A store that shows these keys, and refuses all writes.
@@ -198,6 +198,13 @@ impl Store {
         let store = self.of(key);
         let state = store.cache.any();
         state.get(key).filter(|_| state.revision() >= store.own_writes.latest(key)).cloned()
+    }
+
+    /// Whether the cache lacks a key that this server has not written since. Another server may have created it.
+    pub fn is_likely_absent(&self, key: &str) -> bool {
+        let store = self.of(key);
+        let state = store.cache.any();
+        state.get(key).is_none() && state.revision() >= store.own_writes.latest(key)
     }
 
     /// # Errors
