@@ -1,21 +1,36 @@
 //! An object that is kept as its text.
 
-use std::sync::OnceLock;
+use std::{borrow::Cow, sync::OnceLock};
 
-use crate::{Key, Map, Table, Value};
+use crate::{Key, Map, Table, Value, write_string};
 
 /// The deepest object that is packed. Its text is read by recursion.
 const DEPTH_MAX: usize = 48;
+/// The usual length of a name with escapes, such as `k:{"name":"web"}`.
+const ESCAPED_BYTES: usize = 32;
 
 /// An object that has members, and holds nothing but objects, such as `{"f:spec":{"f:replicas":{}}}`. Its text is the
 /// one that its tree would be written as: sorted, and without spaces.
 #[derive(Debug)]
 pub struct Packed {
     text: Box<str>,
+    size: Size,
+    members: OnceLock<Table<Value>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
     depth: usize,
     count: usize,
     parents: usize,
-    members: OnceLock<Table<Value>>,
+}
+
+impl Size {
+    /// Counts an object. `None` if it is too deep.
+    fn enter(&mut self, level: usize) -> Option<()> {
+        self.depth = self.depth.max(level);
+        (level <= DEPTH_MAX).then_some(())
+    }
 }
 
 /// A part of a packed text.
@@ -32,16 +47,24 @@ impl Packed {
     #[must_use]
     pub fn new(text: &[u8]) -> Option<Packed> {
         let text = str::from_utf8(text).ok()?;
-        let mut scanner = Scanner { rest: text, depth: 0, count: 0, parents: 0 };
+        let mut scanner = Scanner { rest: text, size: Size::default() };
         scanner.object(1)?;
-        let Scanner { rest, depth, count, parents } = scanner;
-        (rest.is_empty() && count > 0).then(|| Packed {
-            text: text.into(),
-            depth,
-            count,
-            parents,
-            members: OnceLock::new(),
-        })
+        if scanner.rest.is_empty() { Packed::measured(text, scanner.size) } else { None }
+    }
+
+    /// Packs a tree of names, which `members` lists for each of its parts. `None` if [`Packed::new`] would refuse its
+    /// text.
+    pub fn of_tree<'t, T, I>(root: &'t T, members: impl Fn(&'t T) -> I) -> Option<Packed>
+    where
+        I: Iterator<Item = (&'t str, &'t T)>,
+    {
+        let mut writer = Writer { text: Vec::with_capacity(1024), size: Size::default() };
+        writer.object(root, &members, 1)?;
+        Packed::measured(str::from_utf8(&writer.text).ok()?, writer.size)
+    }
+
+    fn measured(text: &str, size: Size) -> Option<Packed> {
+        (size.count > 0).then(|| Packed { text: text.into(), size, members: OnceLock::new() })
     }
 
     /// The object as JSON.
@@ -53,19 +76,19 @@ impl Packed {
     /// The levels of objects, including this one.
     #[must_use]
     pub fn depth(&self) -> usize {
-        self.depth
+        self.size.depth
     }
 
     /// The number of members on all levels.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.count
+        self.size.count
     }
 
     /// The number of objects that have members, including this one.
     #[must_use]
     pub fn parents(&self) -> usize {
-        self.parents
+        self.size.parents
     }
 
     /// Reads the members without building a tree.
@@ -79,7 +102,7 @@ impl Packed {
             }
             let (name, after) = name(rest)?;
             rest = &after[":{".len()..];
-            Some(Part::Begin(name))
+            Some(Part::Begin(Key::new(name)))
         })
     }
 
@@ -101,16 +124,19 @@ impl Packed {
 }
 
 /// Reads a quoted name, and returns it with the text behind it. Only quotes and backslashes may be escaped.
-fn name(text: &str) -> Option<(Key, &str)> {
+fn name(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut rest = text.strip_prefix('"')?;
-    let mut name = Key::default();
+    let mut name = String::new();
     loop {
         let end = rest.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20))?;
         let (plain, after) = rest.split_at(end);
         match after.as_bytes() {
             [b'"', ..] if name.is_empty() => return Some((plain.into(), &after[1..])),
-            [b'"', ..] => return Some((name + plain, &after[1..])),
-            [b'\\', b'"' | b'\\', ..] => name.extend([plain, &after[1..2]]),
+            [b'"', ..] => return Some(((name + plain).into(), &after[1..])),
+            [b'\\', b'"' | b'\\', ..] => {
+                name.reserve(ESCAPED_BYTES);
+                name.extend([plain, &after[1..2]]);
+            }
             _ => return None,
         }
         rest = &after[2..];
@@ -120,9 +146,7 @@ fn name(text: &str) -> Option<(Key, &str)> {
 /// Checks the form of a text, and measures it.
 struct Scanner<'a> {
     rest: &'a str,
-    depth: usize,
-    count: usize,
-    parents: usize,
+    size: Size,
 }
 
 impl Scanner<'_> {
@@ -132,12 +156,9 @@ impl Scanner<'_> {
     }
 
     fn object(&mut self, level: usize) -> Option<()> {
-        if level > DEPTH_MAX {
-            return None;
-        }
-        self.depth = self.depth.max(level);
+        self.size.enter(level)?;
         self.take('{')?;
-        let mut previous: Option<Key> = None;
+        let mut previous = None;
         while self.take('}').is_none() {
             if previous.is_some() {
                 self.take(',')?;
@@ -149,10 +170,43 @@ impl Scanner<'_> {
             self.rest = rest;
             self.take(':')?;
             self.object(level + 1)?;
-            self.count += 1;
+            self.size.count += 1;
             previous = Some(name);
         }
-        self.parents += usize::from(previous.is_some());
+        self.size.parents += usize::from(previous.is_some());
+        Some(())
+    }
+}
+
+/// Writes the text of a tree, and measures it.
+struct Writer {
+    text: Vec<u8>,
+    size: Size,
+}
+
+impl Writer {
+    fn object<'t, T, I>(&mut self, part: &'t T, members: &impl Fn(&'t T) -> I, level: usize) -> Option<()>
+    where
+        I: Iterator<Item = (&'t str, &'t T)>,
+    {
+        self.size.enter(level)?;
+        self.text.push(b'{');
+        let mut previous = None;
+        for (name, below) in members(part) {
+            if previous >= Some(name) || name.bytes().any(|byte| byte < 0x20) {
+                return None;
+            }
+            if previous.is_some() {
+                self.text.push(b',');
+            }
+            write_string(name, &mut self.text);
+            self.text.push(b':');
+            self.object(below, members, level + 1)?;
+            self.size.count += 1;
+            previous = Some(name);
+        }
+        self.size.parents += usize::from(previous.is_some());
+        self.text.push(b'}');
         Some(())
     }
 }

@@ -33,8 +33,13 @@ fn order(one: &str, other: &str) -> Ordering {
 
 #[inline]
 fn position<V>(list: &[(Key, V)], name: &str) -> Option<usize> {
-    let first = name.as_bytes().first();
-    list.iter().position(|(own, _)| own.len() == name.len() && own.as_bytes().first() == first && own == name)
+    let name = name.as_bytes();
+    for (index, (own, _)) in list.iter().enumerate() {
+        if own.len() == name.len() && own.as_bytes().first() == name.first() && own.as_bytes() == name {
+            return Some(index);
+        }
+    }
+    None
 }
 
 /// The index of a name, or the index at which it belongs. Names mostly come in order, so the search begins at the end.

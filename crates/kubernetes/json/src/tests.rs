@@ -92,11 +92,17 @@ fn a_packed_object_equals_its_tree_and_other_texts_are_not_packed() {
     fn depth(value: &Value) -> usize {
         1 + value.as_object().unwrap().values().map(depth).max().unwrap_or(0)
     }
+    fn members(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
+        value.as_object().unwrap().iter().map(|(name, value)| (name.as_str(), value))
+    }
+    let facts = |packed: Packed| (packed.text().to_owned(), packed.depth(), packed.count(), packed.parents());
     let mut random = Random(3);
     let mut packed_texts = 0;
     for _ in 0..3000 {
         let written = random.text(2, true);
         let sorted = serde_json::from_str::<Value>(&written).unwrap().to_string();
+        let tree: Value = serde_json::from_str(&sorted).unwrap();
+        assert_eq!(Packed::of_tree(&tree, members).map(facts), Packed::new(sorted.as_bytes()).map(facts));
         let mut damaged = sorted.clone().into_bytes();
         let index = random.below(damaged.len());
         damaged[index] = b"{}\",:\\ 1\n\xff"[random.below(10)];

@@ -125,9 +125,7 @@ impl Set {
 
     /// The set as `fieldsV1`.
     pub(super) fn to_json(&self) -> Value {
-        let mut text = Vec::with_capacity(1024);
-        self.write(&mut text);
-        match Packed::new(&text) {
+        match Packed::of_tree(self, Set::parts) {
             Some(packed) => Map::from(packed).into(),
             None => self.to_tree(),
         }
@@ -138,19 +136,6 @@ impl Set {
         static MEMBER: Set = Set::MEMBER;
         let mark = (self.member && !self.below.is_empty()).then_some((SELF, &MEMBER));
         mark.into_iter().chain(self.below.iter().map(|(name, set)| (name.as_str(), set)))
-    }
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(b'{');
-        for (index, (name, set)) in self.parts().enumerate() {
-            if index > 0 {
-                out.push(b',');
-            }
-            kube_json::write_string(name, out);
-            out.push(b':');
-            set.write(out);
-        }
-        out.push(b'}');
     }
 
     fn to_tree(&self) -> Value {
