@@ -21,18 +21,19 @@ pub fn fill_in(id: TypeId, object: &mut Value) {
 /// Puts the name of a namespace into its labels. Selectors of policies and webhooks rely on this label, so no write may
 /// set another value.
 pub fn label_namespace(namespace: &mut Value) {
-    let name = object::name(namespace).to_owned();
-    if !name.is_empty() {
-        let mut labels =
-            object::at(namespace, "metadata.labels").and_then(Value::as_object).cloned().unwrap_or_default();
-        labels.insert("kubernetes.io/metadata.name".to_owned(), name.into());
+    const LABEL: &str = "kubernetes.io/metadata.name";
+    let name = object::name(namespace);
+    let labels = &namespace["metadata"]["labels"];
+    if !name.is_empty() && labels[LABEL] != name {
+        let mut labels = labels.as_object().cloned().unwrap_or_default();
+        labels.insert(LABEL, name.into());
         object::set(namespace, "metadata.labels", labels);
     }
 }
 
 fn structure(ty: &'static Type, map: &mut Map) {
     for field in &ty.defaulted {
-        if let Some(default) = &field.default
+        if let Some(default) = field.default
             && is_unset(field, map.get(field.name))
             && applies(ty, field, map)
             && !field.is_left_out(default)
@@ -40,8 +41,8 @@ fn structure(ty: &'static Type, map: &mut Map) {
             map.insert(field.name, default.clone());
         }
     }
-    for (name, value) in map.iter_mut().filter(|(_, value)| value.is_object() || value.is_array()) {
-        if let Some(field) = ty.flat.get(name.as_str()) {
+    for field in &ty.above_defaults {
+        if let Some(value) = map.get_mut(field.name) {
             within(&field.kind, value);
         }
     }

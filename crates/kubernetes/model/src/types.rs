@@ -72,6 +72,20 @@ pub struct Merging {
     pub list_keys: Vec<&'static str>,
 }
 
+impl Merging {
+    /// That of most fields.
+    pub(crate) const PLAIN: &Merging =
+        &Merging { strategy: "", key: "", list_type: "", list_keys: Vec::new() };
+
+    /// The types are read once, and live as long as the program.
+    fn of_row(row: &tables::Row) -> &'static Merging {
+        let merging =
+            Merging { strategy: row.get(6), key: row.get(7), list_type: row.get(8), list_keys: row.list(9) };
+        if merging == *Merging::PLAIN { Merging::PLAIN } else { Box::leak(Box::new(merging)) }
+    }
+}
+
+/// Codecs walk through long lists of these, so what they do not need is stored elsewhere.
 #[derive(Clone, Debug)]
 pub struct Field {
     /// The number of its row in `fields.tsv`.
@@ -86,8 +100,8 @@ pub struct Field {
     pub inline: bool,
     /// The field number in protobuf; 0 if the field is not encoded.
     pub number: u32,
-    pub merging: Merging,
-    pub default: Option<Value>,
+    pub merging: &'static Merging,
+    pub default: Option<&'static Value>,
 }
 
 #[derive(Debug, Default)]
@@ -100,6 +114,8 @@ pub struct Type {
     pub flat: Flat,
     /// The JSON fields that have a default.
     pub defaulted: Vec<Field>,
+    /// The JSON fields that have a field with a default below them, at any depth.
+    pub above_defaults: Vec<Field>,
     /// The fields that an object always has, with their zero values.
     pub zero: Map,
     /// Whether server-side apply treats the type as atomic.
@@ -212,7 +228,7 @@ impl Types {
                 types.all.push(Type { name, ..Type::default() });
             }
         }
-        let defaults: BTreeMap<(&str, &str), Value> = tables::rows(tables::DEFAULTS)
+        let mut defaults: BTreeMap<(&str, &str), Value> = tables::rows(tables::DEFAULTS)
             .filter_map(|row| Some(((row.get(0), row.get(1)), serde_json::from_str(row.get(2)).ok()?)))
             .collect();
         for (number, row) in (0..).zip(&fields) {
@@ -226,13 +242,8 @@ impl Types {
                 omit: row.get(3) == "o",
                 inline: row.get(1) == "<inline>",
                 number: row.get(4).parse().unwrap_or_default(),
-                merging: Merging {
-                    strategy: row.get(6),
-                    key: row.get(7),
-                    list_type: row.get(8),
-                    list_keys: row.list(9),
-                },
-                default: defaults.get(&(row.get(0), row.get(1))).cloned(),
+                merging: Merging::of_row(row),
+                default: defaults.remove(&(row.get(0), row.get(1))).map(|value| &*Box::leak(Box::new(value))),
             };
             types.all[owner].fields.push(field);
         }
@@ -254,6 +265,7 @@ impl Types {
             let zero = types.zero(id);
             types.all[id].zero = zero;
         }
+        types.find_defaults();
         types.by_row = vec![(0, 0); fields.len()];
         for (id, ty) in types.all.iter().enumerate() {
             types.kinds.insert(ty.name, Kind::Struct(id));
@@ -267,6 +279,31 @@ impl Types {
             .filter_map(|row| Some(((row.get(0), row.get(1), row.get(2)), types.named(row.get(3))?)))
             .collect();
         types
+    }
+
+    /// Fills in [`Type::above_defaults`]. Types can be recursive, so the search is repeated until it finds no more.
+    fn find_defaults(&mut self) {
+        fn leads_to(kind: &Kind, marked: &[bool]) -> bool {
+            match kind {
+                Kind::Struct(id) => marked[*id],
+                Kind::List(element) | Kind::Map(element) => leads_to(element, marked),
+                _ => false,
+            }
+        }
+        let mut marked: Vec<bool> = self.all.iter().map(|ty| !ty.defaulted.is_empty()).collect();
+        let mut has_grown = true;
+        while std::mem::take(&mut has_grown) {
+            for (id, ty) in self.all.iter().enumerate() {
+                if !marked[id] && ty.flat.values().any(|field| leads_to(&field.kind, &marked)) {
+                    marked[id] = true;
+                    has_grown = true;
+                }
+            }
+        }
+        for ty in &mut self.all {
+            ty.above_defaults =
+                ty.flat.values().filter(|field| leads_to(&field.kind, &marked)).cloned().collect();
+        }
     }
 
     /// Parses a type such as `?[]core.v1.Container`. The second value says whether it is a pointer.
@@ -421,7 +458,7 @@ mod tests {
         let containers = spec.flat.get("containers").unwrap();
         assert_eq!((containers.merging.strategy, containers.merging.key), ("merge", "name"));
         assert_eq!(containers.merging.list_keys, ["name"]);
-        assert_eq!(spec.flat.get("restartPolicy").unwrap().default, Some(json!("Always")));
+        assert_eq!(spec.flat.get("restartPolicy").unwrap().default, Some(&json!("Always")));
         assert!(spec.flat.get("terminationGracePeriodSeconds").unwrap().pointer);
         // A field without `omitempty`, such as `containers`, is always written.
         assert!(!containers.is_left_out(&json!([])));

@@ -66,7 +66,6 @@ impl Form {
     }
 }
 
-static PLAIN: Merging = Merging { strategy: "", key: "", list_type: "", list_keys: Vec::new() };
 static TEXT: Kind = Kind::Text;
 
 impl<'a> Node<'a> {
@@ -96,7 +95,7 @@ impl<'a> Node<'a> {
     /// The node of a value of a built-in kind.
     #[must_use]
     pub fn typed(kind: &'a Kind) -> Node<'a> {
-        Node::merged(kind, &PLAIN)
+        Node::merged(kind, Merging::PLAIN)
     }
 
     /// The node of a custom resource.
@@ -140,7 +139,7 @@ impl<'a> Node<'a> {
     pub(super) fn declared(self, name: &str) -> Option<Node<'a>> {
         match self {
             Node::Struct { id, .. } => {
-                TYPES.get(id).flat.get(name).map(|field| Node::merged(&field.kind, &field.merging))
+                TYPES.get(id).flat.get(name).map(|field| Node::merged(&field.kind, field.merging))
             }
             Node::Schema { is_resource: true, .. } if name == "metadata" => {
                 TYPES.named("meta.v1.ObjectMeta").map(Node::of_type)

@@ -138,7 +138,7 @@ impl BuiltIn {
         let fact = |column| facts.map_or("", |row| row.get(column));
         let schema = self.schema(FACTS.kinds[usize::from(field.row)], parsed(fact(5)));
         let mut schema = self.dialect.property(schema);
-        let merging = &field.merging;
+        let merging = field.merging;
         for (name, value) in [
             ("x-kubernetes-patch-strategy", merging.strategy),
             ("x-kubernetes-patch-merge-key", merging.key),

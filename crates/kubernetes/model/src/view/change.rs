@@ -143,7 +143,7 @@ impl<'a> NodeMut<'a> {
         let fields = fields_of(NodeMut { field: None, ..self.reborrow() }.into_value());
         let before = match field.is_left_out(&value) {
             true => fields.remove(field.name),
-            false => fields.insert(field.name.to_owned(), value),
+            false => fields.insert(field.name, value),
         };
         before.unwrap_or_default()
     }
