@@ -129,7 +129,7 @@ impl Admission {
                 for _ in 0..2 {
                     for plugin in self.plugins(attributes) {
                         let Some(mutate) = plugin.mutate else { continue };
-                        if plugin.reads_namespace {
+                        if (plugin.reads_namespace)(attributes) {
                             attributes.load_namespace().await;
                         }
                         timed(attributes, StepKind::Plugin(plugin.name), true, async {
@@ -179,7 +179,7 @@ impl Admission {
                     plugins::check_admin_access(attributes, object, old).await?;
                     for plugin in self.plugins(attributes) {
                         let Some(validate) = plugin.validate else { continue };
-                        if plugin.reads_namespace {
+                        if (plugin.reads_namespace)(attributes) {
                             attributes.load_namespace().await;
                         }
                         timed(attributes, StepKind::Plugin(plugin.name), false, async {

@@ -65,7 +65,7 @@ impl Outbound {
         Outbound { egress, clients: Mutex::default() }
     }
 
-    /// Sends a review to a webhook, and returns the response.
+    /// Sends a review in JSON to a webhook, and returns the response.
     ///
     /// # Errors
     /// Says why the call failed. Errors that clients recognize use the same text as Kubernetes.
@@ -73,7 +73,7 @@ impl Outbound {
         &self,
         cluster: &dyn Cluster,
         address: &Address,
-        question: &Value,
+        question: Vec<u8>,
         timeout: Duration,
     ) -> Result<Value, String> {
         let url = address.url()?;
@@ -91,7 +91,7 @@ impl Outbound {
             let request = client::json_request(Request::post(&path))
                 .header(header::HOST, url.authority())
                 .header(header::USER_AGENT, AGENT)
-                .body(Bytes::from(question.to_vec()))
+                .body(Bytes::from(question))
                 .map_err(|error| error.to_string())?;
             let response = self.client(server)?.fetch(sockets, request, timeout).await;
             client::accepted(response.map_err(|failure| failure.why)?)

@@ -42,13 +42,13 @@ pub(super) struct Plugin {
     pub(super) mutate: Option<Mutate>,
     pub(super) validate: Option<Validate>,
     /// Whether the namespace is loaded before the plugin runs.
-    pub(super) reads_namespace: bool,
+    pub(super) reads_namespace: fn(&Attributes<'_>) -> bool,
     /// Whether it is also called for deletions and CONNECT requests.
     pub(super) sees_all: bool,
 }
 
 const fn plugin(name: &'static str, resources: &'static [BuiltIn]) -> Plugin {
-    Plugin { name, resources, mutate: None, validate: None, reads_namespace: false, sees_all: false }
+    Plugin { name, resources, mutate: None, validate: None, reads_namespace: |_| false, sees_all: false }
 }
 
 impl Plugin {
@@ -78,11 +78,11 @@ pub(super) static PLUGINS: [Plugin; 27] = [
     plugin("AlwaysPullImages", PODS).mutates(images::mutate).validates(images::validate),
     plugin("PodSecurity", &[BuiltIn::NAMESPACES]).validates(security::check_namespace),
     Plugin {
-        reads_namespace: true,
+        reads_namespace: security::may_see_pod,
         ..plugin("PodSecurity", &security::WITH_PODS).validates(security::check_pod)
     },
     Plugin {
-        reads_namespace: true,
+        reads_namespace: |_| true,
         ..plugin("PodNodeSelector", PODS).mutates(node_selectors::mutate).validates(node_selectors::validate)
     },
     plugin("Priority", &[BuiltIn::PODS, scheduling::CLASSES])
@@ -90,7 +90,7 @@ pub(super) static PLUGINS: [Plugin; 27] = [
         .validates(scheduling::check_class),
     plugin("DefaultTolerationSeconds", PODS).mutates(scheduling::tolerate),
     Plugin {
-        reads_namespace: true,
+        reads_namespace: |_| true,
         ..plugin("PodTolerationRestriction", PODS)
             .mutates(tolerations::add_defaults)
             .validates(tolerations::restrict)

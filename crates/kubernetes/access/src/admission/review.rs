@@ -2,7 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use golang::quote;
-use kube_json::{Value, json};
+use kube_json::{Value, json, write_string};
 use kube_model::{
     api::meta_v1,
     catalog::Resource,
@@ -13,6 +13,9 @@ use kube_model::{
 };
 
 use super::versioned::Versioned;
+
+/// Room for the review of a small object.
+const QUESTION_BYTES: usize = 4 << 10;
 
 /// Reasons that clients know. Other reasons are added to the message.
 const REASONS: [&str; 17] = [
@@ -60,17 +63,24 @@ pub(super) struct Verdict {
     pub(super) annotations: Vec<(String, String)>,
 }
 
-/// The review for a webhook. The objects are in the version that the webhook has requested.
-pub(super) fn question(versioned: &Versioned<'_>, uid: &str, review: &str) -> Value {
-    let mut request = request(versioned);
-    for (part, value) in
-        [("uid", json!(uid)), ("object", json!(versioned.object())), ("oldObject", json!(versioned.old()))]
-    {
-        request[part] = value;
+/// The review for a webhook, as JSON. The objects are in the version that the webhook has requested.
+pub(super) fn question(versioned: &Versioned<'_>, uid: &str, review: &str) -> Vec<u8> {
+    let mut text = Vec::with_capacity(QUESTION_BYTES);
+    text.extend_from_slice(br#"{"kind":"AdmissionReview","apiVersion":"#);
+    write_string(&format!("admission.k8s.io/{review}"), &mut text);
+    text.extend_from_slice(br#","request":{"uid":"#);
+    write_string(uid, &mut text);
+    let request = request(versioned);
+    let details = request.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), Some(value)));
+    // The objects are written from where they are, since a tree of the review would copy them.
+    for (name, value) in details.chain([("object", versioned.object()), ("oldObject", versioned.old())]) {
+        text.push(b',');
+        write_string(name, &mut text);
+        text.push(b':');
+        value.unwrap_or(&Value::Null).write(&mut text);
     }
-    let mut question = json!({"kind": "AdmissionReview", "apiVersion": format!("admission.k8s.io/{review}")});
-    question["request"] = request;
-    question
+    text.extend_from_slice(b"}}");
+    text
 }
 
 /// The `request` of a review, without the objects.

@@ -163,7 +163,7 @@ impl Webhooks {
         let review = hook.review.ok_or_else(|| failed("it supports no known version of AdmissionReview"))?;
         let question = question(versioned, uid, review);
         let answer =
-            self.outbound.ask(versioned.attributes().cluster, &hook.address, &question, hook.time).await;
+            self.outbound.ask(versioned.attributes().cluster, &hook.address, question, hook.time).await;
         verdict(&answer.map_err(|why| failed(&why))?, uid, review, mutating)
             .map_err(|why| format!("received invalid webhook response: {why}"))
     }

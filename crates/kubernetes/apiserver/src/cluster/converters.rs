@@ -53,7 +53,7 @@ async fn ask(
         "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
     });
     let answer = match &cluster.outbound {
-        Some(outbound) => outbound.ask(cluster, &converter.address, &question, TIME).await,
+        Some(outbound) => outbound.ask(cluster, &converter.address, question.to_vec(), TIME).await,
         None => Err(
             "a server that shows the past calls no webhook: ask for this version, as RESOURCE.VERSION.GROUP"
                 .to_owned(),

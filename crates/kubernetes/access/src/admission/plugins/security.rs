@@ -193,6 +193,11 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
     Ok(())
 }
 
+/// False for the writes that [`check_pod`] ignores, such as those of a status.
+pub(super) fn may_see_pod(attributes: &Attributes<'_>) -> bool {
+    matches!(attributes.subresource(), "" | "ephemeralcontainers")
+}
+
 /// Checks a pod or a template against the standards of its namespace.
 pub(super) fn check_pod(attributes: &Attributes<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
     let is_pod = BuiltIn::PODS.is(attributes.resource);
