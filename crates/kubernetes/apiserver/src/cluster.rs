@@ -1,6 +1,7 @@
 //! Read access to this server's objects, for authentication and admission.
 
 pub(crate) mod converters;
+mod namespaces;
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,6 +14,7 @@ use kube_model::{
 };
 use kube_storage::{Entry, Objects, Store, raw};
 
+use self::namespaces::Namespaces;
 use crate::{metrics::Metrics, registry::Registry};
 
 /// Reads objects, and converts them between versions. It cannot write. Clones share everything.
@@ -23,6 +25,7 @@ pub(crate) struct ClusterView {
     /// Calls conversion webhooks; `None` in a server that shows the past.
     pub(crate) outbound: Option<Arc<Outbound>>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) namespaces: Arc<Namespaces>,
 }
 
 /// Decodes an object without its `managedFields`.
@@ -79,7 +82,12 @@ impl Cluster for ClusterView {
     fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str]) -> Lookup {
         let Some(key) = self.key_of(resource, namespace, name) else { return Ok(None) };
         let state = self.store.cached(&key);
-        state.get(&key).map(|entry| read_parts(&Projection::new(resource, parts), entry)).transpose()
+        let Some(entry) = state.get(&key) else { return Ok(None) };
+        if resource.group.is_empty() && resource.plural == "namespaces" && parts.is_empty() {
+            let decoded = self.namespaces.decode(resource, entry);
+            return Ok(Some(Arc::unwrap_or_clone(decoded.map_err(|why| unreadable(entry, &why.message))?)));
+        }
+        read_parts(&Projection::new(resource, parts), entry).map(Some)
     }
 
     fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Lookup<Value>> {

@@ -60,9 +60,9 @@ async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<
         }
     };
     let is_open =
-        |state: Value| !is_deleting(&state) && Namespace::of(&state).status().phase() != "Terminating";
+        |state: &Value| !is_deleting(state) && Namespace::of(state).status().phase() != "Terminating";
     if call.open_namespace.get() == Some(&entry.mod_revision)
-        || is_open(codec::glance(namespaces, raw(&entry), &["metadata", "status"])?)
+        || is_open(&*call.engine.cluster.namespaces.decode(namespaces, &entry)?)
     {
         call.open_namespace.get_or_init(|| entry.mod_revision);
         return Ok(Some((key, entry.mod_revision)));

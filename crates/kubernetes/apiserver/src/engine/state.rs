@@ -64,8 +64,13 @@ impl Engine {
         let outbound = settings.past.is_none().then(|| Arc::clone(&access.outbound));
         let memory = Memory::new(Limits::within(settings.memory_limit));
         let flow_control = FlowControl::new(&settings, &metrics);
-        let cluster =
-            ClusterView { store: store.clone(), registry: Arc::clone(&registry), outbound, metrics };
+        let cluster = ClusterView {
+            store: store.clone(),
+            registry: Arc::clone(&registry),
+            outbound,
+            metrics,
+            namespaces: Arc::default(),
+        };
         Engine {
             settings,
             address,
