@@ -189,10 +189,15 @@ impl<'a> Call<'a> {
     pub(crate) async fn read(&self, name: &str) -> Result<Option<Value>> {
         let Some(key) = self.checked_key(name) else { return Ok(None) };
         let Some(entry) = self.engine.store.get(key).await? else { return Ok(None) };
-        let mut object = self.load_charged(&entry)?;
+        self.load_converted(&entry).await.map(Some)
+    }
+
+    /// Like [`Call::load_charged`], and calls the conversion webhook.
+    async fn load_converted(&self, entry: &Entry) -> Result<Value> {
+        let mut object = self.load_charged(entry)?;
         converters::convert_all(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object))
             .await?;
-        Ok(Some(object))
+        Ok(object)
     }
 
     /// `None` for a name that no object can have. A name with a slash would resolve to another object's key.

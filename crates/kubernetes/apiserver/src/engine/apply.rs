@@ -60,10 +60,9 @@ pub(super) async fn applied(
     let nulls = if matches!(kind.schema, Schema::Custom(_)) { nulls_of(&merged) } else { None };
     let mut object = kind.shaped(Source::Tree, merged, &mut Vec::new()).map_err(|why| {
         let (group, version) = split_api_version(&kind.api_version);
-let namespace = meta(config).namespace();
-let name = meta(config).name();
-let kind = kind.kind;
-        let kind = format!("{group}/{version}, Kind={kind}");
+        let namespace = meta(config).namespace();
+        let name = meta(config).name();
+        let kind = format!("{group}/{version}, Kind={}", kind.kind);
         Status::unclassified(format!(
             "failed to convert new object ({namespace}/{name}; {kind}) to proper version: unable to convert unstructured object to {kind}: {why}"
         ))

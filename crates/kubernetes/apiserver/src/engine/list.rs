@@ -40,9 +40,7 @@ pub(crate) enum Listed {
 
 /// The object that the request names, in a state that `resourceVersion` allows.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
-    let mut object = call.load_charged(&get_stored(call).await?)?;
-    converters::convert_all(&call.engine.cluster, call.resource, std::slice::from_mut(&mut object)).await?;
-    Ok(object)
+    call.load_converted(&get_stored(call).await?).await
 }
 
 /// Like [`get`], in its stored form.

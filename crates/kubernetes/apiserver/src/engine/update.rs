@@ -61,6 +61,9 @@ impl Change {
             if let Some(written) = self.attempt_from_cache(call).await? {
                 return Ok(Written::changed(written));
             }
+            if let Some(written) = self.create_unread(call).await? {
+                return Ok(Written::created(written));
+            }
             // A conflict with another update is no error for a client that names no version, so only the timeout ends
             // those attempts.
             let mut creations = 0;
@@ -110,6 +113,30 @@ impl Change {
             // After a refusal, a dry run or a no-op update, no transaction has checked that the cached version is
             // current.
             _ => call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == cached,
+        };
+        if !stands {
+            *call.warnings() = warnings;
+            return Ok(None);
+        }
+        result
+    }
+
+    /// Applies a new object without reading the store: the transaction checks that it does not exist. Returns `None` if it
+    /// does.
+    async fn create_unread(&self, call: &Call<'_>) -> Result<Option<Value>> {
+        let may_create = matches!(self, Change::Apply(_)) && call.target.subresource.is_empty();
+        let Some(key) = call.checked_key(&call.target.name).filter(|_| may_create) else { return Ok(None) };
+        if !call.engine.store.is_likely_absent(&key) {
+            return Ok(None);
+        }
+        let warnings = call.warnings().clone();
+        let result = Box::pin(self.upsert(call)).await;
+        let stands = match &result {
+            Ok(created) => created.is_some(),
+            // The write may have happened.
+            Err(status) if status.code >= 500 && call.has_written.load(Ordering::Relaxed) => true,
+            // The same request may be valid and allowed as an update.
+            Err(_) => call.engine.store.get(key).await?.is_none(),
         };
         if !stands {
             *call.warnings() = warnings;
@@ -223,6 +250,7 @@ impl Change {
         }
         let inserted = insert(&creation, object).await;
         creation.take_warnings().iter().for_each(|warning| call.warn(warning));
+        call.has_written.fetch_or(creation.has_written.into_inner(), Ordering::Relaxed);
         match inserted {
             Err(status) if status.is_already_exists() => Ok(None),
             created => created.map(Some),

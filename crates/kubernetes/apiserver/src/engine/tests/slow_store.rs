@@ -78,8 +78,9 @@ struct StaleCache {
 
 impl Gate for StaleCache {
     fn hold(&self, value: &[u8]) -> Option<Passage> {
-        let stops =
-            value.windows(7).any(|word| word == b"foreign") && !self.is_stopped.swap(true, Ordering::Relaxed);
+        // The cache is filled by a task, which asks again whenever it is interrupted. The test itself is no task.
+        let stops = value.windows(7).any(|word| word == b"foreign") && tokio::task::try_id().is_some();
+        self.is_stopped.fetch_or(stops, Ordering::Relaxed);
         stops.then(|| Box::pin(std::future::pending()) as Passage)
     }
 }
@@ -118,4 +119,37 @@ async fn a_stale_cache_decides_no_patch() {
             assert_eq!(api.get(&format!("{MAPS}/a")).await["data"], expected);
         }
     }
+}
+
+#[tokio::test]
+async fn a_stale_cache_does_not_turn_an_apply_into_a_creation() {
+    let gate = Arc::new(StaleCache::default());
+    let options = kube_storage::Options { gate: Some(Arc::clone(&gate) as _), ..Default::default() };
+    let api =
+        Api(crate::testing::engine_with(&["--disable-admission-plugins=ServiceAccount"], options).await);
+    let other_server = api.0.store.reopen().await.unwrap();
+    let stored = api.ok("POST", &format!("{PODS}?dryRun=All"), &pod("foreign")).await;
+    let key = other_server.own_key("pods/default/foreign");
+    other_server.update_if(key.clone(), Revision(0), stored.to_vec()).await.unwrap();
+    until("the cache stops", async || gate.is_stopped.load(Ordering::Relaxed)).await;
+    assert!(api.0.store.is_likely_absent(&key));
+
+    // Without containers, it would be an invalid new pod.
+    let mut labelled = with(pod("foreign"), &json!({"metadata": {"labels": {"a": "b"}}}));
+    let whole = labelled.clone();
+    labelled.as_object_mut().unwrap().remove("spec");
+    let path = format!("{PODS}/foreign?fieldManager=m");
+    for (query, config) in [("&dryRun=All", &labelled), ("&dryRun=All", &whole), ("", &whole)] {
+        let reply = api.ask("APPLY", &format!("{path}{query}"), config).await;
+        assert_eq!(
+            (reply.code, &reply.body["metadata"]["uid"]),
+            (200, &stored["metadata"]["uid"]),
+            "{reply:?}"
+        );
+    }
+
+    let path = format!("{PODS}/new?fieldManager=m");
+    labelled["metadata"]["name"] = "new".into();
+    api.refused("APPLY", &path, &labelled, 422, "spec.containers").await;
+    assert_eq!(api.ask("APPLY", &path, &pod("new")).await.code, 201);
 }
