@@ -24,7 +24,7 @@ use kube_model::{
 };
 use kube_validation::{
     definitions,
-    kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
+    kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER, established},
 };
 
 /// Minimum time between the deletion of a namespace and its removal, in seconds. Until then, a server that
@@ -52,6 +52,10 @@ pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
     let resource = catalog
         .resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
         .ok_or_else(Status::unknown_path)?;
+    let is_due = |stored: Value| is_deleting(&stored) || established(&stored, Moment::now()).is_some();
+    if !find(engine, resource, wanted)?.is_some_and(is_due) {
+        return Ok(Next::Done);
+    }
     engine::establish(engine, resource, wanted).await?;
     let definition = find(engine, resource, wanted)?.filter(is_deleting);
     let Some(definition) = definition else { return Ok(Next::Done) };

@@ -38,6 +38,10 @@ const BACKOFF: Backoff = Backoff { first: Duration::from_millis(20), longest: Du
 /// Debounce delay before a namespace's quota usage is recalculated, and before aggregated roles are written.
 const GATHERING: Duration = Duration::from_millis(200);
 
+/// The time that the request which has written a CRD gets to establish it. A second attempt beside it would fail, but
+/// put another copy of the CRD into the store's log.
+const ESTABLISHING: Duration = Duration::from_secs(1);
+
 /// A work item of the queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Work {
@@ -285,7 +289,8 @@ impl Controllers {
                 && kube_validation::kinds::established(&object, kube_model::clock::Moment::now())
                     .is_some() =>
             {
-                self.queue.add(Work::Definition(reference.name.clone()), priority, now);
+                let delay = if priority == Priority::Low { Duration::ZERO } else { ESTABLISHING };
+                self.queue.add(Work::Definition(reference.name.clone()), priority, now + delay);
             }
             ("", "namespaces") => {
                 if ends {
