@@ -282,7 +282,7 @@ async fn serve(
     if !is_watch {
         return limited(api, lanes, request, body, measure).await.map(Answer::from);
     }
-    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(0) {
+    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(&[]) {
         true => request.watch().await?,
         false => engine.workers.run_in(lanes, 0, async move || request.watch().await).await?,
     };
@@ -364,7 +364,7 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     // An update that creates its object needs another permission check, as does an unsafe deletion.
     let may_block = engine.access.authorizers.may_block()
         && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
-    let is_light = !may_block && weigh(request, &catalog).is_light(body.len());
+    let is_light = !may_block && weigh(request, &catalog).is_light(body);
     request.memory.set_access(weigh(request, &catalog).access(is_light));
     if is_light {
         return request.run(body).await;

@@ -25,8 +25,8 @@ pub struct Schema {
     pub root: Arc<Root>,
     /// The schemas of all versions by `apiVersion`. Empty if they are all the same.
     pub versions: Arc<BTreeMap<String, Arc<Root>>>,
-    /// Its patterns and rules, compiled.
-    pub validator: Box<dyn Validator>,
+    /// Its patterns and rules. Versions with the same schema share them.
+    pub validator: Arc<dyn Validator>,
 }
 
 /// Validates custom resources. Implemented by the crate that compiles schemas. `root` is the schema, and `old` the
@@ -35,8 +35,8 @@ pub trait Validator: fmt::Debug + Send + Sync {
     /// The validation errors in the values of an object, or only in its `status`.
     fn values(&self, root: &Value, object: &Value, old: Option<&Value>, only_status: bool) -> Vec<Cause>;
 
-    /// Whether the schema has CEL rules.
-    fn has_rules(&self) -> bool;
+    /// Whether the next validation has nothing to compile, and no CEL rules to evaluate.
+    fn is_quick(&self) -> bool;
 
     /// The CEL rules that an object violates. The rules are skipped if `faulty` is set, which means that the object's
     /// values have serious errors.

@@ -15,7 +15,7 @@ use kube_model::{
     webhook::Converter,
 };
 
-use crate::schema::Compiled;
+use crate::schema::Deferred;
 
 /// The verbs of custom resources.
 pub const VERBS: [&str; 8] =
@@ -47,14 +47,20 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
         roots.insert(api_version(group, version.name().get()), Arc::clone(&distinct[index]));
     }
     let schemas = Arc::new(if distinct.len() > 1 { roots.clone() } else { BTreeMap::new() });
-    versions
-        .iter()
-        .filter(|version| version.served().get())
-        .map(|version| {
-            let root = Arc::clone(&roots[&api_version(group, version.name().get())]);
-            resource(definition, version, root, &schemas)
-        })
-        .collect()
+    let mut validators: BTreeMap<&[u8], Arc<Deferred>> = BTreeMap::new();
+    let mut resources = Vec::new();
+    for version in versions.iter().filter(|version| version.served().get()) {
+        let kept = &roots[&api_version(group, version.name().get())];
+        if !validators.contains_key(kept.digest()) {
+            let validator = Deferred::new(View::of(&root(version)))
+                .map_err(|why| format!("{}: {why}", definition.metadata().name()))?;
+            validators.insert(kept.digest(), Arc::new(validator));
+        }
+        let validator = Arc::clone(&validators[kept.digest()]);
+        let schema = custom::Schema { root: Arc::clone(kept), versions: Arc::clone(&schemas), validator };
+        resources.push(resource(definition, version, schema));
+    }
+    Ok(resources)
 }
 
 /// The version in which objects are stored.
@@ -77,12 +83,7 @@ fn without_dot(path: Text<'_>) -> String {
     path.get().trim_start_matches('.').to_owned()
 }
 
-fn resource<'a>(
-    definition: Definition<'a>,
-    version: Version<'a>,
-    root: Arc<Root>,
-    schemas: &Arc<BTreeMap<String, Arc<Root>>>,
-) -> Result<Resource, String> {
+fn resource<'a>(definition: Definition<'a>, version: Version<'a>, schema: custom::Schema) -> Resource {
     let metadata = definition.metadata();
     let spec = definition.spec();
     let name = |part: fn(Names<'a>) -> Text<'a>| {
@@ -111,10 +112,7 @@ fn resource<'a>(
         true => vec!["delete", "deletecollection", "get", "list", "watch"],
         false => VERBS.to_vec(),
     };
-    let compiled =
-        Compiled::new(View::of(&self::root(version))).map_err(|why| format!("{}: {why}", metadata.name()))?;
-    let schema = custom::Schema { root, versions: Arc::clone(schemas), validator: Box::new(compiled) };
-    Ok(Resource {
+    Resource {
         version: version.name().to_string(),
         singular: name(Names::singular),
         list_kind: name(Names::list_kind),
@@ -146,7 +144,7 @@ fn resource<'a>(
         group,
         plural,
         kind,
-    })
+    }
 }
 
 /// The warning for clients of a deprecated version; empty for other versions.

@@ -1,5 +1,6 @@
 //! Validates custom resources against their schema. The rules for the schema itself are in `kinds/apiextensions/`.
 
+mod deferred;
 mod formats;
 mod numbers;
 mod rules;
@@ -8,6 +9,7 @@ mod words;
 
 use std::collections::BTreeMap;
 
+pub(crate) use deferred::Deferred;
 pub(crate) use formats::is_known as is_known_format;
 use kube_cel::Pattern;
 use kube_json::Value;
@@ -76,8 +78,8 @@ impl Validator for Compiled {
         check.causes
     }
 
-    fn has_rules(&self) -> bool {
-        !self.rules.is_empty()
+    fn is_quick(&self) -> bool {
+        self.rules.is_empty()
     }
 
     fn rules(&self, root: &Value, object: &Value, old: Option<&Value>, faulty: bool) -> Vec<Cause> {

@@ -1,7 +1,7 @@
 //! Decides whether a request is served on its network thread, which saves two thread switches, or by a worker.
 //!
 //! A request is light only if everything that it reads is known to be small, and no expression runs for it.
-//! The decision rests on sizes, the media type and the compiled schema. It never looks into a body.
+//! The decision rests on sizes, the body's format and the compiled schema. It never depends on what a body says.
 
 use http::HeaderMap;
 use kube_storage::{NODE, Snapshot, Store};
@@ -14,6 +14,7 @@ use crate::{
 };
 use kube_model::{
     catalog::{Catalog, Resource, Schema},
+    json,
     query::Query,
     request::{Target, Verb},
     selector::only_value,
@@ -35,7 +36,7 @@ const ADMISSION: &str = "admissionregistration.k8s.io";
 type Name = (&'static str, &'static str);
 /// The built-in resources that a cluster writes most often, each with the resources that admission reads for it. Only
 /// their writes can be light, so a new kind needs no thought here.
-const FREQUENT: [(Name, &[Name]); 8] = [
+const FREQUENT: [(Name, &[Name]); 13] = [
     (("", "configmaps"), &[]),
     (("", "endpoints"), &[]),
     (("", "events"), &[]),
@@ -49,6 +50,11 @@ const FREQUENT: [(Name, &[Name]); 8] = [
             ("scheduling.k8s.io", "priorityclasses"),
         ],
     ),
+    (("apps", "daemonsets"), &[]),
+    (("apps", "deployments"), &[]),
+    (("apps", "replicasets"), &[]),
+    (("apps", "statefulsets"), &[]),
+    (("batch", "jobs"), &[]),
     (("coordination.k8s.io", "leases"), &[]),
     (("discovery.k8s.io", "endpointslices"), &[]),
     (("events.k8s.io", "events"), &[]),
@@ -73,13 +79,13 @@ pub(super) struct Weighed<'a> {
 }
 
 impl Weighed<'_> {
-    pub(super) fn is_light(&self, body_bytes: usize) -> bool {
+    pub(super) fn is_light(&self, body: &[u8]) -> bool {
         let Weighed { store, resource, target, query, .. } = self;
         let prefix = self.prefix(resource);
         let state = store.cached(&prefix);
         let stored = stored_bytes(&state, &prefix, &target.name);
         if resource.converter.is_some()
-            || body_bytes > BODY_MAX
+            || body.len() > BODY_MAX
             || stored > STORED_MAX
             || selector_bytes(query) > SELECTORS_MAX
         {
@@ -101,7 +107,7 @@ impl Weighed<'_> {
             }
             Verb::List => store.is_cached(&prefix) && is_small(&state, &prefix),
             Verb::DeleteCollection => false,
-            _ => self.has_plain_body() && self.has_light_rules(&store.cache.any(), body_bytes + stored),
+            _ => self.is_plain(body) && self.has_light_rules(&store.cache.any(), body.len() + stored),
         }
     }
 
@@ -146,12 +152,14 @@ impl Weighed<'_> {
     }
 
     /// Whether the body's format rules out that it expands. YAML has aliases, and a JSON patch can copy.
-    fn has_plain_body(&self) -> bool {
+    fn is_plain(&self, body: &[u8]) -> bool {
         match self.target.verb {
-            Verb::Patch => matches!(
-                PatchKind::of_body(self.headers, self.resource),
-                Ok(PatchKind::Merge | PatchKind::Strategic)
-            ),
+            Verb::Patch => match PatchKind::of_body(self.headers, self.resource) {
+                Ok(PatchKind::Merge | PatchKind::Strategic) => true,
+                // Its media type is YAML, but Kubernetes' clients send JSON.
+                Ok(PatchKind::Apply) => json::is_valid(body),
+                Ok(PatchKind::Json) | Err(_) => false,
+            },
             _ => matches!(media::of_body(self.headers), Ok(Media::Json | Media::Protobuf)),
         }
     }
@@ -167,7 +175,7 @@ impl Weighed<'_> {
                 let definition =
                     state.get(prefix("apiextensions.k8s.io", "customresourcedefinitions") + name);
                 let work = definition.map(|entry| entry.value.len().saturating_mul(bytes.max(OBJECT_BYTES)));
-                !schema.validator.has_rules() && work.is_some_and(|work| work <= SCHEMA_WORK_MAX)
+                schema.validator.is_quick() && work.is_some_and(|work| work <= SCHEMA_WORK_MAX)
             }
             _ => FREQUENT.iter().any(|((group, plural), read)| {
                 resource.group == *group
@@ -215,7 +223,7 @@ mod tests {
             let revision = store.update_if(store.own_key(key), Revision(0), vec![0; bytes]).await.unwrap();
             store.cache.at_least(revision).await.unwrap();
         };
-        let weigh = |method: Method, uri: &str, media: &str, bytes: usize| {
+        let weigh = |method: Method, uri: &str, media: &str, body: &[u8]| {
             let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
             let query = &Query::parse(query);
             let target = &Target::read(&method, &format!("/api/v1/namespaces/{path}"), query);
@@ -223,9 +231,9 @@ mod tests {
             let media = format!("application/{media}").parse().unwrap();
             let headers = &HeaderMap::from_iter([(http::header::CONTENT_TYPE, media)]);
             let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query, headers };
-            (weighed.is_light(bytes), weighed.access(false))
+            (weighed.is_light(body), weighed.access(false))
         };
-        let is_light = |method: Method, uri: &str, media: &str| weigh(method, uri, media, 100).0;
+        let is_light = |method: Method, uri: &str, media: &str| weigh(method, uri, media, b"{}").0;
         put("pods/a/small", 2000).await;
         put("pods/b/large", STORED_MAX + 1).await;
         put("resourcequotas/c/any", 10).await;
@@ -249,16 +257,19 @@ mod tests {
             (Method::POST, "a/pods/small/eviction", "json", false),
             (Method::PATCH, "a/pods/small", "merge-patch+json", true),
             (Method::PATCH, "a/pods/small", "json-patch+json", false),
-            (Method::PATCH, "a/pods/small", "apply-patch+yaml", false),
+            (Method::PATCH, "a/pods/small", "apply-patch+yaml", true),
             (Method::PATCH, "b/pods/large", "merge-patch+json", false),
             (Method::DELETE, "a/pods", "", false),
         ] {
             assert_eq!(is_light(method.clone(), uri, media), expected, "{method} {uri} {media}");
         }
-        assert_eq!(weigh(Method::POST, "b/pods", "json", 100).1, Access::Write);
-        assert!(!weigh(Method::POST, "b/pods", "json", BODY_MAX + 1).0);
+        assert_eq!(weigh(Method::POST, "b/pods", "json", b"{}").1, Access::Write);
+        assert!(!weigh(Method::POST, "b/pods", "json", &[b' '; BODY_MAX + 1]).0);
+        for yaml in ["a: b", r#"{"a": &x [1], "b": *x}"#, "{} {}"] {
+            assert!(!weigh(Method::PATCH, "a/pods/small", "apply-patch+yaml", yaml.as_bytes()).0, "{yaml}");
+        }
         put("validatingadmissionpolicybindings/any", 10).await;
-        assert_eq!(weigh(Method::POST, "b/pods", "json", 100).1, Access::AdmittedWrite);
+        assert_eq!(weigh(Method::POST, "b/pods", "json", b"{}").1, Access::AdmittedWrite);
         assert!(!is_light(Method::POST, "b/pods", "json") && is_light(Method::GET, "a/pods/small", ""));
     }
 }

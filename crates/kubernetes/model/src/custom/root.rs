@@ -1,17 +1,24 @@
 //! The schema of a custom resource as it is kept.
 
-use std::{ops::Deref, sync::OnceLock};
+use std::{io::Read, ops::Deref, sync::OnceLock};
 
+use flate2::{
+    Compression,
+    bufread::{DeflateDecoder, DeflateEncoder},
+};
 use kube_json::Value;
 use ring::digest::{Digest, SHA256, digest};
 
 use crate::{json, object::STORED_DEPTH_MAX};
 
+/// Schemas repeat themselves, so a quick level of compression is enough.
+const LEVEL: u32 = 2;
+
 /// An `openAPIV3Schema`. Its tree takes several times the memory of its text, and many CRDs of a cluster have no object.
-/// So it stays text until an object needs it.
+/// So it stays compressed text until an object needs it.
 #[derive(Debug)]
 pub struct Root {
-    text: Box<[u8]>,
+    deflated: Box<[u8]>,
     digest: Digest,
     tree: OnceLock<Value>,
 }
@@ -20,7 +27,8 @@ impl Root {
     #[must_use]
     pub fn new(tree: &Value) -> Root {
         let text = tree.to_vec();
-        Root { digest: digest(&SHA256, &text), text: text.as_slice().into(), tree: OnceLock::new() }
+        let deflated = read_all(DeflateEncoder::new(&text[..], Compression::new(LEVEL))).as_slice().into();
+        Root { digest: digest(&SHA256, &text), deflated, tree: OnceLock::new() }
     }
 
     /// A hash of the schema.
@@ -30,7 +38,8 @@ impl Root {
 
     /// A tree that is not kept.
     pub(crate) fn to_tree(&self) -> Value {
-        json::value(&self.text, STORED_DEPTH_MAX).expect("it was written from the tree of a stored object")
+        let text = read_all(DeflateDecoder::new(&self.deflated[..]));
+        json::value(&text, STORED_DEPTH_MAX).expect("it was written from the tree of a stored object")
     }
 }
 
@@ -40,4 +49,10 @@ impl Deref for Root {
     fn deref(&self) -> &Value {
         self.tree.get_or_init(|| self.to_tree())
     }
+}
+
+fn read_all(mut reader: impl Read) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    reader.read_to_end(&mut bytes).expect("it reads memory that this module has written");
+    bytes
 }
