@@ -14,6 +14,8 @@ use super::{Raft, local::Local, sent_databases::SentDatabases};
 /// Bytes of entries to keep. The limit on the number of entries is not enough when values are
 /// large.
 const KEPT_BYTES_MAX: u64 = 64 << 20;
+/// A log that still has its first entry is kept for members that may join, up to this size.
+const WHOLE_BYTES_MAX: u64 = 4 << 20;
 /// The byte limit while a database is being sent to another member. If more entries accumulate, that member will
 /// need another database anyway.
 const SENDING_BYTES_MAX: u64 = 1 << 30;
@@ -72,8 +74,7 @@ pub(super) fn trim(
     let (entries_max, bytes_max) = match sent.needed_after(local.now) {
         None if serves_nobody(log, conf_state) => (0, 0),
         None => {
-            // Keep the whole log available to a new member for as long as etcd would.
-            let lacking = if log.first_index() > 1 { index.saturating_sub(held) } else { u64::MAX };
+            let lacking = if serves_new_members(log) { u64::MAX } else { index.saturating_sub(held) };
             (local.config.snapshot_catchup_entries.min(lacking), KEPT_BYTES_MAX)
         }
         Some(_) if log.bytes() <= SENDING_BYTES_MAX => return Ok(()),
@@ -113,10 +114,15 @@ pub(super) fn trim_applied(
     trim(log, &meta, &state.membership(), false, HeldByAll::default(), sent, local)
 }
 
-/// Whether no other member can use the entries. Once the first entry is gone, a new member needs the database anyway.
+/// Whether a new member gets entries, as in etcd. Once the first entry is gone, it needs the database anyway.
+fn serves_new_members(log: &MemLog) -> bool {
+    log.first_index() <= 1 && log.bytes() <= WHOLE_BYTES_MAX
+}
+
+/// Whether no other member can use the entries.
 fn serves_nobody(log: &MemLog, members: &ConfState) -> bool {
     members.voters.len() + members.learners.len() + members.voters_outgoing.len() == 1
-        && log.first_index() > 1
+        && !serves_new_members(log)
 }
 
 /// The last entry that can be dropped, so that at most `entries_max` entries and about `bytes_max` bytes
@@ -145,6 +151,18 @@ fn last_needless<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_log_is_not_kept_for_members_that_do_not_exist() {
+        let alone = ConfState { voters: vec![1], ..ConfState::default() };
+        let entry = |index| Entry { index, term: 1, data: vec![0; 1 << 20].into(), ..Entry::default() };
+        let mut log = MemLog::new();
+        log.append((1..=4).map(entry).collect()).unwrap();
+        assert!(!serves_nobody(&log, &alone));
+        log.append(vec![entry(5)]).unwrap();
+        assert!(serves_nobody(&log, &alone));
+        assert!(!serves_nobody(&log, &ConfState { learners: vec![2], ..alone }));
+    }
 
     #[test]
     fn keeps_few_entries_and_few_bytes() {
