@@ -90,6 +90,7 @@ extern "C" fn reserve_within_limits() {
 /// Makes the allocator return unused memory to the system soon.
 pub fn return_memory_soon() {
     mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
+    os::allocator::set_release(return_memory);
 }
 
 /// Returns the memory whose purge delay has expired. The allocator itself only does that when more is freed, so an idle

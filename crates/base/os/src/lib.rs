@@ -1,6 +1,7 @@
 //! System calls that differ between Linux and other Unix systems, such as macOS. Each function documents what
 //! it does where the call is unavailable, so callers need no `cfg`.
 
+pub mod allocator;
 mod cgroup;
 pub mod file;
 pub mod memory;

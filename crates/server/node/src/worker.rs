@@ -4,6 +4,10 @@ use std::{io, sync::Arc, thread, time::Duration};
 
 use crate::inbox::Inbox;
 
+/// After this time without a job, a thread returns its memory. By then, the database has been committed, and the
+/// rows that the thread has applied are free.
+const IDLE: Duration = Duration::from_secs(6);
+
 /// Handles the jobs of a worker. The caller decides when: a thread calls the handler as soon as there are jobs, and a
 /// simulator calls it in steps of its choice.
 pub(crate) trait JobHandler {
@@ -72,7 +76,11 @@ impl<J: Send + 'static> Worker<J> {
 fn run<H: JobHandler>(jobs: &Inbox<H::Job>, mut handler: H) {
     let mut batch = Vec::new();
     loop {
-        jobs.receive(&mut batch, if handler.has_more() { Some(Duration::ZERO) } else { None });
+        jobs.receive(&mut batch, Some(if handler.has_more() { Duration::ZERO } else { IDLE }));
+        if batch.is_empty() && !handler.has_more() {
+            os::allocator::release_unused();
+            jobs.receive(&mut batch, None);
+        }
         if !handler.handle(&mut batch) {
             return;
         }
