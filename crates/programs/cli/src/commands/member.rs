@@ -16,7 +16,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::{self, quoted},
+    output::{self, Format, quoted},
     table::Row,
 };
 
@@ -25,6 +25,9 @@ const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS", "RELEASE"];
 pub(crate) async fn list(context: Context) -> Done {
     let client = context.connect().await?;
     let members = all(&client).await?;
+    if context.format == Format::Name {
+        return output::rows(context.format, HEADS, members.iter().map(row).collect());
+    }
     let addresses =
         members.iter().filter_map(|member| Some((member.id, member.client_ur_ls.first()?.clone())));
     let releases = Releases::ask_at(client.settings(), addresses).await;

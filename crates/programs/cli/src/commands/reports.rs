@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::{task::JoinSet, time::timeout};
 
 /// Timeout for a member's page. It is short because `status` must also work while members are down.
-const TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ids and reports of the members that serve the page, in the order of their ids. etcd serves none.
 pub(super) async fn ask<T: DeserializeOwned>(
@@ -46,13 +46,15 @@ pub(super) async fn pages(
     let mut asked = JoinSet::new();
     for (id, address) in addresses {
         let settings = settings.clone();
-        asked.spawn(async move {
-            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
-            let page = timeout(TIMEOUT, fetch(&endpoint, &settings, route.path())).await.ok()?.ok()?;
-            Some((id, page))
-        });
+        asked.spawn(async move { Some((id, page(&settings, &address, route.path()).await?)) });
     }
     let mut pages: Vec<(u64, String)> = asked.join_all().await.into_iter().flatten().collect();
     pages.sort_by_key(|(id, _)| *id);
     pages
+}
+
+/// `None` if the member does not serve the page in time.
+pub(super) async fn page(settings: &Settings, address: &str, path: &str) -> Option<String> {
+    let endpoint = Endpoint::parse(address, settings.secure).ok()?;
+    timeout(TIMEOUT, fetch(&endpoint, settings, path)).await.ok()?.ok()
 }

@@ -1,14 +1,12 @@
 //! Asks the members that write backups whether the backup can be restored. Used by `status`, `doctor` and `fleet`.
 
-use std::time::Duration;
-
 use backup::{MemberAnswer, Summary, Time, Verdict};
-use client::{Client, Endpoint, Settings, fetch};
+use client::{Client, Settings};
 use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
 
-/// Timeout for fetching a member's HTTP pages. It is short because `status` must also work while members are down.
-const TIMEOUT: Duration = Duration::from_secs(2);
+use crate::commands::reports::{self, TIMEOUT};
+
 /// Lag in milliseconds above which a backup counts as late, for members that run Mainstay's first release.
 const LAG_MAX: u64 = 60_000;
 
@@ -21,10 +19,7 @@ pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Opti
         let name = one.label();
         // The outer `None` means that the member serves no pages there.
         asked.spawn(async move {
-            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
-            let page = async |path| {
-                tokio::time::timeout(TIMEOUT, fetch(&endpoint, &settings, path)).await.ok()?.ok()
-            };
+            let page = async |path| reports::page(&settings, &address, path).await;
             let answer = match page(MemberAnswer::PATH).await {
                 Some(text) => serde_json::from_str::<Option<MemberAnswer>>(&text).ok()?,
                 None => from_metrics(&Metrics::read(&page("/metrics").await?), backup::clock()),

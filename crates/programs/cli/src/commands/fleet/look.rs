@@ -44,11 +44,14 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
         Some(backups) => Some(backups.look().await),
         None => None,
     };
-    let kept = keepers::ask(settings, members.as_deref().unwrap_or_default()).await;
-    let findings = match &members {
-        Ok(seen) => findings::ask(settings, seen).await,
-        Err(_) => findings::of_waiting(settings).await,
+    let seen = members.as_deref().unwrap_or_default();
+    let findings = async {
+        match &members {
+            Ok(seen) => findings::ask(settings, seen).await,
+            Err(_) => findings::of_waiting(settings).await,
+        }
     };
-    let releases = Releases::ask(settings, members.as_deref().unwrap_or_default()).await;
+    let (kept, findings, releases) =
+        tokio::join!(keepers::ask(settings, seen), findings, Releases::ask(settings, seen));
     Look { members, alarms, certificates, backup, kept, findings, releases }
 }
