@@ -54,6 +54,7 @@ impl Prepared {
     /// # Errors
     /// Fails if the member cannot start with these settings.
     pub fn new(mut settings: Settings, command_line: Vec<String>) -> Result<Prepared> {
+        crate::features::check(&settings)?;
         let held = join::settle(&mut settings)?;
         self_signed::make(&mut settings)?;
         #[cfg_attr(not(feature = "discovery"), expect(unused_mut))]
