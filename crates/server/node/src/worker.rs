@@ -4,9 +4,8 @@ use std::{io, sync::Arc, thread, time::Duration};
 
 use crate::inbox::Inbox;
 
-/// After this time without a job, a thread returns its memory. By then, the database has been committed, and the
-/// rows that the thread has applied are free.
-const IDLE: Duration = Duration::from_secs(6);
+/// After this time without a job, a thread returns its memory. It is shorter than the pauses of a quiet cluster.
+const IDLE: Duration = Duration::from_secs(1);
 
 /// Handles the jobs of a worker. The caller decides when: a thread calls the handler as soon as there are jobs, and a
 /// simulator calls it in steps of its choice.
