@@ -82,6 +82,7 @@ test('fleet names each fault, and nothing else', async () => {
     full: ['red', 'the database is full: writes are refused'],
     stale: ['amber', 'the newest backup is too old'],
   });
+  assert.match(JSON.parse(stdout).find(({ name }) => name === 'well').releases.join(), /^[1-9]\d*\.\d+\.\d+$/);
   const { stdout: text } = await run('fleet', 'clusters.yaml', ...TIMEOUT_FLAGS);
   assert.match(text, /1 red, 2 amber, 1 green\n$/);
 });

@@ -86,6 +86,7 @@ test('the first page is there at once', async (t) => {
     .filter(({ name }) => !name.includes('/data/') && !name.includes('/api/')).reduce((sum, entry) => sum + entry.encodedBodySize, 0));
   assert.ok(weight < 150_000, `${weight} bytes`);
   await page.getByRole('row', { name: /m1/ }).getByText(/Leader|Follower/).waitFor();
+  await page.getByRole('row', { name: /m1/ }).getByTitle('answers as etcd').getByText(/^[1-9]\d*\.\d+\.\d+$/).waitFor();
   const where = `m0 in cluster ${BigInt((await cluster.call('maintenance/status')).header.cluster_id).toString(16)}`;
   await page.getByRole('banner').getByText(where).waitFor();
   await until('the tab names the cluster', async () => await page.title() === `${where} · Overview · Mainstay`);
