@@ -50,6 +50,7 @@ func TestOnKubernetes(t *testing.T) {
 	n := node.Start(t, "3.7.4-mainstay.1")
 	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
 	t.Run("first-chart", func(t *testing.T) { upgradeFirstChart(newRelease(t, n)) })
+	t.Run("releases", func(t *testing.T) { changeReleases(newRelease(t, n)) })
 	t.Run("cert-manager", func(t *testing.T) { useCertManager(newRelease(t, n)) })
 	t.Run("rendered", func(t *testing.T) { applyRendered(newRelease(t, n)) })
 	t.Run("alone", func(t *testing.T) { stayAlone(newRelease(t, n)) })

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 )
@@ -21,14 +22,17 @@ const (
 	podsMax = 5
 	// callLimit is how long a client waits before it tries another member.
 	callLimit = 10 * time.Second
+	// connectTimeout is shorter, because a service can still lead to a pod that is gone, and then nothing answers.
+	connectTimeout = time.Second
 )
 
-func dial(config *tls.Config, host string) (*grpc.ClientConn, error) {
+func dial(config *tls.Config, host string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
 	if config != nil {
 		security = credentials.NewTLS(config)
 	}
-	return grpc.NewClient("passthrough:///"+host+":2379", grpc.WithTransportCredentials(security), grpc.WithNoProxy())
+	options = append(options, grpc.WithTransportCredentials(security), grpc.WithNoProxy())
+	return grpc.NewClient("passthrough:///"+host+":2379", options...)
 }
 
 // call makes one call on a connection of its own.
@@ -58,6 +62,9 @@ type writes struct {
 	clusters map[uint64]string
 	// newest is the revision of the last acknowledged put, and failed counts the unacknowledged puts.
 	newest, failed int64
+	// last is the time of the last acknowledged put, and longestWait the longest time between two.
+	last        time.Time
+	longestWait time.Duration
 }
 
 func (r *release) startWrites() *writes {
@@ -98,7 +105,7 @@ func (w *writes) resume() {
 
 // putSome uses a new connection, which the service may route to another member.
 func (w *writes) putSome() {
-	connection, err := dial(w.tls, w.service())
+	connection, err := dial(w.tls, w.service(), grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}))
 	if err != nil {
 		w.t.Error(err)
 		return
@@ -107,11 +114,15 @@ func (w *writes) putSome() {
 	for range 20 {
 		// Only this goroutine changes w.revisions and w.failed.
 		key := fmt.Sprintf("%s%d", prefix, int64(len(w.revisions))+w.failed)
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), callLimit)
 		reply, err := pb.NewKVClient(connection).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(key)})
 		cancel()
 		w.record(key, reply.GetHeader())
 		if err != nil {
+			if took := time.Since(began); took >= connectTimeout {
+				w.t.Logf("a put has failed after %v: %v", took, err)
+			}
 			return
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -125,11 +136,24 @@ func (w *writes) record(key string, header *pb.ResponseHeader) {
 		w.failed++
 		return
 	}
+	if !w.last.IsZero() {
+		w.longestWait = max(w.longestWait, time.Since(w.last))
+	}
+	w.last = time.Now()
 	// A cluster that is recreated with the same flags has the same id, but not the same revisions.
 	if header.Revision <= w.newest {
 		w.t.Errorf("%s has the revision %d, after %d", key, header.Revision, w.newest)
 	}
 	w.revisions[key], w.newest, w.clusters[header.ClusterId] = header.Revision, header.Revision, "the service"
+}
+
+// takeLongestWait returns the longest time without an acknowledged put since the last call.
+func (w *writes) takeLongestWait() time.Duration {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	longest := w.longestWait
+	w.longestWait = 0
+	return longest
 }
 
 func (w *writes) acknowledged() map[string]int64 {

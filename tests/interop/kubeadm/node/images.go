@@ -86,8 +86,32 @@ func (n *Node) Tag(image, name string) {
 	n.Run("ctr", "--namespace=k8s.io", "images", "tag", image, name)
 }
 
+// imageBinary is the path of the binary in the image of a release.
+const imageBinary = "usr/local/bin/mainstay"
+
 // importRelease imports the image of the release. A binary that is not static gets a layer with its libraries.
 func (n *Node) importRelease() {
+	n.t.Helper()
+	blobs, manifest, config := n.readRelease()
+	for _, layer := range manifest.Layers {
+		// Only one layer contains the binary, so errors are ignored.
+		_, _ = n.Try(string(blobs[layer].Data), "tar", "--extract", "--gzip", imageBinary)
+	}
+	n.Mainstay = filepath.Join(room, imageBinary)
+	n.Run(n.Mainstay, "version")
+	n.importImage(Image, blobs, manifest.Layers, []Layer{n.librariesOf(n.Mainstay)}, config)
+	n.Tag(Image, "docker.io/library/"+manifest.RepoTags[0])
+}
+
+// ImportBuild makes an image like that of the release, with another build of the binary.
+func (n *Node) ImportBuild(name, binary string) {
+	n.t.Helper()
+	blobs, manifest, config := n.readRelease()
+	n.importImage(name, blobs, manifest.Layers, []Layer{n.Program(imageBinary, binary)}, config)
+}
+
+// readRelease returns the files, the manifest and the configuration of the release's image.
+func (n *Node) readRelease() (Layer, manifest, map[string]any) {
 	n.t.Helper()
 	found, _ := filepath.Glob(filepath.Join(os.Getenv(releaseEnv), "mainstay-*-linux-"+runtime.GOARCH+".image.tar"))
 	if len(found) != 1 {
@@ -98,17 +122,9 @@ func (n *Node) importRelease() {
 	var config map[string]any
 	must(n.t, json.Unmarshal(blobs["manifest.json"].Data, &manifests))
 	must(n.t, json.Unmarshal(blobs[manifests[0].Config].Data, &config))
-	const binary = "usr/local/bin/mainstay"
-	for _, layer := range manifests[0].Layers {
-		// Only one layer contains the binary, so errors are ignored.
-		_, _ = n.Try(string(blobs[layer].Data), "tar", "--extract", "--gzip", binary)
-	}
-	n.Mainstay = filepath.Join(room, binary)
-	n.Run(n.Mainstay, "version")
 	delete(blobs, "oci-layout")
 	delete(blobs, "index.json")
-	n.importImage(Image, blobs, manifests[0].Layers, []Layer{n.librariesOf(n.Mainstay)}, config)
-	n.Tag(Image, "docker.io/library/"+manifests[0].RepoTags[0])
+	return blobs, manifests[0], config
 }
 
 // importImage adds layers to the `lower` ones in blobs, and gives the image to all nodes.
