@@ -16,7 +16,7 @@ use super::{
 const PARTS_MAX: usize = 128;
 const NO_RANGE: &str = "cannot be range of a comprehension (must be list, map, or dynamic)";
 
-/// The kind of each subexpression, where known, keyed by the address of its node.
+/// The kind of each subexpression, where known, keyed by the address of its node. Those of the type `dyn` have no entry.
 pub(super) type Kinds = BTreeMap<usize, Option<&'static str>>;
 
 type Checked<'s> = Result<Type<'s>, Fault>;
@@ -42,7 +42,11 @@ impl<'n, 's> Checker<'n, 's> {
     fn of(&mut self, node: &'n Node) -> Checked<'s> {
         let found =
             Some(self.judge(node)?).filter(|found| found.fits(&mut PARTS_MAX.clone())).unwrap_or(Type::Dyn);
-        self.kinds.insert(std::ptr::from_ref(node).addr(), found.kind());
+        let address = std::ptr::from_ref(node).addr();
+        match found {
+            Type::Dyn => self.kinds.remove(&address),
+            _ => self.kinds.insert(address, found.kind()),
+        };
         Ok(found)
     }
 

@@ -6,6 +6,7 @@ use super::{
     sum,
 };
 use crate::{
+    check::Kinds,
     sizes,
     syntax::{Expr, Literal, Node},
 };
@@ -34,7 +35,7 @@ impl<'n, 's> Estimate<'n, 's> {
         let known = self.all(args.iter());
         let (own, size) = match &target {
             Some(target) => self.method(name, target, &known, args),
-            None => function(space, name, &known, args),
+            None => function(space, name, &known, args, self.kinds),
         };
         let cost = target.map_or(0, |target| target.cost).saturating_add(sum(&known)).saturating_add(own);
         match (name, &known[..]) {
@@ -119,9 +120,19 @@ impl<'n, 's> Estimate<'n, 's> {
     }
 }
 
-fn function(space: Option<&str>, name: &str, known: &[Known<'_>], args: &[Node]) -> (u64, Option<Size>) {
+fn function(
+    space: Option<&str>,
+    name: &str,
+    known: &[Known<'_>],
+    args: &[Node],
+    kinds: &Kinds,
+) -> (u64, Option<Size>) {
     let first = known.first().map_or(ONE, Known::size);
     let second = known.get(1).map_or(ONE, Known::size);
+    // For a `dyn`, Kubernetes takes the highest cost of all overloads, and the size from those that know it.
+    let is_dyn = args.first().is_some_and(|arg| !kinds.contains_key(&std::ptr::from_ref(arg).addr()));
+    let may_be = |kind| is_dyn || known.first().is_some_and(|known| known.kind == Some(kind));
+    let converting = first.scan(LETTER).max(is_dyn.into());
     match (space, name) {
         (Some("sets"), _) => {
             let factor = if name == "equivalent" { 2.0 } else { 1.0 };
@@ -141,12 +152,10 @@ fn function(space: Option<&str>, name: &str, known: &[Known<'_>], args: &[Node])
             (first.scan(LETTER), None)
         }
         (None, "matches") => (matching(first, second), None),
-        (None, "bytes") if known.first().is_some_and(|known| known.kind == Some("string")) => {
-            (first.scan(LETTER), Some(Size { max: first.max.wrapping_mul(4), ..first }))
+        (None, "bytes") if may_be("string") => {
+            (converting, Some(Size { max: first.max.wrapping_mul(4), ..first }))
         }
-        (None, "string") if known.first().is_some_and(|known| known.kind == Some("bytes")) => {
-            (first.scan(LETTER), Some(Size { min: first.min / 4, ..first }))
-        }
+        (None, "string") if may_be("bytes") => (converting, Some(Size { min: first.min / 4, ..first })),
         _ => (1, None),
     }
 }
