@@ -35,7 +35,13 @@ func start(t *testing.T) *api {
 	if !target.IsMainstay() {
 		t.Skip("skipped: the target is no mainstay")
 	}
-	a := &api{t: t, binary: target, store: harness.StartCluster(t, nil, target, target, target), dir: t.TempDir(), port: "0"}
+	return startWith(t, target, harness.StartCluster(t, nil, target, target, target))
+}
+
+// startWith starts an API server of this binary. Without a store, it keeps the objects itself.
+func startWith(t *testing.T, binary harness.Binary, store *harness.Cluster) *api {
+	t.Helper()
+	a := &api{t: t, binary: binary, store: store, dir: t.TempDir(), port: "0"}
 	if err := os.WriteFile(filepath.Join(a.dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -46,12 +52,7 @@ func start(t *testing.T) *api {
 // serve starts the API server. After a restart it uses the same port as before.
 func (a *api) serve() {
 	a.t.Helper()
-	var members []string
-	for _, member := range a.store.Members {
-		members = append(members, "http://"+member.Addr)
-	}
-	cmd := exec.Command(a.binary.Path, "apiserver",
-		"--etcd-servers="+strings.Join(members, ","), "--cert-dir="+a.dir, "--token-auth-file="+filepath.Join(a.dir, "tokens"),
+	cmd := exec.Command(a.binary.Path, "apiserver", a.storeFlag(), "--cert-dir="+a.dir, "--token-auth-file="+filepath.Join(a.dir, "tokens"),
 		"--write-kubeconfig="+a.kubeconfig(), "--secure-port="+a.port)
 	a.server = starter.Run(a.t, cmd)
 	address, err := a.server.AwaitAPI(a.t.Context(), waitTimeout, token)
@@ -59,6 +60,17 @@ func (a *api) serve() {
 		a.t.Fatal(err)
 	}
 	a.port = address[strings.LastIndex(address, ":")+1:]
+}
+
+func (a *api) storeFlag() string {
+	if a.store == nil {
+		return "--data-dir=" + filepath.Join(a.dir, "data")
+	}
+	var members []string
+	for _, member := range a.store.Members {
+		members = append(members, "http://"+member.Addr)
+	}
+	return "--etcd-servers=" + strings.Join(members, ",")
 }
 
 // kill ends the API server with SIGKILL.
