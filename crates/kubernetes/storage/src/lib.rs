@@ -36,7 +36,7 @@ pub use gate::{Gate, Passage};
 pub use mainstay_client::{Entry, LeaseId, Revision, Value};
 pub use object::{Object, Selection};
 pub use snapshot::{Objects, Snapshot};
-pub use store::{At, Followers, Observer, Options, Store};
+pub use store::{At, Followers, Likely, Observer, Options, Store};
 pub use watchers::{NODE, Scope};
 
 /// An entry in the form that the decoders accept.

@@ -88,6 +88,17 @@ pub struct Store {
     overrides: Arc<[(Vec<String>, Store)]>,
 }
 
+/// The state of a key according to the cache.
+#[derive(Debug)]
+pub enum Likely {
+    /// The key has this entry.
+    Present(Entry),
+    /// The key does not exist.
+    Absent,
+    /// This server may have written the key since.
+    Unknown,
+}
+
 impl Store {
     /// Opens the store in a cluster. A task on the current runtime fills the cache.
     ///
@@ -192,19 +203,15 @@ impl Store {
         self.observed("get", key.as_ref(), self.of(key.as_ref()).backend.get(key.as_ref())).await
     }
 
-    /// The cached entry of a key, unless this server may have changed it since. Another server may have, so a write that
-    /// builds on the entry must compare its revision.
-    pub fn likely_current(&self, key: &str) -> Option<Entry> {
+    /// What the cache says about a key. Another server may have changed it since, so a write that builds on the answer
+    /// must compare the key's revision.
+    pub fn likely(&self, key: &str) -> Likely {
         let store = self.of(key);
         let state = store.cache.any();
-        state.get(key).filter(|_| state.revision() >= store.own_writes.latest(key)).cloned()
-    }
-
-    /// Whether the cache lacks a key that this server has not written since. Another server may have created it.
-    pub fn is_likely_absent(&self, key: &str) -> bool {
-        let store = self.of(key);
-        let state = store.cache.any();
-        state.get(key).is_none() && state.revision() >= store.own_writes.latest(key)
+        if state.revision() < store.own_writes.latest(key) {
+            return Likely::Unknown;
+        }
+        state.get(key).cloned().map_or(Likely::Absent, Likely::Present)
     }
 
     /// # Errors

@@ -12,6 +12,7 @@ use kube_model::{
     request::{Target, Verb},
     status::{Cause, Result, Status},
 };
+use kube_storage::{Entry, Likely};
 
 use super::{
     Call, Written, apply,
@@ -59,23 +60,15 @@ impl Change {
     pub(super) async fn make(self, call: &Call<'_>) -> Result<Written> {
         in_time(pin!(async {
             if let Some(written) = self.attempt_from_cache(call).await? {
-                return Ok(Written::changed(written));
-            }
-            if let Some(written) = self.create_unread(call).await? {
-                return Ok(Written::created(written));
+                return Ok(written);
             }
             // A conflict with another update is no error for a client that names no version, so only the timeout ends
             // those attempts.
             let mut creations = 0;
             while creations < CREATIONS_MAX {
-                let written = match call.read(&call.target.name).await? {
-                    Some(old) => Box::pin(self.attempt(call, old)).await?.map(Written::changed),
-                    None => {
-                        creations += 1;
-                        Box::pin(self.upsert(call)).await?.map(Written::created)
-                    }
-                };
-                if let Some(written) = written {
+                let old = call.read(&call.target.name).await?;
+                creations += usize::from(old.is_none());
+                if let Some(written) = self.attempt(call, old).await? {
                     return Ok(written);
                 }
             }
@@ -84,35 +77,29 @@ impl Change {
         .await
     }
 
-    /// Avoids reading the store: the transaction checks that the cached version is current. Returns `None` if it is not,
-    /// or if the client replaces another version.
-    async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Value>> {
-        let key = call.checked_key(&call.target.name).filter(|_| call.resource.converter.is_none());
-        let Some(key) = key else { return Ok(None) };
-        let Some(entry) = call.engine.store.likely_current(&key) else { return Ok(None) };
-        let cached = Some(entry.mod_revision);
-        if matches!(self, Change::Replace(object) if revision_of(object).ok().flatten() != cached) {
-            return Ok(None);
-        }
-        let old = match call.load_charged(&entry) {
-            Ok(old) => old,
-            Err(status) if status.code == 429 => return Err(status),
-            Err(_) => return Ok(None),
+    /// Avoids reading the store: the transaction checks that the cache is right. Returns `None` if it is not, or if the
+    /// cache is of no use for this change. As after any lost race, admission then sees the request once more.
+    async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Written>> {
+        let Some(key) = call.checked_key(&call.target.name) else { return Ok(None) };
+        let may_create = matches!(self, Change::Apply(_)) && call.target.subresource.is_empty();
+        let (old, expected) = match call.engine.store.likely(&key) {
+            Likely::Present(entry) => match self.load_cached(call, &entry)? {
+                Some(old) => (Some(old), Some(entry.mod_revision)),
+                None => return Ok(None),
+            },
+            Likely::Absent if may_create => (None, None),
+            Likely::Absent | Likely::Unknown => return Ok(None),
         };
-        // An update can remove an object that is being deleted, and the result then has no new revision.
-        if is_deleting(&old) {
-            return Ok(None);
-        }
         let warnings = call.warnings().clone();
-        let result = Box::pin(self.attempt(call, old)).await;
+        let result = self.attempt(call, old).await;
         let stands = match &result {
-            Ok(Some(written)) if revision_of(written)? != cached => true,
+            Ok(Some(written)) if expected.is_none() || revision_of(&written.object)? != expected => true,
             Ok(None) => false,
             // The write may have happened.
             Err(status) if status.code >= 500 && call.has_written.load(Ordering::Relaxed) => true,
-            // After a refusal, a dry run or a no-op update, no transaction has checked that the cached version is
-            // current.
-            _ => call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == cached,
+            // After a refusal, a dry run or a no-op update, no transaction has checked the cache. What is refused as a
+            // creation may be valid and allowed as an update.
+            _ => call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == expected,
         };
         if !stands {
             *call.warnings() = warnings;
@@ -121,28 +108,28 @@ impl Change {
         result
     }
 
-    /// Applies a new object without reading the store: the transaction checks that it does not exist. Returns `None` if it
-    /// does.
-    async fn create_unread(&self, call: &Call<'_>) -> Result<Option<Value>> {
-        let may_create = matches!(self, Change::Apply(_)) && call.target.subresource.is_empty();
-        let Some(key) = call.checked_key(&call.target.name).filter(|_| may_create) else { return Ok(None) };
-        if !call.engine.store.is_likely_absent(&key) {
+    /// Decodes a cached object. Returns `None` if the change should begin with a read instead.
+    fn load_cached(&self, call: &Call<'_>, entry: &Entry) -> Result<Option<Value>> {
+        let cached = Some(entry.mod_revision);
+        let replaces_other =
+            matches!(self, Change::Replace(object) if revision_of(object).ok().flatten() != cached);
+        if replaces_other || call.resource.converter.is_some() {
             return Ok(None);
         }
-        let warnings = call.warnings().clone();
-        let result = Box::pin(self.upsert(call)).await;
-        let stands = match &result {
-            Ok(created) => created.is_some(),
-            // The write may have happened.
-            Err(status) if status.code >= 500 && call.has_written.load(Ordering::Relaxed) => true,
-            // The same request may be valid and allowed as an update.
-            Err(_) => call.engine.store.get(key).await?.is_none(),
-        };
-        if !stands {
-            *call.warnings() = warnings;
-            return Ok(None);
+        match call.load_charged(entry) {
+            // An update can remove an object that is being deleted, and the result then has no new revision.
+            Ok(old) if !is_deleting(&old) => Ok(Some(old)),
+            Err(status) if status.code == 429 => Err(status),
+            _ => Ok(None),
         }
-        result
+    }
+
+    /// Updates `old`, or creates the object if there is none. Returns `None` if another write came first.
+    async fn attempt(&self, call: &Call<'_>, old: Option<Value>) -> Result<Option<Written>> {
+        Ok(match old {
+            Some(old) => Box::pin(self.update(call, old)).await?.map(Written::changed),
+            None => Box::pin(self.upsert(call)).await?.map(Written::created),
+        })
     }
 
     /// The object that the client asks for, with its defaults and owners. For `scale`, both objects are a `Scale`.
@@ -173,7 +160,7 @@ impl Change {
     }
 
     /// Returns `None` if another write came first.
-    async fn attempt(&self, call: &Call<'_>, mut old: Value) -> Result<Option<Value>> {
+    async fn update(&self, call: &Call<'_>, mut old: Value) -> Result<Option<Value>> {
         // Another program may have stored an object that is too deep for the steps of a write.
         check_depth(&old).map_err(Status::bad_request)?;
         let scaled = scale::paths(call);

@@ -121,19 +121,27 @@ async fn a_stale_cache_decides_no_patch() {
     }
 }
 
-#[tokio::test]
-async fn a_stale_cache_does_not_turn_an_apply_into_a_creation() {
+/// A server with this flag, and the pod `foreign`, which is stored but not cached.
+async fn with_uncached_pod(flag: &str) -> (Api, Value) {
     let gate = Arc::new(StaleCache::default());
     let options = kube_storage::Options { gate: Some(Arc::clone(&gate) as _), ..Default::default() };
-    let api =
-        Api(crate::testing::engine_with(&["--disable-admission-plugins=ServiceAccount"], options).await);
+    let api = Api(crate::testing::engine_with(
+        &["--disable-admission-plugins=ServiceAccount", flag],
+        options,
+    )
+    .await);
     let other_server = api.0.store.reopen().await.unwrap();
     let stored = api.ok("POST", &format!("{PODS}?dryRun=All"), &pod("foreign")).await;
     let key = other_server.own_key("pods/default/foreign");
     other_server.update_if(key.clone(), Revision(0), stored.to_vec()).await.unwrap();
     until("the cache stops", async || gate.is_stopped.load(Ordering::Relaxed)).await;
-    assert!(api.0.store.is_likely_absent(&key));
+    assert!(matches!(api.0.store.likely(&key), kube_storage::Likely::Absent));
+    (api, stored)
+}
 
+#[tokio::test]
+async fn a_stale_cache_does_not_turn_an_apply_into_a_creation() {
+    let (api, stored) = with_uncached_pod("--authorization-mode=AlwaysAllow").await;
     // Without containers, it would be an invalid new pod.
     let mut labelled = with(pod("foreign"), &json!({"metadata": {"labels": {"a": "b"}}}));
     let whole = labelled.clone();
@@ -152,4 +160,13 @@ async fn a_stale_cache_does_not_turn_an_apply_into_a_creation() {
     labelled["metadata"]["name"] = "new".into();
     api.refused("APPLY", &path, &labelled, 422, "spec.containers").await;
     assert_eq!(api.ask("APPLY", &path, &pod("new")).await.code, 201);
+}
+
+#[tokio::test]
+async fn a_user_who_may_not_create_can_apply_an_uncached_object() {
+    // The handler has authorized the patch. The engine asks only for the creation.
+    let (api, stored) = with_uncached_pod("--authorization-mode=AlwaysDeny").await;
+    let applied = api.ok("APPLY", &format!("{PODS}/foreign?fieldManager=m"), &pod("foreign")).await;
+    assert_eq!(applied["metadata"]["uid"], stored["metadata"]["uid"]);
+    api.refused("APPLY", &format!("{PODS}/new?fieldManager=m"), &pod("new"), 403, "forbidden").await;
 }
