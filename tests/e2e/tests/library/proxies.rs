@@ -22,9 +22,10 @@ impl Proxy {
             let mut command = Command::new(binary);
             command.args(["grpc-proxy", "start", "--endpoints", server, "--listen-addr", &address]);
             let mut proxy = Proxy { process: Process::start(&mut command).unwrap(), address };
-            // The port was free shortly before. If another program has taken it, the proxy exits.
+            // The port was free shortly before. If another test's server has taken it, a connection would reach that
+            // server, and the proxy exits. So only the log tells who listens.
             while proxy.process.status().is_none() {
-                if tokio::net::TcpStream::connect(&proxy.address).await.is_ok() {
+                if proxy.process.log().contains("listening for gRPC proxy client requests") {
                     return proxy;
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
