@@ -33,7 +33,7 @@ const ROWS: [Row; 12] = [
     ("lists per second (10,000 keys of 1 KiB each)", "one-member", "list", "lists/s"),
 ];
 
-const MORE_ROWS: [Row; 6] = [
+const MORE_ROWS: [Row; 7] = [
     (
         "**Everyday**, the first ten seconds, 300 updates/s: CPU, %",
         "cold",
@@ -42,7 +42,8 @@ const MORE_ROWS: [Row; 6] = [
     ),
     ("… 50 updates/s", "cold", "cold-50", "CPU of all members, %"),
     ("**Quiet**, two writes of 500 B a second: syncs for each", "quiet", "quiet", "syncs per write"),
-    ("… KiB written to the disk for each", "quiet", "quiet", "KiB per write"),
+    ("… KiB of the pages that each writes to", "quiet", "quiet", "KiB of pages per write"),
+    ("… KiB by the disk's counter, with the file system's journal", "quiet", "quiet", "KiB per write"),
     (
         "**API server** and store: CPU for a request, µs",
         "apiserver",
