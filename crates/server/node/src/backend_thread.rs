@@ -95,6 +95,10 @@ impl JobHandler for BackendThread {
         }
         true
     }
+
+    fn trim(&mut self) {
+        self.db.drop_unused_pages();
+    }
 }
 
 /// Why the backend must stop.

@@ -1,11 +1,18 @@
 //! A worker: a queue of jobs with a handler, which runs either on its own thread or in steps.
 
-use std::{io, sync::Arc, thread, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use crate::inbox::Inbox;
 
 /// After this time without a job, a thread returns its memory. It is shorter than the pauses of a quiet cluster.
 const IDLE: Duration = Duration::from_secs(1);
+/// How often a thread lets its handler free what is no longer used.
+const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Handles the jobs of a worker. The caller decides when: a thread calls the handler as soon as there are jobs, and a
 /// simulator calls it in steps of its choice.
@@ -24,6 +31,9 @@ pub(crate) trait JobHandler {
     fn has_more(&self) -> bool {
         false
     }
+
+    /// Frees what was not used since the last call. This has no effect on any result.
+    fn trim(&mut self) {}
 }
 
 /// The sender's half of a worker.
@@ -74,13 +84,20 @@ impl<J: Send + 'static> Worker<J> {
 
 fn run<H: JobHandler>(jobs: &Inbox<H::Job>, mut handler: H) {
     let mut batch = Vec::new();
+    let mut trimmed = Instant::now();
+    let mut timeout = IDLE;
     loop {
-        jobs.receive(&mut batch, Some(if handler.has_more() { Duration::ZERO } else { IDLE }));
+        jobs.receive(&mut batch, Some(if handler.has_more() { Duration::ZERO } else { timeout }));
+        if trimmed.elapsed() >= TRIM_INTERVAL {
+            handler.trim();
+            trimmed = Instant::now();
+        }
         if batch.is_empty() && !handler.has_more() {
             os::allocator::release_unused();
-            jobs.receive(&mut batch, None);
-        }
-        if !handler.handle(&mut batch) {
+            timeout = TRIM_INTERVAL.saturating_sub(trimmed.elapsed());
+        } else if handler.handle(&mut batch) {
+            timeout = IDLE;
+        } else {
             return;
         }
     }

@@ -7,7 +7,7 @@
 //! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with
 //! each page that readers miss for the second time. Pages that are read only once (by a scan, or to fetch the
 //! previous value for an update) are not worth caching here in addition to the OS page cache. The cache
-//! shrinks again when repeated misses become rare.
+//! shrinks again when repeated misses become rare, and when its owner calls [`Cache::drop_unused`].
 
 mod index;
 
@@ -96,6 +96,13 @@ impl Cache {
         shard.insert(page);
     }
 
+    /// Shrinks towards the minimum size, by dropping pages that were not used since the last call.
+    pub(crate) fn drop_unused(&self) {
+        for shard in &self.shards {
+            shard.lock().unwrap_or_else(PoisonError::into_inner).drop_unused();
+        }
+    }
+
     fn shard(&self, id: PageId) -> MutexGuard<'_, Shard> {
         // Neighbouring pages go to different shards. A poisoned lock is harmless.
         let index = (id % SHARDS as u64) as usize;
@@ -145,6 +152,18 @@ impl Shard {
         self.vacant.push(index);
     }
 
+    fn drop_unused(&mut self) {
+        let smallest = self.bytes_max / SMALLEST_FRACTION;
+        for index in 0..self.clock.len() {
+            let id = self.clock[index];
+            let is_unused = self.pages.find(id).is_some_and(|cached| !std::mem::take(&mut cached.used));
+            if is_unused && self.bytes > smallest {
+                self.remove(id);
+            }
+        }
+        self.size = self.size.min(self.bytes).max(smallest);
+    }
+
     /// Drops the next page that was not used since the hand last passed it. This takes at most two rounds.
     /// There is at least one page, because `bytes` is greater than 0.
     fn evict_one(&mut self) {
@@ -191,6 +210,27 @@ mod tests {
             assert!(bytes_held(&cache) <= 16 * 4 * 1024);
         }
         assert!(cache.find(999).is_some() && cache.find(16).is_none());
+    }
+
+    #[test]
+    fn pages_that_are_no_longer_used_are_dropped() {
+        let cache = Cache::new(16 * 64 * 1024);
+        for _ in 0..3 {
+            (16..1_040).for_each(|id| cache.insert_missed(page(id, 1)));
+        }
+        assert!((16..1_040).all(|id| cache.find(id).is_some()));
+        cache.drop_unused();
+        assert_eq!(bytes_held(&cache), 16 * 64 * 1024);
+
+        assert!((16..176).all(|id| cache.find(id).is_some()));
+        cache.drop_unused();
+        assert_eq!(bytes_held(&cache), 16 * 10 * 1024);
+        assert!((16..176).all(|id| cache.find(id).is_some()));
+
+        cache.drop_unused();
+        cache.drop_unused();
+        (2_000..4_000).for_each(|id| cache.insert(page(id, 1)));
+        assert_eq!(bytes_held(&cache), 16 * 4 * 1024);
     }
 
     #[test]

@@ -143,6 +143,11 @@ impl Db {
         used * self.store.page_size as u64
     }
 
+    /// Frees the cached pages that nobody has read since the last call, down to the cache's minimum size.
+    pub fn drop_unused_pages(&self) {
+        self.store.cache.drop_unused();
+    }
+
     /// Whether the file is encrypted.
     pub fn is_encrypted(&self) -> bool {
         self.store.file.encrypted().is_some()
