@@ -175,6 +175,10 @@ fn rounded(billionths: i128) -> i128 {
 /// Rounds amounts away from zero to thousandths, the smallest unit that is stored.
 pub(crate) fn round_up(amounts: MapMut<'_, QuantityMut<'_>>) {
     for (_, mut amount) in amounts {
+        // Only a fraction, an exponent or a unit below a thousandth can need it.
+        if !amount.read().text().contains(['.', 'e', 'E', 'n', 'u']) {
+            continue;
+        }
         let given = amount.read().get();
         if rounded(given) != given {
             amount.set_billionths(rounded(given));

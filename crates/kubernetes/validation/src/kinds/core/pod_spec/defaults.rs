@@ -67,8 +67,10 @@ pub(crate) fn fill_in(mut spec: PodSpecMut<'_>) {
         spec.service_account().set(&account);
     }
     each_container(spec.reborrow(), |mut container| {
-        let policy = pull_policy(container.read().image().get());
-        container.image_pull_policy().set_default(policy);
+        if !container.image_pull_policy().is_set() {
+            let policy = pull_policy(container.read().image().get());
+            container.image_pull_policy().set(policy);
+        }
         resources::round_up_requirements(container.resources());
     });
     resources::round_up_requirements(spec.resources());
