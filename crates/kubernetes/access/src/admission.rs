@@ -17,7 +17,7 @@ mod webhooks;
 use std::{future::Future, pin::pin, sync::Arc, time::Instant};
 
 use kube_json::Value;
-use kube_model::status::Result;
+use kube_model::{catalog::Resource, status::Result};
 
 use attributes::Attributes;
 pub use attributes::{Notes, Operation, Request};
@@ -102,6 +102,13 @@ impl Admission {
     /// Whether validation can call webhooks. Locks that other requests need should not be held during such calls.
     pub fn may_take_long(&self, cluster: &dyn Cluster) -> bool {
         self.is_on(VALIDATING_WEBHOOKS) && self.webhooks.validates_anything(cluster)
+    }
+
+    /// Whether an enabled plugin can change objects of a resource. No plugin changes their status.
+    pub fn has_mutating_plugins(&self, resource: &Resource) -> bool {
+        PLUGINS
+            .iter()
+            .any(|plugin| plugin.mutate.is_some() && plugin.handles(resource) && self.is_on(plugin.name))
     }
 
     /// Runs the mutating plugins, policies and webhooks, in this order. `object` is null for a deletion, which they can
@@ -205,12 +212,8 @@ impl Admission {
     /// The enabled plugins for a write.
     fn plugins<'a>(&'a self, attributes: &'a Attributes<'_>) -> impl Iterator<Item = &'static Plugin> + 'a {
         let has_object = matches!(attributes.operation, Operation::Create | Operation::Update);
-        let handles = |plugin: &Plugin| {
-            plugin.resources.is_empty()
-                || plugin.resources.iter().any(|resource| resource.is(attributes.resource))
-        };
         PLUGINS.iter().filter(move |plugin| {
-            (has_object || plugin.sees_all) && handles(plugin) && self.is_on(plugin.name)
+            (has_object || plugin.sees_all) && plugin.handles(attributes.resource) && self.is_on(plugin.name)
         })
     }
 
@@ -237,6 +240,8 @@ async fn timed<T>(
 ) -> Result<T> {
     let begun = Instant::now();
     let result = step.await;
+    // A step that was cut short has neither passed nor refused.
+    attributes.check_effort()?;
     attributes.observe(kind, mutating, result.is_err(), begun);
     result
 }

@@ -142,6 +142,11 @@ impl BuiltIn {
         self.parts(cluster, namespace, name, METADATA)
     }
 
+    /// See [`Cluster::last_change`]. It is 0 if the resource is not served.
+    pub(crate) fn last_change(self, cluster: &dyn Cluster) -> i64 {
+        cluster.catalog().resource(self.0, "v1", self.1).map_or(0, |resource| cluster.last_change(resource))
+    }
+
     fn parts(self, cluster: &dyn Cluster, namespace: &str, name: &str, parts: &[&str]) -> Lookup {
         let catalog = cluster.catalog();
         let Some(resource) = catalog.resource(self.0, "v1", self.1) else { return Ok(None) };

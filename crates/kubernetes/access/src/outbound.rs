@@ -15,7 +15,7 @@ mod trust;
 use std::{
     collections::BTreeMap,
     future::{Future, poll_fn},
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     task::Poll,
     time::Duration,
 };
@@ -23,7 +23,7 @@ use std::{
 use bytes::Bytes;
 use http::{Request, header};
 use kube_json::Value;
-use kube_model::webhook::Address;
+use kube_model::webhook::{Address, Url};
 use kube_model::{footprint, json, object::DEPTH_MAX};
 
 pub use self::{
@@ -48,6 +48,7 @@ pub struct Outbound {
     /// The routes of this server.
     pub egress: Egress,
     clients: Mutex<BTreeMap<Server, Client>>,
+    services: service::Known,
 }
 
 /// What the connections to a webhook's server depend on.
@@ -59,10 +60,17 @@ struct Server {
     authorities: Vec<u8>,
 }
 
+impl Server {
+    fn of(address: &Address, url: &Url) -> Server {
+        let is_service = matches!(address, Address::Service(..));
+        Server { name: url.host.clone(), is_service, authorities: address.authorities().to_vec() }
+    }
+}
+
 impl Outbound {
     /// Has no connections yet.
     pub fn new(egress: Egress) -> Outbound {
-        Outbound { egress, clients: Mutex::default() }
+        Outbound { egress, ..Outbound::default() }
     }
 
     /// Sends a review in JSON to a webhook, and returns the response.
@@ -76,34 +84,53 @@ impl Outbound {
         question: Vec<u8>,
         timeout: Duration,
     ) -> Result<Value, String> {
+        parse_response(&self.post(cluster, address, question, timeout).await?)
+    }
+
+    /// Whether a call needs to read neither certificate authorities nor the endpoints of a service.
+    pub(crate) fn is_prepared(&self, cluster: &dyn Cluster, address: &Address) -> bool {
+        let has_client = |url: Url| self.clients().contains_key(&Server::of(address, &url));
+        address.url().is_ok_and(has_client)
+            && match address {
+                Address::Service(wanted, _) => self.services.get(cluster, wanted).is_some(),
+                Address::Url(..) => true,
+            }
+    }
+
+    /// Like [`Outbound::ask`], but returns the text of the response.
+    pub(crate) async fn post(
+        &self,
+        cluster: &dyn Cluster,
+        address: &Address,
+        question: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
         let url = address.url()?;
         let path = format!("{}?timeout={}s", url.path, timeout.as_secs());
         let exchange = async {
             let sockets = match address {
                 Address::Service(wanted, _) => {
-                    service::find(cluster, wanted).map_err(|missing| missing.why)?
+                    self.services.find(cluster, wanted).map_err(|missing| missing.why)?
                 }
                 Address::Url(..) => vec![Socket { host: url.host.clone(), port: url.port }],
             };
-            let is_service = matches!(address, Address::Service(..));
-            let server =
-                Server { name: url.host.clone(), is_service, authorities: address.authorities().to_vec() };
             let request = client::json_request(Request::post(&path))
                 .header(header::HOST, url.authority())
                 .header(header::USER_AGENT, AGENT)
                 .body(Bytes::from(question))
                 .map_err(|error| error.to_string())?;
-            let response = self.client(server)?.fetch(sockets, request, timeout).await;
+            let response = self.client(Server::of(address, &url))?.fetch(sockets, request, timeout).await;
             client::accepted(response.map_err(|failure| failure.why)?)
         };
-        let bytes =
-            exchange.await.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))?;
-        parse_answer(&bytes).map_err(|why| format!("the response is not JSON: {why}"))
+        exchange.await.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))
+    }
+
+    fn clients(&self) -> MutexGuard<'_, BTreeMap<Server, Client>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn client(&self, server: Server) -> Result<Client, String> {
-        let known = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(client) = known().get(&server) {
+        if let Some(client) = self.clients().get(&server) {
             return Ok(client.clone());
         }
         let config = Trust::Pem(&server.authorities).config(None)?;
@@ -112,7 +139,7 @@ impl Outbound {
             false => self.egress.or_proxy(&self.egress.control_plane, &server.name),
         };
         let client = Client::new(route, Some(Tls { config, name: server.name.clone() }));
-        let mut known = known();
+        let mut known = self.clients();
         if known.len() >= CLIENTS_MAX {
             known.clear();
         }
@@ -135,6 +162,10 @@ pub async fn concurrently<T, W: Future<Output = T>>(work: impl IntoIterator<Item
     })
     .await;
     running.into_iter().filter_map(|(_, done)| done).collect()
+}
+
+pub(crate) fn parse_response(text: &[u8]) -> Result<Value, String> {
+    parse_answer(text).map_err(|why| format!("the response is not JSON: {why}"))
 }
 
 /// Parses what a webhook has sent. It can contain objects, a few levels down.

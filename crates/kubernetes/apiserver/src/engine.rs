@@ -36,7 +36,7 @@ use std::{
 };
 
 use golang::quote;
-use kube_access::audit::Record;
+use kube_access::{audit::Record, authorization::Effort};
 use kube_json::Value;
 use kube_model::{
     clock::Moment,
@@ -91,6 +91,8 @@ pub(crate) struct Call<'a> {
     pub(crate) record: Option<&'a Record>,
     /// Pays for the objects of a client's request. The server's own work is not charged.
     pub(crate) memory: Option<&'a RequestMemory>,
+    /// Limits the work of admission while the request is on a network thread.
+    pub(crate) effort: Option<&'a Effort>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
     /// Whether a change has been sent to the store.
@@ -144,10 +146,16 @@ impl<'a> Call<'a> {
             manager,
             record: None,
             memory: None,
+            effort: None,
             warnings,
             has_written: false.into(),
             open_namespace: OnceLock::new(),
         })
+    }
+
+    /// Whether admission was cut short, so that a worker has to serve the request again.
+    pub(crate) fn needs_worker(&self) -> bool {
+        self.effort.is_some_and(Effort::is_spent)
     }
 
     /// Adds a warning to the response.

@@ -22,7 +22,10 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
-use kube_access::audit::{AUDIT_ID, Record, given_id};
+use kube_access::{
+    audit::{AUDIT_ID, Record, given_id},
+    authorization::Effort,
+};
 use serve::{Answer, Peer, RequestBody, Thread};
 use tokio::time::timeout;
 
@@ -364,10 +367,13 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     // An update that creates its object needs another permission check, as does an unsafe deletion.
     let may_block = engine.access.authorizers.may_block()
         && matches!(request.target.verb, Verb::Update | Verb::Patch | Verb::Delete);
-    let is_light = !may_block && weigh(request, &catalog).is_light(body);
-    request.memory.set_access(weigh(request, &catalog).access(is_light));
-    if is_light {
-        return request.run(body).await;
+    request.memory.set_access(weigh(request, &catalog).access());
+    if !may_block && weigh(request, &catalog).is_light(body) {
+        let effort = Effort::small();
+        match request.run(body, Some(&effort)).await {
+            Err(_) if effort.is_spent() => {}
+            served => return served,
+        }
     }
     // The texts are copied on their way to and from the store. Waiting for their memory here takes no thread.
     request.memory.charge(2 * weigh(request, &catalog).stored_bytes().max(body.len()))?;
@@ -375,7 +381,7 @@ async fn attempt(request: &Arc<Incoming>, lanes: &[Lane], body: &Bytes) -> Resul
     let body = body.clone();
     engine
         .workers
-        .run_in(lanes.to_vec(), 0, async move || Ok(own.run(&body).await?.compressed_for(&own.headers)))
+        .run_in(lanes.to_vec(), 0, async move || Ok(own.run(&body, None).await?.compressed_for(&own.headers)))
         .await
 }
 

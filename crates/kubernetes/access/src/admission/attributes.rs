@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 
 use super::{compiled::Compiled, settings::PluginSettings};
 use crate::{
-    authorization::Authorizers,
+    authorization::{Authorizers, Effort},
     cluster::{BuiltIn, Cluster, Step, StepKind, WHOLE},
 };
 
@@ -72,6 +72,8 @@ pub struct Request<'a> {
     pub dry_run: bool,
     /// Makes the `CreateOptions`, `UpdateOptions` or `DeleteOptions`.
     pub options: &'a dyn Fn() -> Value,
+    /// Limits the work of policies and webhooks. If it is spent, the error means nothing: repeat the request without it.
+    pub effort: Option<&'a Effort>,
 }
 
 /// A request during one phase of admission.
@@ -163,6 +165,24 @@ impl<'a> Attributes<'a> {
     /// The object as it was before the first replacement.
     pub(super) fn take_original(&self) -> Option<Value> {
         self.original.take()
+    }
+
+    /// Pays for work that is about to be done, and fails if the effort does not allow it.
+    pub(super) fn spend(&self, words: usize) -> Result<()> {
+        match self.effort.is_none_or(|effort| effort.spend(words)) {
+            true => Ok(()),
+            false => Err(Status::internal("admission has exceeded the limit of its thread")),
+        }
+    }
+
+    /// Fails if the effort is limited. It comes before work whose time has no small bound.
+    pub(super) fn spend_all(&self) -> Result<()> {
+        self.spend(usize::MAX)
+    }
+
+    /// Fails if earlier work may have been cut short.
+    pub(super) fn check_effort(&self) -> Result<()> {
+        self.spend(0)
     }
 
     /// Refuses the request.

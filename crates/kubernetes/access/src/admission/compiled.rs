@@ -3,11 +3,13 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, PoisonError, RwLock},
 };
 
 use kube_json::Value;
+use kube_model::status::Result;
 
+use super::attributes::Attributes;
 use crate::cluster::{BuiltIn, Cluster, Lookup};
 
 /// The API group of policies and webhooks.
@@ -16,7 +18,7 @@ pub(super) const GROUP: &str = "admissionregistration.k8s.io";
 pub(super) struct Compiled<T> {
     resource: BuiltIn,
     compile: fn(&Value) -> T,
-    state: Mutex<State<T>>,
+    state: RwLock<State<T>>,
 }
 
 struct State<T> {
@@ -33,17 +35,33 @@ impl<T> Compiled<T> {
         Compiled {
             resource,
             compile,
-            state: Mutex::new(State { change: None, all: Arc::new([]), known: HashMap::new() }),
+            state: RwLock::new(State { change: None, all: Arc::new([]), known: HashMap::new() }),
         }
+    }
+
+    /// Like [`Compiled::get`], but neither compiles nor waits if the effort is limited.
+    pub(super) fn for_write(&self, attributes: &Attributes<'_>) -> Result<Arc<[Arc<T>]>> {
+        if let Some(all) = self.current(attributes.cluster) {
+            return Ok(all);
+        }
+        attributes.spend_all()?;
+        Ok(self.get(attributes.cluster)?)
+    }
+
+    fn current(&self, cluster: &dyn Cluster) -> Option<Arc<[Arc<T>]>> {
+        let change = self.resource.last_change(cluster);
+        let state = self.state.try_read().ok()?;
+        (state.change == Some(change)).then(|| Arc::clone(&state.all))
     }
 
     /// All compiled objects, sorted by name. While one of them is unreadable, each call tries to read it again.
     pub(super) fn get(&self, cluster: &dyn Cluster) -> Lookup<Arc<[Arc<T>]>> {
         let catalog = cluster.catalog();
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let Some(resource) = catalog.resource(self.resource.0, "v1", self.resource.1) else {
+            *state = State { change: Some(0), all: Arc::new([]), known: HashMap::new() };
             return Ok(Arc::new([]));
         };
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         // Read this before the objects, so that the next call reloads them if they change in between.
         let change = Some(cluster.last_change(resource));
         if state.change != change {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kube_cel::{ANY, Authorizer, COST_MAX, Judge, Program, Val, Verdict};
+use kube_cel::{ANY, Authorizer, COST_MAX, Judge, Program, Trouble, Val, Verdict};
 use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::MatchCondition,
@@ -12,31 +12,54 @@ use kube_model::{
 };
 
 use super::{review, versioned::Versioned};
-use crate::{authorization::Decision, subjects::bare_account_user, words::listed};
+use crate::{
+    authorization::{Decision, Effort},
+    subjects::bare_account_user,
+    words::listed,
+};
 
-/// The variables of an evaluation.
-pub(super) type Names<'v> = [(&'v str, Val<'v>)];
+/// The effort for each unit of an expression's cost.
+const STEP_WORDS: usize = 10;
+/// The effort to gather the facts of a write.
+const FACTS_WORDS: usize = 1_000;
+/// These functions compile a regular expression, which can take far longer than its cost suggests.
+const PATTERN_FUNCTIONS: [&str; 3] = ["matches", "find", "findAll"];
 
 /// An expression from a stored object. It was type-checked when the object was written.
 #[derive(Clone, Debug)]
 pub(super) struct Expression {
     pub(super) source: String,
     program: std::result::Result<Program, String>,
+    pub(super) has_patterns: bool,
 }
 
 impl Expression {
     pub(super) fn new(source: Text<'_>) -> Expression {
         let source = source.get().trim();
-        Expression { source: source.to_owned(), program: Program::parse(source) }
+        let program = Program::parse(source);
+        let has_patterns =
+            program.as_ref().is_ok_and(|program| PATTERN_FUNCTIONS.iter().any(|name| program.calls(name)));
+        Expression { source: source.to_owned(), program, has_patterns }
     }
 
-    /// Evaluates the expression, and subtracts the cost from `budget`.
-    pub(super) fn run<'v>(
+    /// Evaluates the expression with `run`, and subtracts the cost from `budget`. If this spends `effort`, the result
+    /// means nothing.
+    pub(super) fn evaluate<'v>(
         &'v self,
-        names: &Names<'v>,
         budget: &mut u64,
+        effort: Option<&Effort>,
+        run: impl FnOnce(&'v Program, &mut u64) -> std::result::Result<Val<'v>, Trouble>,
     ) -> std::result::Result<Val<'v>, String> {
-        self.program.as_ref().map_err(Clone::clone)?.run(names, budget).map_err(|trouble| trouble.to_string())
+        let program = self.program()?;
+        let Some(effort) = effort else { return run(program, budget).map_err(|trouble| trouble.to_string()) };
+        let given = if self.has_patterns { 0 } else { (*budget).min((effort.left() / STEP_WORDS) as u64) };
+        let mut left = given;
+        let value = if given == 0 { Err(Trouble::Cost) } else { run(program, &mut left) };
+        *budget -= given - left;
+        // The smaller budget can be the cause of any error, for example through a variable.
+        let is_complete = value.is_ok() && left > 0;
+        effort.spend(if is_complete { (given - left) as usize * STEP_WORDS } else { usize::MAX });
+        value.map_err(|trouble| trouble.to_string())
     }
 
     /// The parsed expression, or why it cannot be parsed.
@@ -69,7 +92,9 @@ impl Conditions {
             let mut failures = Vec::new();
             let mut budget = COST_MAX / 4;
             for condition in &self.0 {
-                match condition.run(&names, &mut budget) {
+                match condition
+                    .evaluate(&mut budget, facts.effort(), |program, budget| program.run(&names, budget))
+                {
                     Ok(Val::Bool(true)) => {}
                     Ok(_) => return Ok(false),
                     Err(why) => failures.push(condition.failure(&why)),
@@ -92,6 +117,7 @@ pub(super) struct Facts<'a> {
 impl<'a> Facts<'a> {
     pub(super) async fn gather(versioned: &'a Versioned<'a>) -> Result<Facts<'a>> {
         let attributes = versioned.attributes();
+        attributes.spend(FACTS_WORDS)?;
         let namespace = match attributes.resource.namespaced {
             true => attributes.load_namespace().await.namespace_object()?,
             false => &ANY,
@@ -100,10 +126,18 @@ impl<'a> Facts<'a> {
         Ok(Facts { versioned, object, request: review::request(versioned), namespace })
     }
 
+    pub(super) fn effort(&self) -> Option<&'a Effort> {
+        self.versioned.attributes().effort
+    }
+
     /// Calls `work` with the values of the variables.
     pub(super) fn with<T>(&self, params: &Value, work: impl FnOnce(Vec<(&str, Val<'_>)>) -> T) -> T {
         let attributes = self.versioned.attributes();
         let judge: &Judge<'_> = &|target: &Target, account: Option<(&str, &str)>| {
+            // A decision can wait for a webhook.
+            if let Err(status) = attributes.spend_all() {
+                return Verdict::Failed(status.message);
+            }
             let account = account.map(|(namespace, name)| bare_account_user(namespace, name));
             match attributes.authorizers.decide(account.as_ref().unwrap_or(attributes.user), target) {
                 Decision::Allow(reason) => Verdict::Allowed(reason),

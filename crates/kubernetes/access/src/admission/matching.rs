@@ -20,6 +20,9 @@ use crate::{
     words::{has_or_any, owned},
 };
 
+/// The effort of a match, apart from its rules and selectors. It may look through the catalog for other versions.
+const MATCH_WORDS: usize = 200;
+
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Rule {
     operations: Vec<String>,
@@ -42,6 +45,8 @@ pub(super) struct Matcher {
     exact: bool,
     namespaces: Selector,
     objects: Selector,
+    /// The effort of a match.
+    words: usize,
 }
 
 /// The version in which the webhook or policy gets the object. `None` is the version of the request.
@@ -78,6 +83,11 @@ fn selector(given: LabelSelector<'_>) -> Selector {
     Selector::of_object(given.json()).unwrap_or_default()
 }
 
+/// The effort of a match with these rules and selectors. A word takes at least four bytes of JSON.
+fn words_of(parts: &[&Value]) -> usize {
+    MATCH_WORDS + parts.iter().map(|part| part.to_vec().len() / 4).sum::<usize>()
+}
+
 impl Matcher {
     pub(super) fn of_policy(resources: MatchResources<'_>) -> Matcher {
         Matcher {
@@ -86,6 +96,7 @@ impl Matcher {
             exact: resources.match_policy() == "Exact",
             namespaces: selector(resources.namespace_selector()),
             objects: selector(resources.object_selector()),
+            words: words_of(&[resources.json()]),
         }
     }
 
@@ -101,6 +112,11 @@ impl Matcher {
             exact: hook.match_policy() == "Exact",
             namespaces: selector(hook.namespace_selector()),
             objects: selector(hook.object_selector()),
+            words: words_of(&[
+                hook.rules().json(),
+                hook.namespace_selector().json(),
+                hook.object_selector().json(),
+            ]),
         }
     }
 
@@ -111,6 +127,7 @@ impl Matcher {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Option<Version>> {
+        attributes.spend(self.words)?;
         // The options of a CONNECT request have no labels, so not even `DoesNotExist` selects them.
         let mut labelled =
             object.filter(|_| attributes.operation != Operation::Connect).into_iter().chain(old);

@@ -19,7 +19,7 @@ mod tolerations;
 mod volumes;
 
 use kube_json::Value;
-use kube_model::status::Result;
+use kube_model::{catalog::Resource, status::Result};
 
 pub(super) use devices::check_admin_access;
 pub(super) use owners::NAME as OWNER_REFERENCES;
@@ -52,6 +52,10 @@ const fn plugin(name: &'static str, resources: &'static [BuiltIn]) -> Plugin {
 }
 
 impl Plugin {
+    pub(super) fn handles(&self, resource: &Resource) -> bool {
+        self.resources.is_empty() || self.resources.iter().any(|own| own.is(resource))
+    }
+
     const fn mutates(self, mutate: Mutate) -> Plugin {
         Plugin { mutate: Some(mutate), ..self }
     }

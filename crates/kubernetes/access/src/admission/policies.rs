@@ -26,7 +26,7 @@ use super::{
     expressions::{Conditions, Expression},
     matching::{Matcher, Version},
 };
-use crate::cluster::BuiltIn;
+use crate::{authorization::Effort, cluster::BuiltIn};
 
 /// The parts that are specific to validating or to mutating policies.
 pub(super) trait Kind: Sized {
@@ -92,14 +92,15 @@ impl<K: Kind> Policies<K> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Vec<Result<Invocation<K>>>> {
-        let bindings = self.bindings.get(attributes.cluster)?;
+        let bindings = self.bindings.for_write(attributes)?;
         let mut found = Vec::new();
         if bindings.is_empty() {
             return Ok(found);
         }
-        for policy in self.policies.get(attributes.cluster)?.iter() {
+        for policy in self.policies.for_write(attributes)?.iter() {
             let common = &policy.common;
             let Some(version) = common.matcher.find(attributes, object, old).await? else { continue };
+            attributes.spend(bindings.len())?;
             let failure = |subject: &str, why: String| {
                 (!common.fails_open).then(|| Err(K::misconfigured(attributes, subject, &why)))
             };
@@ -117,6 +118,10 @@ impl<K: Kind> Policies<K> {
                 };
                 if binding.matcher.find(attributes, object, old).await?.is_none() {
                     continue;
+                }
+                // Parameters can have any size.
+                if resource.is_some() || common.variables.iter().any(|(_, variable)| variable.has_patterns) {
+                    attributes.spend_all()?;
                 }
                 let mut params = binding.params(attributes, resource);
                 if let (Ok(all), Some(resource)) = (&mut params, resource)
@@ -181,12 +186,16 @@ impl Common {
     }
 
     /// Begins an evaluation of the policy's expressions. `names` is everything that they may use, besides `variables`.
-    fn evaluation<'v>(&'v self, names: Vec<(&'v str, Val<'v>)>) -> Evaluation<'v> {
+    fn evaluation<'v>(
+        &'v self,
+        names: Vec<(&'v str, Val<'v>)>,
+        effort: Option<&'v Effort>,
+    ) -> Evaluation<'v> {
         let mut variables = Variables::default();
         for (name, expression) in &self.variables {
             variables.add(name, expression.program());
         }
-        Evaluation { names, variables, budget: COST_MAX }
+        Evaluation { names, variables, budget: COST_MAX, effort }
     }
 }
 
@@ -196,11 +205,13 @@ struct Evaluation<'v> {
     variables: Variables<'v>,
     /// The remaining cost budget.
     budget: u64,
+    effort: Option<&'v Effort>,
 }
 
 impl<'v> Evaluation<'v> {
     fn run(&mut self, expression: &'v Expression) -> std::result::Result<Val<'v>, String> {
-        let value = expression.program()?.run_in_policy(&self.names, &mut self.variables, &mut self.budget);
-        value.map_err(|trouble| trouble.to_string())
+        expression.evaluate(&mut self.budget, self.effort, |program, budget| {
+            program.run_in_policy(&self.names, &mut self.variables, budget)
+        })
     }
 }

@@ -1,3 +1,5 @@
+mod effort;
+
 use std::cell::RefCell;
 
 use kube_json::json;
@@ -5,7 +7,7 @@ use kube_model::{request::Target, user::User};
 
 use super::*;
 use crate::{
-    authorization::{Authorizers, Mode},
+    authorization::{Authorizers, Effort, Mode},
     testing::{Objects, resource, run},
 };
 
@@ -28,8 +30,20 @@ fn admit(
     disabled: &[&str],
     spec: Value,
 ) -> std::result::Result<(Value, Vec<String>), String> {
+    admit_by(&chain(disabled), objects, spec, None)
+}
+
+fn chain(disabled: &[&str]) -> Admission {
     let disabled: Vec<String> = disabled.iter().chain(&OPTIONAL).map(|name| (*name).to_owned()).collect();
-    let admission = Admission::new(&disabled, PluginSettings::new(true, [300; 2]), Arc::default());
+    Admission::new(&disabled, PluginSettings::new(true, [300; 2]), Arc::default())
+}
+
+fn admit_by(
+    admission: &Admission,
+    objects: &Objects,
+    spec: Value,
+    effort: Option<&Effort>,
+) -> std::result::Result<(Value, Vec<String>), String> {
     let notes = Noted::default();
     let request = Request {
         cluster: objects,
@@ -42,6 +56,7 @@ fn admit(
         name: "p",
         dry_run: false,
         options: &|| Value::Null,
+        effort,
     };
     let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec});
     let admitted = run(async {

@@ -1,7 +1,10 @@
 //! Calls the webhooks of `MutatingWebhookConfiguration` and `ValidatingWebhookConfiguration`.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -32,6 +35,10 @@ use crate::{
 
 /// Default timeout of a webhook, in seconds.
 const TIME: i64 = 10;
+/// The effort to write the review of a small object, and to send it.
+const CALL_WORDS: usize = 10_000;
+/// The longest answer that is read with limited effort, in bytes. Some webhooks repeat the request in their answer.
+const SHORT_ANSWER_MAX: usize = 32 << 10;
 
 /// The webhooks of all configurations.
 pub(super) struct Webhooks {
@@ -57,6 +64,8 @@ struct Webhook {
     has_side_effects: bool,
     /// Whether the webhook is called again if the object has been changed after its first call.
     again: bool,
+    /// Set by the first long answer to a request with limited effort. Only that request calls the webhook twice.
+    has_long_answers: AtomicBool,
 }
 
 impl Webhooks {
@@ -83,12 +92,14 @@ impl Webhooks {
     ) -> Result<bool> {
         let mut is_changed = false;
         rounds.begin(object);
-        for hook in self.mutating.get(attributes.cluster)?.iter().flat_map(|hooks| hooks.iter()) {
+        for hook in self.mutating.for_write(attributes)?.iter().flat_map(|hooks| hooks.iter()) {
             if !rounds.has(&hook.key) {
                 continue;
             }
             let current = Some(&*object).filter(|object| !object.is_null());
             let Some(versioned) = hook.wants(attributes, current, old).await? else { continue };
+            // A patch can make the object large.
+            attributes.spend_all()?;
             if let Some(patch) = self.call(hook, &versioned, true).await?
                 && let Some(other) = versioned.changed(hook.patched(&versioned, &patch)?).await?
             {
@@ -111,10 +122,16 @@ impl Webhooks {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let all = self.validating.get(attributes.cluster)?;
+        let all = self.validating.for_write(attributes)?;
         let mut wanting = Vec::new();
         for hook in all.iter().flat_map(|hooks| hooks.iter()) {
             wanting.extend(hook.wants(attributes, object, old).await?.map(|versioned| (hook, versioned)));
+        }
+        // All calls are paid for before the first, so that a repeated request repeats none of them.
+        for (hook, _) in wanting.iter().filter(|_| attributes.effort.is_some()) {
+            let is_quick = !hook.has_long_answers.load(Relaxed)
+                && self.outbound.is_prepared(attributes.cluster, &hook.address);
+            attributes.spend(if is_quick { CALL_WORDS } else { usize::MAX })?;
         }
         let verdicts =
             outbound::concurrently(wanting.iter().map(|(hook, versioned)| self.call(hook, versioned, false)))
@@ -131,6 +148,7 @@ impl Webhooks {
             return Err(Status::bad_request(format!("admission webhook {name:?} does not support dry run")));
         }
         let answer = self.ask(hook, versioned, &new_uid()?, mutating).await;
+        attributes.check_effort()?;
         let has_failed = answer.is_err();
         let result = match answer {
             Ok(verdict) => {
@@ -162,9 +180,16 @@ impl Webhooks {
         let failed = |why: &str| format!("failed to call webhook: {why}");
         let review = hook.review.ok_or_else(|| failed("it supports no known version of AdmissionReview"))?;
         let question = question(versioned, uid, review);
-        let answer =
-            self.outbound.ask(versioned.attributes().cluster, &hook.address, question, hook.time).await;
-        verdict(&answer.map_err(|why| failed(&why))?, uid, review, mutating)
+        let attributes = versioned.attributes();
+        let text = self.outbound.post(attributes.cluster, &hook.address, question, hook.time).await;
+        let text = text.map_err(|why| failed(&why))?;
+        if text.len() > SHORT_ANSWER_MAX
+            && let Err(status) = attributes.spend_all()
+        {
+            hook.has_long_answers.store(true, Relaxed);
+            return Err(status.message);
+        }
+        verdict(&outbound::parse_response(&text).map_err(|why| failed(&why))?, uid, review, mutating)
             .map_err(|why| format!("received invalid webhook response: {why}"))
     }
 }
@@ -190,6 +215,7 @@ impl Webhook {
                 .and_then(|versions| webhook::review(versions)),
             has_side_effects: !hook.side_effects().is_any(&["None", "NoneOnDryRun"]),
             again: hook.reinvocation_policy() == "IfNeeded",
+            has_long_answers: false.into(),
         };
         configuration.webhooks().iter().enumerate().map(read).collect()
     }
@@ -207,6 +233,7 @@ impl Webhook {
             return Ok(Some(versioned));
         }
         let hold = self.conditions.hold(&Facts::gather(&versioned).await?, &Value::Null);
+        attributes.check_effort()?;
         match hold {
             Ok(hold) => Ok(hold.then_some(versioned)),
             Err(_) if self.fails_open => Ok(None),

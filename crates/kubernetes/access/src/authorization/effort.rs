@@ -1,6 +1,6 @@
-//! A bound on the work of decisions, for threads that must not compute for long.
+//! A bound on the work of authorization and admission, for threads that must not compute for long.
 
-use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// The fixed cost of a binding, in addition to the words (verbs, groups, resources, names and paths) in its role's
 /// rules.
@@ -8,25 +8,25 @@ pub(super) const BINDING_WORDS: usize = 20;
 /// About a millisecond.
 const SMALL_WORDS: usize = 100_000;
 
-/// A budget: how many more words of rules may be compared. Once it is spent, RBAC allows nothing, and the caller
-/// must retry with a larger budget.
+/// A budget: how many more words of rules may be compared. Other work is counted in the same unit. Once it is spent,
+/// RBAC and admission allow nothing, and the caller must retry with a larger budget.
 #[derive(Debug)]
-pub struct Effort(Cell<usize>);
+pub struct Effort(AtomicUsize);
 
 impl Effort {
     /// Enough for a user with hundreds of typical roles.
     pub fn small() -> Effort {
-        Effort(Cell::new(SMALL_WORDS))
+        Effort(AtomicUsize::new(SMALL_WORDS))
     }
 
     /// Enough for any decision.
     pub fn unlimited() -> Effort {
-        Effort(Cell::new(usize::MAX))
+        Effort(AtomicUsize::new(usize::MAX))
     }
 
     /// Whether a decision may have been cut short.
     pub fn is_spent(&self) -> bool {
-        self.0.get() == 0
+        self.left() == 0
     }
 
     /// Returns whether the decision may wait for another server. This exhausts a budget from `Effort::small`.
@@ -34,13 +34,14 @@ impl Effort {
         self.spend(SMALL_WORDS)
     }
 
-    pub(super) fn left(&self) -> usize {
-        self.0.get()
+    pub(crate) fn left(&self) -> usize {
+        self.0.load(Relaxed)
     }
 
     /// Returns whether the work may be done.
-    pub(super) fn spend(&self, words: usize) -> bool {
-        self.0.set(self.0.get().saturating_sub(words));
+    pub(crate) fn spend(&self, words: usize) -> bool {
+        // Only one task uses a budget.
+        self.0.store(self.left().saturating_sub(words), Relaxed);
         !self.is_spent()
     }
 }

@@ -1,6 +1,11 @@
 //! Finds the endpoints of a service in the cluster. This server may have no route to cluster IPs, so it
 //! connects to the endpoints.
 
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
 use kube_model::{
     api::{
         core_v1::{Endpoints, Service},
@@ -14,6 +19,8 @@ use super::client::Socket;
 use crate::cluster::{BuiltIn, Cluster, Unreadable};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
+const SLICES: BuiltIn = BuiltIn("discovery.k8s.io", "endpointslices");
+const ENDPOINTS: BuiltIn = BuiltIn("", "endpoints");
 
 /// Why a service cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +34,53 @@ pub struct Missing {
 impl From<Unreadable> for Missing {
     fn from(unreadable: Unreadable) -> Missing {
         Missing { reason: "ServiceAccessError", why: unreadable.to_string() }
+    }
+}
+
+/// Keeps the results of [`find`], which decodes all slices of a namespace, until a service or its endpoints change.
+#[derive(Debug, Default)]
+pub(super) struct Known(Mutex<Found>);
+
+#[derive(Debug, Default)]
+struct Found {
+    /// The result of [`last_changes`] for which the sockets hold.
+    changes: [i64; 3],
+    /// By namespace, name and port.
+    sockets: BTreeMap<(String, String, u16), Vec<Socket>>,
+}
+
+fn last_changes(cluster: &dyn Cluster) -> [i64; 3] {
+    [BuiltIn::SERVICES, SLICES, ENDPOINTS].map(|resource| resource.last_change(cluster))
+}
+
+fn key_of(wanted: &Wanted) -> (String, String, u16) {
+    (wanted.namespace.clone(), wanted.name.clone(), wanted.port)
+}
+
+impl Known {
+    fn found(&self) -> MutexGuard<'_, Found> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn get(&self, cluster: &dyn Cluster, wanted: &Wanted) -> Option<Vec<Socket>> {
+        let changes = last_changes(cluster);
+        let found = self.found();
+        found.sockets.get(&key_of(wanted)).filter(|_| found.changes == changes).cloned()
+    }
+
+    pub(super) fn find(&self, cluster: &dyn Cluster, wanted: &Wanted) -> Result<Vec<Socket>, Missing> {
+        if let Some(sockets) = self.get(cluster, wanted) {
+            return Ok(sockets);
+        }
+        // Read before the objects, so that a change in between outdates the result.
+        let changes = last_changes(cluster);
+        let sockets = find(cluster, wanted)?;
+        let mut found = self.found();
+        if found.changes != changes {
+            *found = Found { changes, sockets: BTreeMap::new() };
+        }
+        found.sockets.insert(key_of(wanted), sockets.clone());
+        Ok(sockets)
     }
 }
 
@@ -51,7 +105,7 @@ pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<Vec<Socket>, Missi
         })?
         .name()
         .get();
-    let stored = BuiltIn("discovery.k8s.io", "endpointslices").each(cluster, namespace);
+    let stored = SLICES.each(cluster, namespace);
     // An unreadable slice may belong to another service, so it matters only if no endpoint is found.
     let slices = stored.iter().flatten().map(EndpointSlice::of);
     let slices = slices.filter(|slice| slice.metadata().labels().get(SERVICE_NAME) == name.as_str());
@@ -63,7 +117,7 @@ pub fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<Vec<Socket>, Missi
             return Ok(found);
         }
     }
-    let endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?.unwrap_or_default();
+    let endpoints = ENDPOINTS.one(cluster, namespace, name)?.unwrap_or_default();
     let mut found = Vec::new();
     for subset in Endpoints::of(&endpoints).subsets() {
         let port = subset.ports().iter().find(|port| port.name() == port_name);
@@ -100,6 +154,24 @@ mod tests {
 
     use super::*;
     use crate::testing::Objects;
+
+    #[test]
+    fn known_endpoints_follow_changes() {
+        let wanted = Wanted { namespace: "n".into(), name: "s".into(), port: 443, path: String::new() };
+        let objects = Objects::default();
+        let point_to = |host: &str| {
+            let spec = json!({"type": "ExternalName", "externalName": host});
+            objects.put("services", json!({"metadata": {"name": "s", "namespace": "n"}, "spec": spec}));
+        };
+        let known = Known::default();
+        assert!(known.find(&objects, &wanted).is_err());
+        for host in ["first", "second"] {
+            point_to(host);
+            assert_eq!(known.get(&objects, &wanted), None);
+            assert_eq!(known.find(&objects, &wanted).unwrap()[0].host, host);
+            assert_eq!(known.get(&objects, &wanted).unwrap()[0].host, host);
+        }
+    }
 
     #[test]
     fn endpoints_of_a_service() {

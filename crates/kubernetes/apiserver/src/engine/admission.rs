@@ -33,7 +33,7 @@ fn request<'a>(
     name: &'a str,
     options: &'a dyn Fn() -> Value,
 ) -> Request<'a> {
-    let Call { engine, user, target, resource, dry_run, .. } = *call;
+    let Call { engine, user, target, resource, dry_run, effort, .. } = *call;
     let authorizers = &engine.access.authorizers;
     Request {
         cluster: &engine.cluster,
@@ -46,6 +46,7 @@ fn request<'a>(
         name,
         dry_run,
         options,
+        effort,
     }
 }
 
@@ -107,6 +108,11 @@ pub(crate) async fn mutate(
     chain.mutate(&request, &mut scale, old.as_deref()).await?;
     set(object, &paths.wanted, number(&scale, "spec.replicas").unwrap_or_default());
     Ok(None)
+}
+
+/// Whether a built-in plugin may change the part of the object that the write stores.
+pub(crate) fn has_mutating_plugins(call: &Call<'_>) -> bool {
+    call.target.subresource != "status" && call.engine.access.admission.has_mutating_plugins(call.resource)
 }
 
 /// Validates an object in its final form. `old` is the object that it replaces. The result contains the quotas that the

@@ -85,7 +85,7 @@ pub(super) fn clear_system_fields(object: &mut Value) {
     metadata.self_link().clear();
 }
 
-/// Lets admission change an object. `old` is the object that it replaces.
+/// Lets admission change an object that has its defaults. `old` is the object that it replaces.
 pub(super) async fn mutate(
     call: &Call<'_>,
     strategy: &Write<'_>,
@@ -98,7 +98,11 @@ pub(super) async fn mutate(
         hooks::check_container(call, object, Reads::Cache).await?;
     }
     Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
-    if let Some(mut before) = Box::pin(admission::mutate(call, object, old)).await?
+    let before = Box::pin(admission::mutate(call, object, old)).await?;
+    if before.is_none() && !admission::has_mutating_plugins(call) {
+        return set_namespace(call, object);
+    }
+    if let Some(mut before) = before
         && let owners = meta_mut(&mut before).managed_fields().take()
         && *meta(object).managed_fields().json() != owners
         && let Some(why) = unreadable_owners(object)

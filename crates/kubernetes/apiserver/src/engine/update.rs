@@ -95,6 +95,7 @@ impl Change {
         let stands = match &result {
             Ok(Some(written)) if expected.is_none() || revision_of(&written.object)? != expected => true,
             Ok(None) => false,
+            Err(_) if call.needs_worker() => true,
             // The write may have happened.
             Err(status) if status.code >= 500 && call.has_written.load(Ordering::Relaxed) => true,
             // After a refusal, a dry run or a no-op update, no transaction has checked the cache. What is refused as a

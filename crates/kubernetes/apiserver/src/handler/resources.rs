@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use kube_access::audit::Record;
+use kube_access::{audit::Record, authorization::Effort};
 use kube_json::Value;
 use kube_model::user::User;
 use kube_storage::{Object, raw};
@@ -58,12 +58,13 @@ impl Incoming {
     }
 
     /// Serves any other request. An engine error is returned as a `Reply`, since the response can also carry warnings.
-    /// A lack of memory is returned as an error, since the request is then served again.
-    pub(super) async fn run(&self, body: &[u8]) -> Result<Reply> {
-        let call = self.call()?;
+    /// A lack of memory or of `effort` is returned as an error, since the request is then served again.
+    pub(super) async fn run(&self, body: &[u8], effort: Option<&Effort>) -> Result<Reply> {
+        let mut call = self.call()?;
+        call.effort = effort;
         let reply = match self.dispatch(&call, body).await {
             Ok(reply) => reply,
-            Err(status) if self.memory.is_short() => return Err(status),
+            Err(status) if self.memory.is_short() || call.needs_worker() => return Err(status),
             Err(status) => Reply::recorded_refusal(&status, call.record),
         };
         Ok(reply.warn(&call.take_warnings()))

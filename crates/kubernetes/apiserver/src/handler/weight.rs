@@ -1,7 +1,8 @@
 //! Decides whether a request is served on its network thread, which saves two thread switches, or by a worker.
 //!
-//! A request is light only if everything that it reads is known to be small, and no expression runs for it.
+//! A request is light only if everything that it reads is known to be small, and its schema has no expressions.
 //! The decision rests on sizes, the body's format and the compiled schema. It never depends on what a body says.
+//! Policies and webhooks are not weighed here: a light request gives them a small `Effort`.
 
 use http::HeaderMap;
 use kube_storage::{NODE, Snapshot, Store};
@@ -59,8 +60,7 @@ const FREQUENT: [(Name, &[Name]); 13] = [
     (("discovery.k8s.io", "endpointslices"), &[]),
     (("events.k8s.io", "events"), &[]),
 ];
-/// If any object of these resources exists, all writes are heavy: they may evaluate expressions, or read webhook
-/// replies of any size.
+/// If any object of these resources exists, policies or webhooks may see a write.
 const ADMISSION_RULES: [&str; 4] = [
     "mutatingadmissionpolicybindings",
     "mutatingwebhookconfigurations",
@@ -111,13 +111,13 @@ impl Weighed<'_> {
         }
     }
 
-    /// What the request does with its object. No webhook or policy sees a light request.
-    pub(super) fn access(&self, is_light: bool) -> Access {
+    /// What the request does with its object.
+    pub(super) fn access(&self) -> Access {
         match self.target.verb {
             Verb::Get | Verb::List | Verb::Watch => Access::Read,
             Verb::Delete | Verb::DeleteCollection => Access::Delete,
-            _ if is_light || !self.has_admission_rules(&self.store.cache.any()) => Access::Write,
-            _ => Access::AdmittedWrite,
+            _ if self.has_admission_rules(&self.store.cache.any()) => Access::AdmittedWrite,
+            _ => Access::Write,
         }
     }
 
@@ -190,7 +190,6 @@ impl Weighed<'_> {
         };
         kind_is_light
             && matches!(target.subresource.as_str(), "" | "status" | "binding")
-            && !self.has_admission_rules(state)
             && (!resource.namespaced || namespace_is_light())
     }
 }
@@ -231,7 +230,7 @@ mod tests {
             let media = format!("application/{media}").parse().unwrap();
             let headers = &HeaderMap::from_iter([(http::header::CONTENT_TYPE, media)]);
             let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query, headers };
-            (weighed.is_light(body), weighed.access(false))
+            (weighed.is_light(body), weighed.access())
         };
         let is_light = |method: Method, uri: &str, media: &str| weigh(method, uri, media, b"{}").0;
         put("pods/a/small", 2000).await;
@@ -270,6 +269,5 @@ mod tests {
         }
         put("validatingadmissionpolicybindings/any", 10).await;
         assert_eq!(weigh(Method::POST, "b/pods", "json", b"{}").1, Access::AdmittedWrite);
-        assert!(!is_light(Method::POST, "b/pods", "json") && is_light(Method::GET, "a/pods/small", ""));
     }
 }

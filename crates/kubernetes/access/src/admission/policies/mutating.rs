@@ -75,6 +75,8 @@ impl Policies<Mutating> {
         // The policies are selected before any of them changes the object.
         for invocation in self.invocations(attributes, Some(object), old).await? {
             let invocation = invocation?;
+            // A mutation can make the object large.
+            attributes.spend_all()?;
             let key = invocation.key();
             if !rounds.has(&key) {
                 continue;
@@ -149,7 +151,7 @@ impl Invocation<Mutating> {
     ) -> std::result::Result<Value, String> {
         let (Mutation::Apply(expression) | Mutation::Patch(expression)) = mutation;
         let made = facts.with(&self.params, |names| {
-            let mut evaluation = self.policy.common.evaluation(names);
+            let mut evaluation = self.policy.common.evaluation(names, facts.effort());
             let value = evaluation.run(expression).map_err(|why| expression.failure(&why))?;
             match mutation {
                 Mutation::Apply(_) => kube_cel::config(&value),

@@ -100,6 +100,7 @@ impl Policies<Validating> {
             };
             let versioned = Versioned::new(attributes, invocation.version.clone(), object, old).await?;
             let findings = invocation.judge(&Facts::gather(&versioned).await?);
+            attributes.check_effort()?;
             refusals.extend(invocation.act(attributes, &findings, &mut audited));
             for (key, value) in findings.annotations {
                 let values =
@@ -125,7 +126,7 @@ impl Invocation<Validating> {
         let mut findings = Findings::default();
         match common.conditions.hold(facts, &self.params) {
             Ok(true) => facts.with(&self.params, |names| {
-                let mut evaluation = common.evaluation(names);
+                let mut evaluation = common.evaluation(names, facts.effort());
                 self.validate(&mut evaluation, &mut findings);
                 // As in Kubernetes, the annotations have a budget of their own.
                 evaluation.budget = COST_MAX;
