@@ -16,12 +16,13 @@ const (
 	definitionsPath = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 	definitionsMemory = "memory with the CRDs, MB"
+	settledMemory     = "… a minute later"
 	indexTime         = "CPU for `/openapi/v3`, ms"
 )
 
-var definitionRows = []row{{name: definitionsMemory}, {name: indexTime}}
+var definitionRows = []row{{name: definitionsMemory}, {name: settledMemory}, {name: indexTime}}
 
-// measureDefinitions installs CRDs, and measures what they cost once the server has settled.
+// measureDefinitions installs CRDs, and measures what they cost ten seconds later.
 func measureDefinitions(system system, dir string) (figures, error) {
 	files, err := filepath.Glob(filepath.Join(*definitions, "*.json"))
 	if err != nil || len(files) == 0 {
@@ -61,5 +62,9 @@ func measureDefinitions(system system, dir string) (figures, error) {
 			return nil, err
 		}
 	}
-	return figures{indexTime: milliseconds(r.processor()-before) / requests, definitionsMemory: r.memory()}, nil
+	took := figures{indexTime: milliseconds(r.processor()-before) / requests, definitionsMemory: r.memory()}
+	// By then, the store has dropped the pages that nobody reads.
+	time.Sleep(time.Minute)
+	took[settledMemory] = r.memory()
+	return took, nil
 }
