@@ -77,6 +77,7 @@ func TestDebian(t *testing.T) {
 	if out := system.run("systemctl is-active mainstay || true"); out != "inactive\n" {
 		t.Errorf("after the installation the service is %s", out)
 	}
+	expectDemo(t, system.run("mainstay demo"))
 	system.run("systemctl enable --now mainstay")
 	system.run("mainstay status && mainstay etcdctl put k v && mainstay etcdctl get k")
 

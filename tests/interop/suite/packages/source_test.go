@@ -24,6 +24,9 @@ func TestSource(t *testing.T) {
 	install.Dir = root
 	must(t, install)
 	program := harness.Binary{Label: "installed", Path: filepath.Join(root, "bin/mainstay"), Prefix: []string{"server"}}
+	demo := exec.Command(program.Path, "demo")
+	demo.Dir = root
+	expectDemo(t, must(t, demo))
 	client := harness.Start(t, program, harness.Options{AsEtcd: true}).Client(t)
 	putAndGet(harness.Context(t, limit), t, client, client, "k")
 }
