@@ -108,6 +108,15 @@ struct Shared {
     stack_bytes: usize,
 }
 
+/// Returns the blocks that this thread has allocated and others have freed, such as the cached pages of a database.
+async fn release_memory() {
+    const INTERVAL: Duration = Duration::from_secs(5);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        os::allocator::release_unused();
+    }
+}
+
 impl Server {
     fn start<A: App>(
         &mut self,
@@ -150,6 +159,7 @@ impl Server {
                 // Spawned as a task, because the future of `block_on` is polled whenever any task is woken.
                 let tasks = LocalSet::new();
                 let main = tasks.spawn_local(thread.run(shared, make_app));
+                tasks.spawn_local(release_memory());
                 // A panic has already been reported.
                 let _ = tasks.block_on(&runtime, main);
                 drop(tasks);
