@@ -332,7 +332,9 @@ pub(super) fn accepted(response: Response<Bytes>) -> Result<Bytes, String> {
     if status.is_success() {
         return Ok(response.into_body());
     }
-    let said: String = String::from_utf8_lossy(response.body()).chars().take(REFUSAL_MAX).collect();
+    let body = response.body();
+    let start = &body[..body.len().min(REFUSAL_MAX * char::MAX_LEN_UTF8)];
+    let said: String = String::from_utf8_lossy(start).chars().take(REFUSAL_MAX).collect();
     Err(format!("the webhook answered {status}: {}", said.trim()))
 }
 
