@@ -64,7 +64,7 @@ struct Webhook {
     has_side_effects: bool,
     /// Whether the webhook is called again if the object has been changed after its first call.
     again: bool,
-    /// Set by the first long answer to a request with limited effort. Only that request calls the webhook twice.
+    /// Set by the first long answer to a request with limited effort. Later requests then make no call in vain.
     has_long_answers: AtomicBool,
 }
 
