@@ -84,7 +84,7 @@ fn value(placeholder: &str, object: &Value, now: Moment) -> Value {
 /// The text of a value within a longer text.
 fn shown(value: &Value) -> String {
     match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) => text.to_string(),
         Value::Null => String::new(),
         other => other.to_string(),
     }

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::{Key, Map, Number, Value};
+use crate::{Key, Map, Number, Text, Value};
 
 /// What [`json!`](crate::json) can copy into a tree.
 pub trait ToValue {
@@ -38,15 +38,15 @@ conversions! {
     // JSON has no infinite numbers.
     f64: number => Number::from_f64(number).map_or(Value::Null, Value::Number);
     Number: number => Value::Number(number);
-    String: text => Value::String(text);
-    Key, Cow<'_, str>: text => Value::String(text.into());
+    Text: text => Value::String(text);
+    String, Cow<'_, str>: text => Value::String(text.into());
     Map: map => Value::Object(map);
 }
 
 impl From<&str> for Value {
     #[inline]
     fn from(text: &str) -> Value {
-        Value::String(text.to_owned())
+        Value::String(text.into())
     }
 }
 

@@ -1,8 +1,9 @@
 //! The JSON tree that holds the objects of Kubernetes. Its methods have the names and meanings of those of
-//! `serde_json::Value`, and `serde_json` parses its texts. It differs in how it holds a JSON object:
+//! `serde_json::Value`, and `serde_json` parses its texts. It differs in how it holds them:
 //!
 //! - The members of a small object are one sorted list, with short names inside it ([`Table`]). `serde_json` allocates
 //!   600 bytes for each object and a block for each name, and a write of a pod has hundreds of both.
+//! - A short string is inside its value ([`Text`]). Most strings of an object are short.
 //! - A set of fields in `managedFields` stays text until somebody looks inside ([`Packed`]). These sets are about half
 //!   of a stored object, and only the field manager reads them.
 
@@ -27,5 +28,5 @@ pub use self::{
     serde_impls::AnyKey,
     table::{Key, Table},
     text::write_string,
-    value::{Index, Value},
+    value::{Index, Text, Value},
 };

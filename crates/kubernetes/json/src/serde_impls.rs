@@ -15,7 +15,7 @@ impl Serialize for Value {
             Value::Null => serializer.serialize_unit(),
             Value::Bool(flag) => flag.serialize(serializer),
             Value::Number(number) => number.serialize(serializer),
-            Value::String(text) => text.serialize(serializer),
+            Value::String(text) => serializer.serialize_str(text),
             Value::Array(list) => list.serialize(serializer),
             Value::Object(map) => map.serialize(serializer),
         }

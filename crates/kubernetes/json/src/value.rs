@@ -4,6 +4,9 @@ use std::ops;
 
 use crate::{Key, Map, Number};
 
+/// A string. Up to 24 bytes need no allocation.
+pub type Text = compact_str::CompactString;
+
 /// A JSON value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "these are the types of JSON")]
@@ -12,7 +15,7 @@ pub enum Value {
     Null,
     Bool(bool),
     Number(Number),
-    String(String),
+    String(Text),
     Array(Vec<Value>),
     Object(Map),
 }

@@ -187,7 +187,7 @@ pub fn field(object: &Value, path: &str) -> String {
         path => paths_of(path).find_map(|path| at(object, path)),
     };
     match (value, path) {
-        (Some(Value::String(text)), _) => text.clone(),
+        (Some(Value::String(text)), _) => text.to_string(),
         (Some(value), _) => value.to_string(),
         (None, "spec.unschedulable" | "spec.hostNetwork") => "false".to_owned(),
         (None, "status.replicas" | "status.successful") => "0".to_owned(),

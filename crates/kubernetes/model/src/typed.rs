@@ -135,9 +135,7 @@ impl Reader<'_> {
             }
             (Kind::Quantity, value) => {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                quantity::canonical(&text)
-                    .map(Value::String)
-                    .ok_or_else(|| errors::quantity(&text).to_owned())
+                quantity::canonical(&text).map(Value::from).ok_or_else(|| errors::quantity(&text).to_owned())
             }
             (Kind::Time | Kind::MicroTime, Value::String(text)) => time(&text, *kind == Kind::MicroTime),
             (Kind::SchemaOr(form), value) => self.schema_or(*form, value),

@@ -140,7 +140,7 @@ fn typed_at<'v, T>(
 
 fn mismatch(path: &str, value: &Value, expected: &str) -> String {
     let (shown, found) = match value {
-        Value::String(text) => (text.clone(), "string"),
+        Value::String(text) => (text.to_string(), "string"),
         Value::Number(number) => (number.to_string(), if number.is_i64() { "int64" } else { "float64" }),
         Value::Bool(_) => (value.to_string(), "bool"),
         Value::Array(_) => (value.to_string(), "[]interface {}"),

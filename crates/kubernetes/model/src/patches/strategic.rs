@@ -230,7 +230,7 @@ fn without_directives(value: &Value) -> Option<Value> {
 fn unknown_directive(changes: &Fields) -> Status {
     let changes = Value::Object(changes.clone());
     let word = match &changes[PATCH] {
-        Value::String(word) => word.clone(),
+        Value::String(word) => word.to_string(),
         other => format!("%!s({}={})", kube_json::go::type_name(other), kube_json::go::plain(other)),
     };
     Status::unclassified(format!("unknown patch type: {word} in map: {}", kube_json::go::plain(&changes)))

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use kube_json::{Key, Map, Packed, Value};
+use kube_json::{Key, Map, Packed, Text, Value};
 
 use super::wire::{Fields, Wire};
 use crate::{
@@ -125,7 +125,7 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Key
     let mut value = None;
     for part in Fields(bytes) {
         match part? {
-            (1, Wire::Bytes(bytes)) => key = Key::from_utf8_lossy(bytes),
+            (1, Wire::Bytes(bytes)) => key = text(bytes),
             (2, Wire::Bytes(bytes)) if matches!(element, Kind::List(_)) => {
                 let Kind::List(inner) = element else { continue };
                 let parts = Fields(bytes).map(|part| read(inner, part?.1, room));
@@ -136,7 +136,7 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Key
         }
     }
     let empty = || match element {
-        Kind::Text | Kind::Bytes => Value::String(String::new()),
+        Kind::Text | Kind::Bytes => "".into(),
         Kind::Struct(id) => Value::Object(TYPES.get(*id).zero.clone()),
         _ => Value::Null,
     };
@@ -144,9 +144,9 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Key
 }
 
 /// Go strings can hold any bytes. In JSON, Go writes invalid UTF-8 as U+FFFD.
-fn text(bytes: &[u8]) -> String {
+fn text(bytes: &[u8]) -> Text {
     // The strict check is several times faster.
-    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned)
+    Text::from_utf8(bytes).unwrap_or_else(|_| Text::from_utf8_lossy(bytes))
 }
 
 pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value, String> {

@@ -198,7 +198,7 @@ fn merged(maps: Value) -> Result<Vec<(Value, Value)>, String> {
 
 fn name_of(key: &Value) -> Result<String, String> {
     match key {
-        Value::String(name) => Ok(name.clone()),
+        Value::String(name) => Ok(name.to_string()),
         Value::Bool(_) | Value::Number(_) => Ok(key.to_string()),
         _ => Err(format!(
             "unsupported map key of type: {}, key: {}",
