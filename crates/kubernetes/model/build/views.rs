@@ -1,6 +1,6 @@
 //! Generates a read-only and a mutable view for each type, with a method for each field.
 //!
-//! A method only names the row of its field in `fields.tsv`. All work is done in `src/view/`, so that the
+//! A method only names its field and its row in `fields.tsv`. All work is done in `src/view/`, so that the
 //! generated code compiles quickly.
 
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ fn add_methods(types: &Types<'_>, owner: &str, methods: &mut [String; 2]) {
             }
             _ => (
                 snake_case(field),
-                format!("v::View::wrap(self.0.child({number}))"),
+                format!("v::View::wrap(self.0.child({number}, {field:?}, {}))", !kind.starts_with('?')),
                 format!("v::ViewMut::wrap(self.0.child({number}))"),
             ),
         };

@@ -18,16 +18,17 @@ pub(crate) struct Present<'v> {
 
 impl<'v> Present<'v> {
     pub(crate) fn of(map: &'v Map) -> Present<'v> {
-        Present { map, marks: map.keys().fold(0, |marks, name| marks | bit(name)) }
+        Present { map, marks: map.keys().fold(0, |marks, name| marks | bit(mark(name))) }
     }
 
-    pub(crate) fn get(self, name: &str) -> Option<&'v Value> {
-        if self.marks & bit(name) == 0 { None } else { self.map.get(name) }
+    /// `mark` is the [`mark`] of the name.
+    pub(crate) fn get(self, name: &str, mark: u8) -> Option<&'v Value> {
+        if self.marks & bit(mark) == 0 { None } else { self.map.get(name) }
     }
 }
 
-fn bit(name: &str) -> u128 {
-    1 << (mark(name) % 128)
+fn bit(mark: u8) -> u128 {
+    1 << (mark % 128)
 }
 
 #[cfg(test)]
@@ -41,7 +42,7 @@ mod tests {
             let own = names.iter().enumerate().filter(|(at, _)| chosen >> at & 1 == 1);
             let map: Map = own.map(|(at, name)| ((*name).to_owned(), at.into())).collect();
             for name in names {
-                assert_eq!(Present::of(&map).get(name), map.get(name), "{name} in {map:?}");
+                assert_eq!(Present::of(&map).get(name, mark(name)), map.get(name), "{name} in {map:?}");
             }
         }
     }

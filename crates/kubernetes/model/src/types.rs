@@ -91,6 +91,8 @@ pub struct Field {
     /// The number of its row in `fields.tsv`.
     pub row: u16,
     pub name: &'static str,
+    /// The [`mark`] of the name, with which a search can skip the field without reading the name.
+    pub(crate) mark: u8,
     pub kind: Kind,
     /// Whether null differs from the zero value.
     pub pointer: bool,
@@ -159,6 +161,8 @@ pub struct Types {
     kinds: HashMap<&'static str, Kind, FixedState>,
     /// For each row of `fields.tsv`: the type, and the index in its `fields`.
     by_row: Vec<(TypeId, usize)>,
+    /// The kind of each row. A view gets its address without reading any table.
+    row_kinds: Vec<Kind>,
     by_name: HashMap<&'static str, TypeId, FixedState>,
     by_kind: BTreeMap<(&'static str, &'static str, &'static str), TypeId>,
 }
@@ -200,6 +204,11 @@ impl Types {
         &self.all[id].fields[index]
     }
 
+    /// The kind of the field in a row of `fields.tsv`.
+    pub(crate) fn kind_in(&self, row: u16) -> &Kind {
+        &self.row_kinds[usize::from(row)]
+    }
+
     /// The Go zero value of a type.
     pub fn zero_value(&self, kind: &Kind) -> Value {
         match kind {
@@ -231,12 +240,19 @@ impl Types {
         let mut defaults: BTreeMap<(&str, &str), Value> = tables::rows(tables::DEFAULTS)
             .filter_map(|row| Some(((row.get(0), row.get(1)), serde_json::from_str(row.get(2)).ok()?)))
             .collect();
+        // In the table, each name is in a cache line of its own. Here, the names of a type share a few.
+        let mut names: &'static str = fields.iter().map(|row| row.get(1)).collect::<String>().leak();
+        types.row_kinds.reserve_exact(fields.len());
         for (number, row) in (0..).zip(&fields) {
-            let Some(owner) = types.named(row.get(0)) else { continue };
+            let name;
+            (name, names) = names.split_at(row.get(1).len());
             let (kind, pointer) = types.kind(row.get(2));
+            types.row_kinds.push(kind.clone());
+            let Some(owner) = types.named(row.get(0)) else { continue };
             let field = Field {
                 row: number,
-                name: row.get(1),
+                name,
+                mark: mark(name),
                 kind,
                 pointer,
                 omit: row.get(3) == "o",
@@ -254,7 +270,7 @@ impl Types {
             let ty = &mut types.all[id];
             ty.defaulted = flat.values().filter(|field| field.default.is_some()).cloned().collect();
             ty.flat = Flat {
-                marks: flat.keys().map(|name| mark(name)).collect(),
+                marks: flat.values().map(|field| field.mark).collect(),
                 fields: flat.into_values().collect(),
             };
             ty.atomic = atomic.contains(ty.name);

@@ -112,6 +112,12 @@ fn append(map: &mut Map, field: &Field, value: Value) {
 }
 
 pub(crate) fn field_of(ty: &'static Type, number: u32) -> Option<&'static Field> {
+    // Most types number their fields from 1 without gaps.
+    if let Some(field) = ty.fields.get((number as usize).wrapping_sub(1))
+        && field.number == number
+    {
+        return Some(field);
+    }
     let at = ty.fields.partition_point(|field| field.number < number);
     ty.fields.get(at).filter(|field| field.number == number)
 }

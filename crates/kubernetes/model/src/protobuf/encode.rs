@@ -25,22 +25,24 @@ pub fn encode_without_version(id: TypeId, object: &Value) -> Vec<u8> {
     let mut metadata = object["metadata"].clone();
     metadata.as_object_mut().and_then(|metadata| metadata.remove("resourceVersion"));
     let mut out = Vec::with_capacity(2048);
-    fields(id, &|name| if name == "metadata" { Some(&metadata) } else { object.get(name) }, &mut out);
+    let member =
+        |field: &Field| if field.name == "metadata" { Some(&metadata) } else { object.get(field.name) };
+    fields(id, &member, &mut out);
     out
 }
 
 fn structure(id: TypeId, map: &Map, out: &mut Vec<u8>) {
     let present = Present::of(map);
-    fields(id, &|name| present.get(name), out);
+    fields(id, &|field| present.get(field.name, field.mark), out);
 }
 
-fn fields<'v>(id: TypeId, member: &impl Fn(&str) -> Option<&'v Value>, out: &mut Vec<u8>) {
+fn fields<'v>(id: TypeId, member: &impl Fn(&Field) -> Option<&'v Value>, out: &mut Vec<u8>) {
     for field in TYPES.get(id).fields.iter().filter(|field| field.number > 0) {
         match &field.kind {
             Kind::Struct(inner) if field.inline => {
                 nested(out, field.number, |out| fields(*inner, member, out));
             }
-            kind => match member(field.name) {
+            kind => match member(field) {
                 Some(Value::Null) | None => absent(field, out),
                 Some(value) => put(field.number, kind, value, out),
             },

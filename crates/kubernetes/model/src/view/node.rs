@@ -81,20 +81,22 @@ impl<'a> Node<'a> {
         if name.is_empty() { self } else { Node { kind: TYPES.kind_named(name), ..self } }
     }
 
-    /// The field in a row of `fields.tsv`. Generated code calls this.
+    /// The field in a row of `fields.tsv`. Generated code calls this, with the facts of that row: validation asks for
+    /// hundreds of fields, and reading each from the tables would take several cache misses.
     #[doc(hidden)]
-    pub fn child(&self, row: u16) -> Node<'a> {
-        self.member(TYPES.field(row))
+    #[inline(never)]
+    pub fn child(&self, row: u16, name: &'static str, is_plain: bool) -> Node<'a> {
+        Node {
+            value: self.value.get(name).unwrap_or(&NULL),
+            kind: TYPES.kind_in(row),
+            name,
+            is_plain,
+            trail: self.trail.field(row),
+        }
     }
 
     fn member(&self, field: &'static Field) -> Node<'a> {
-        Node {
-            value: self.value.get(field.name).unwrap_or(&NULL),
-            kind: &field.kind,
-            name: field.name,
-            is_plain: !field.pointer,
-            trail: self.trail.field(field.row),
-        }
+        self.child(field.row, field.name, !field.pointer)
     }
 
     pub(super) fn element(&self, index: usize) -> Node<'a> {
