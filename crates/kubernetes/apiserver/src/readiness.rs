@@ -30,6 +30,17 @@ const JUDGING: [&str; 6] = [
 const LIMITING: [&str; 5] =
     ["ingressclasses", "limitranges", "namespaces", "resourcequotas", "serviceaccounts"];
 
+fn defines(resource: &Resource) -> bool {
+    DEFINING.contains(&resource.group.as_str()) && resource.definition.is_none()
+}
+
+/// Whether a write of the resource waits until it is in effect.
+pub(crate) fn is_awaited(resource: &Resource) -> bool {
+    defines(resource)
+        || JUDGING.contains(&resource.group.as_str())
+        || LIMITING.contains(&resource.plural.as_str())
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     begun: AtomicBool,
@@ -92,12 +103,9 @@ impl Readiness {
 
     /// Waits until a written definition, role or policy is in effect, so that the next request of the client can rely on it.
     pub(crate) async fn wait_until_applied(&self, resource: &Resource, revision: Revision) {
-        let defines = DEFINING.contains(&resource.group.as_str()) && resource.definition.is_none();
-        let matters = defines
-            || JUDGING.contains(&resource.group.as_str())
-            || LIMITING.contains(&resource.plural.as_str());
-        if matters && self.has_begun() {
-            let mut seen = if defines { self.defined.subscribe() } else { self.applied.subscribe() };
+        if is_awaited(resource) && self.has_begun() {
+            let mut seen =
+                if defines(resource) { self.defined.subscribe() } else { self.applied.subscribe() };
             // After a timeout, the change takes effect a little later.
             let _ = timeout(APPLY_TIME_MAX, seen.wait_for(|seen| *seen >= revision)).await;
         }

@@ -231,7 +231,7 @@ impl Cache {
         let root = &self.source.prefix[..self.source.root];
         Follower::new(
             Arc::clone(&self.running),
-            skipped.iter().map(|path| format!("{root}{path}/")).collect(),
+            skipped.iter().map(|path| format!("{root}{path}/").into_bytes()).collect(),
         )
     }
 

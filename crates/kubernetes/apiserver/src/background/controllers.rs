@@ -17,9 +17,11 @@ use telemetry::log;
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    aggregation, cleaning,
+    aggregation,
+    apis::DEFINITIONS,
+    cleaning,
     garbage::{self, Known, has_finalizer},
-    key_resolver::{BUSY, KeyResolver, ObjectRef},
+    key_resolver::{KeyResolver, ObjectRef, paths_but},
     owners::Owners,
     protection, quotas,
 };
@@ -140,9 +142,12 @@ impl Controllers {
         let mut defined = self.engine.readiness.defined.subscribe();
         self.key_resolver.refresh(&self.engine);
         let store = self.engine.store.clone();
-        let skipped: &[&str] = if self.all { &[] } else { &BUSY };
+        let catalog = self.engine.registry.catalog();
+        let skipped = paths_but(&catalog, |resource| self.all || is_definition(resource));
         let mut changes =
-            store.follow(skipped, |entry| self.written(&entry.key.to_string(), entry, Priority::Low));
+            store.follow(&skipped, |entry| self.written(&entry.key.to_string(), entry, Priority::Low));
+        // The catalog would keep the schemas of deleted CRDs.
+        drop(catalog);
         if self.all {
             self.queue.add(Work::Roles, Priority::Normal, self.now());
         }
@@ -269,7 +274,7 @@ impl Controllers {
         let Some(reference) = self.key_resolver.find(key) else { return };
         let group = reference.resource.group.as_str();
         let plural = reference.resource.plural.as_str();
-        let is_definition = (group, plural) == ("apiextensions.k8s.io", "customresourcedefinitions");
+        let is_definition = is_definition(&reference.resource);
         if (!self.all && !is_definition) || kube_validation::Rules::of(&reference.resource).ungarbaged {
             return;
         }
@@ -418,6 +423,10 @@ impl Controllers {
             self.add(Work::Object(dependent));
         }
     }
+}
+
+fn is_definition(resource: &Resource) -> bool {
+    (resource.group.as_str(), resource.plural.as_str()) == DEFINITIONS
 }
 
 /// Decodes only the fields that the controllers need.

@@ -5,10 +5,20 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use crate::engine::Engine;
 use kube_model::catalog::{Catalog, Encoding, Resource};
 
-/// The store paths that get most of the writes in a large cluster, and that few tasks need to follow. Nodes are stored
+/// The store paths that get most of the writes in a large cluster. Nodes are stored
 /// under `minions`.
 pub(super) const BUSY: [&str; 3] = ["leases", "minions", "pods"];
 pub(super) const HEARTBEATS: [&str; 2] = ["leases", "minions"];
+
+/// The store paths of the built-in resources that a task does not need. If it skips them, their changes do not wake its
+/// thread.
+pub(super) fn paths_but(catalog: &Catalog, is_needed: impl Fn(&Resource) -> bool) -> Vec<&str> {
+    let built_in = catalog.preferred().filter(|resource| resource.definition.is_none());
+    let (needed, others): (Vec<_>, Vec<_>) = built_in.partition(|resource| is_needed(resource));
+    let paths = others.into_iter().map(|resource| resource.storage.path.as_str());
+    // Several resources can share a path.
+    paths.filter(|path| needed.iter().all(|resource| resource.storage.path != *path)).collect()
+}
 
 /// Resources by the prefixes of their keys.
 #[derive(Debug, Default)]

@@ -5,17 +5,18 @@
 use std::sync::Arc;
 
 use kube_access::{Lookup, authorization::RbacKind};
-use kube_storage::{Error, Event, Follower, Revision};
+use kube_storage::{Error, Event, Follower, Revision, Snapshot};
 use telemetry::log;
 use tokio::sync::watch;
 
-use super::{apis, flows, key_resolver::BUSY};
+use super::{apis, flows, key_resolver::paths_but};
 use crate::{
     cluster::read,
     encryption::Recoveries,
     engine::Engine,
     flow_control::{self, LEVELS, SCHEMAS},
     followed::Followed,
+    readiness::is_awaited,
 };
 use kube_model::catalog::Resource;
 
@@ -49,6 +50,15 @@ pub(super) fn last_change(engine: &Engine) -> Revision {
     let all = RbacKind::ALL.map(|kind| (RbacKind::GROUP, kind.plural())).into_iter().chain(RULES);
     let resources = all.filter_map(|(group, plural)| catalog.resource(group, "v1", plural));
     resources.map(|resource| engine.cluster.objects(resource).last_change()).max().unwrap_or_default()
+}
+
+/// Follows the rules, and all that a write may wait for.
+fn follow_cache(engine: &Engine) -> (Snapshot, Follower) {
+    engine.store.cache.follow(&paths_but(&engine.registry.catalog(), is_followed))
+}
+
+fn is_followed(resource: &Resource) -> bool {
+    is_awaited(resource) || RULES.contains(&(resource.group.as_str(), resource.plural.as_str()))
 }
 
 /// What a change to a resource affects.
@@ -89,7 +99,7 @@ impl<'e> Rules<'e> {
             let resource = Arc::clone(catalog.resource(group, "v1", plural)?);
             Some(Watched { prefix: engine.store.prefix_of(&resource.storage, ""), resource, effect })
         });
-        let (state, changes) = engine.store.cache.follow(&BUSY);
+        let (state, changes) = follow_cache(engine);
         let mut rules = Rules {
             engine,
             changes,
@@ -117,7 +127,7 @@ impl<'e> Rules<'e> {
                 Ok(events) => self.apply(&events),
                 Err(Error::Compacted { .. }) => {
                     let state;
-                    (state, self.changes) = self.engine.store.cache.follow(&BUSY);
+                    (state, self.changes) = follow_cache(self.engine);
                     self.refresh_all(state.revision());
                 }
                 Err(error) => {
@@ -195,5 +205,22 @@ mod tests {
         for (group, plural) in RULES {
             assert!(catalog.resource(group, "v1", plural).is_some(), "{plural}");
         }
+    }
+
+    #[test]
+    fn workloads_are_skipped_and_rules_are_not() {
+        let catalog = Catalog::built_in();
+        let skipped = paths_but(&catalog, is_followed);
+        let is_skipped = |(group, plural): (&str, &str)| {
+            skipped.contains(&catalog.resource(group, "v1", plural).unwrap().storage.path.as_str())
+        };
+        let rights = RbacKind::ALL.map(|kind| (RbacKind::GROUP, kind.plural()));
+        let others = [apis::DEFINITIONS, apis::SERVICES, ("", "serviceaccounts")];
+        assert!(!RULES.into_iter().chain(rights).chain(others).any(is_skipped));
+        assert!(
+            [("", "pods"), ("", "nodes"), ("", "events"), ("apps", "deployments")]
+                .into_iter()
+                .all(is_skipped)
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Readers of changes: watchers of one resource, and followers of all.
 
 use std::{
+    collections::BTreeSet,
     future::poll_fn,
     sync::Arc,
     task::{Context, Poll},
@@ -134,7 +135,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub(super) fn new(cache: Arc<Running>, skipped: Vec<String>) -> (Snapshot, Follower) {
+    pub(super) fn new(cache: Arc<Running>, skipped: BTreeSet<Vec<u8>>) -> (Snapshot, Follower) {
         let mut state = cache.shared.state();
         state.last_id += 1;
         let id = state.last_id;

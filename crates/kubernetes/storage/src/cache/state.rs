@@ -1,7 +1,7 @@
 //! The content of the cache, and how changes of the store are applied to it. Holds no clock: callers pass `now`.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     task::Waker,
     time::Duration,
@@ -95,7 +95,7 @@ pub(super) struct Backlog {
     pub(super) bytes: usize,
     pub(super) waker: Option<Waker>,
     /// The key prefixes of resources that the follower does not need.
-    pub(super) skipped: Vec<String>,
+    pub(super) skipped: BTreeSet<Vec<u8>>,
 }
 
 impl Backlog {
@@ -226,7 +226,7 @@ impl State {
         history.push(Arc::clone(event), after, now);
         history.trim(now.saturating_sub(HISTORY_TIME), if has_history { HISTORY_BYTES_MAX } else { 0 });
         self.followers.retain(|_, backlog| {
-            if backlog.skipped.iter().any(|skipped| skipped.as_bytes() == prefix) {
+            if backlog.skipped.contains(prefix) {
                 return true;
             }
             backlog.events.push_back(Arc::clone(event));
