@@ -387,7 +387,13 @@ fn begin(
         let uncached = stores::uncached_paths(&settings, &built_in);
         let plugins = secrets.encryption.plugins();
         let gate = (!plugins.is_empty()).then(|| Arc::new(plugins.clone()) as _);
-        let options = Options { prefix, uncached, observer: Some(Arc::clone(&metrics) as _), gate };
+        let options = Options {
+            prefix,
+            uncached,
+            brief_history: stores::brief_paths(),
+            observer: Some(Arc::clone(&metrics) as _),
+            gate,
+        };
         let store = tokio::select! {
             _ = &mut stopped => return,
             (store, ()) = async { tokio::join!(stores::open(&settings, &endpoints, &options), plugins.start()) } => store,

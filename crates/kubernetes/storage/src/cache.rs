@@ -16,10 +16,10 @@ use std::{
 };
 
 use kube_model::{catalog::Resource, selector::Selector};
-use mainstay_client::{Key, Revision};
+use mainstay_client::Revision;
 use tokio::time::{sleep, timeout};
 
-pub(crate) use self::feed::Source;
+pub(crate) use self::{feed::Source, state::Histories};
 use self::{readers::Running, shared::Shared, state::State};
 pub use self::{
     readers::{Follower, Watcher},
@@ -57,10 +57,10 @@ impl Cache {
     pub(crate) async fn open(
         source: Source,
         at: Option<Revision>,
-        without_history: Vec<Key>,
+        histories: Histories,
     ) -> Result<Cache, Error> {
         let (list, watch) = source.begin(at).await?;
-        let mut state = State::new(source.root, without_history);
+        let mut state = State::new(source.root, histories);
         state.replace(list);
         let shared = Arc::new(Shared::new(state, watch.reports_progress()));
         let feed = tokio::spawn(feed::run(source.clone(), watch, Arc::clone(&shared))).abort_handle();
@@ -211,8 +211,8 @@ impl Cache {
         })
     }
 
-    /// Extends the history of the resource that `prefix` belongs to back to a revision, if that revision predates the
-    /// cache's initial list and the store still has the changes.
+    /// Extends the history of the resource that `prefix` belongs to back to a revision, if the store still has the
+    /// changes, and they predate the cache's initial list or belong to a brief history.
     pub async fn reach_back(&self, prefix: &str, revision: Revision) {
         Box::pin(backfill::run(&self.source, &self.running.shared, prefix, revision)).await;
     }

@@ -92,7 +92,7 @@ impl History {
     /// The gap is twice as long as needed, so that requests for older and older revisions cause only a few reads.
     pub(crate) fn gap(&self, revision: Revision) -> Option<Gap> {
         (self.floor..self.oldest()).contains(&revision).then(|| Gap {
-            after: Revision(revision.0 - (self.listed.0 - revision.0)).max(self.floor),
+            after: Revision(revision.0 - (self.listed.0 - revision.0).max(0)).max(self.floor),
             until: self.oldest(),
             objects: self.oldest.1.clone(),
             bytes: self.bytes,
@@ -188,15 +188,32 @@ impl History {
             if !(is_too_much || step.at < since || revision == self.oldest()) {
                 return;
             }
-            if self.encoded.0 == self.steps.len() {
-                self.forget_encodings();
+            self.pop();
+            self.raise_floor(revision);
+        }
+    }
+
+    /// Leaves whole revisions from before `since` to the store, from which they can be [read again](History::gap).
+    /// Keeps the event with the number `unread`, and all later ones.
+    pub(crate) fn release(&mut self, since: Duration, unread: u64) {
+        let needed = self.get(unread.max(self.first)).map(|event| event.revision);
+        while let Some(step) = self.steps.front() {
+            let revision = step.event.revision;
+            if Some(revision) == needed || (step.at >= since && revision != self.oldest()) {
+                return;
             }
-            if let Some(step) = self.steps.pop_front() {
-                self.first += 1;
-                self.bytes -= step.bytes;
-                self.oldest = (revision, step.after);
-                self.raise_floor(revision);
-            }
+            self.pop();
+        }
+    }
+
+    fn pop(&mut self) {
+        if self.encoded.0 == self.steps.len() {
+            self.forget_encodings();
+        }
+        if let Some(step) = self.steps.pop_front() {
+            self.first += 1;
+            self.bytes -= step.bytes;
+            self.oldest = (step.event.revision, step.after);
         }
     }
 }

@@ -16,7 +16,7 @@ pub use self::overrides::Followers;
 use self::own_writes::OwnWrites;
 use crate::{
     backend::{Answer, Backend, Outcome, Span, Write},
-    cache::{Cache, Source},
+    cache::{Cache, Histories, Source},
     cluster::Cluster,
     error::Error,
     frozen::Frozen,
@@ -49,6 +49,9 @@ pub struct Options {
     pub prefix: String,
     /// The paths of resources whose lists and watches are served by the store instead of the cache.
     pub uncached: Vec<String>,
+    /// The paths of resources with large objects that rarely change. The cache keeps their replaced objects only until
+    /// its watchers have seen the change, and reads them from the store again if necessary.
+    pub brief_history: Vec<String>,
     /// Is notified of each request.
     pub observer: Option<Arc<dyn Observer>>,
     /// Can hold back values that are read.
@@ -57,7 +60,13 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        Options { prefix: "/registry".to_owned(), uncached: Vec::new(), observer: None, gate: None }
+        Options {
+            prefix: "/registry".to_owned(),
+            uncached: Vec::new(),
+            brief_history: Vec::new(),
+            observer: None,
+            gate: None,
+        }
     }
 }
 
@@ -134,9 +143,12 @@ impl Store {
             backend = Arc::new(Gated { backend, gate });
         }
         let prefix = format!("{}/", options.prefix);
-        let uncached = options.uncached.iter().map(|path| format!("{prefix}{path}/").into()).collect();
+        let prefixes =
+            |paths: &[String]| paths.iter().map(|path| format!("{prefix}{path}/").into()).collect();
+        let histories =
+            Histories { none: prefixes(&options.uncached), brief: prefixes(&options.brief_history) };
         let source = Source { backend: Arc::clone(&backend), root: prefix.len(), prefix };
-        let cache = Cache::open(source, None, uncached).await?;
+        let cache = Cache::open(source, None, histories).await?;
         Ok(Store {
             cache,
             backend,
@@ -374,7 +386,7 @@ impl Store {
         let backend = Arc::clone(&self.backend);
         let root = self.options.prefix.len() + 1;
         let source = Source { backend, root, prefix: prefix.to_owned() };
-        let opened = Box::pin(Cache::open(source, self.reached(at).await?, Vec::new()));
+        let opened = Box::pin(Cache::open(source, self.reached(at).await?, Histories::default()));
         let cache =
             self.observed("listWithCount", prefix, opened).await.map_err(|error| self.refusal(error, at))?;
         Ok((cache.any(), cache))

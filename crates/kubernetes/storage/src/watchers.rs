@@ -98,6 +98,11 @@ impl Watchers {
         self.slots.get_mut(&id)
     }
 
+    /// The number of the first event that a watcher has yet to read.
+    pub(crate) fn first_unread(&self) -> Option<u64> {
+        self.slots.values().filter(|slot| !slot.unread.is_empty()).map(|slot| slot.unread.start).min()
+    }
+
     pub(crate) fn remove(&mut self, id: u64) {
         let Some(slot) = self.slots.remove(&id) else { return };
         if self.by_index.get_mut(&slot.index).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {

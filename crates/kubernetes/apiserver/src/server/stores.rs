@@ -61,6 +61,11 @@ pub(super) fn uncached_paths(settings: &Settings, built_in: &Catalog) -> Vec<Str
     settings.uncached.iter().filter_map(path).collect()
 }
 
+/// The store paths of the resources with a brief history. A CRD can have a megabyte, and its creation is two writes.
+pub(super) fn brief_paths() -> Vec<String> {
+    vec!["apiextensions.k8s.io/customresourcedefinitions".to_owned()]
+}
+
 /// Opens the store, which may have been started at the same time as this server.
 async fn open_store(endpoints: &mainstay_client::Settings, options: &Options) -> Result<Store, Error> {
     let begun = Instant::now();

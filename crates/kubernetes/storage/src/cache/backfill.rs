@@ -1,4 +1,4 @@
-//! Reads changes from before the cache was filled.
+//! Reads changes from before the cache was filled, and those that a brief history has left to the store.
 //!
 //! After a restart of the server, each informer resumes at a revision that the new cache has never seen. If those
 //! watches were refused, all informers would relist at the same time. Instead, the first watch of each resource makes

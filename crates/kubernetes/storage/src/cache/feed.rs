@@ -8,7 +8,10 @@ use std::{
 use mainstay_client::Revision;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::{shared::Shared, state::State};
+use super::{
+    shared::Shared,
+    state::{BRIEF_TIME, State},
+};
 use crate::{
     backend::{Backend, Feed, Span},
     error::Error,
@@ -65,8 +68,12 @@ impl Source {
 pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Shared>) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut releases = interval(BRIEF_TIME);
+    releases.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let error = loop {
         shared.trusted.store(watch.reports_progress(), Ordering::Relaxed);
+        // Changes can be read again only from a store that reports progress.
+        let may_release = watch.reports_progress() && shared.state().has_brief_changes;
         tokio::select! {
             changes = watch.next() => {
                 match changes {
@@ -88,6 +95,7 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
                 }
                 watch.ask_progress();
             }
+            _ = releases.tick(), if may_release => shared.change(State::release),
             _ = ticks.tick() => {
                 shared.change(State::tick);
                 shared.by_node.drop_unused();

@@ -22,10 +22,22 @@ use crate::{
 
 /// How long changes are kept for watches that resume, and for further pages of lists.
 pub(super) const HISTORY_TIME: Duration = Duration::from_secs(300);
+/// How long changes stay in a [brief](Histories::brief) history at least. A client watches within this time after its
+/// list.
+pub(super) const BRIEF_TIME: Duration = Duration::from_secs(1);
 /// Maximum memory of each resource's history, in bytes. A follower may lag by the same amount.
 pub(super) const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Estimated memory of an event that waits for a follower, besides its objects.
 const EVENT_BYTES: usize = 400;
+
+/// The key prefixes of the resources that do not have the usual history.
+#[derive(Debug, Default)]
+pub(crate) struct Histories {
+    /// These keep no history.
+    pub(crate) none: Vec<Key>,
+    /// These keep a change only until their watchers have read it. Later readers get it from the store.
+    pub(crate) brief: Vec<Key>,
+}
 
 #[derive(Debug)]
 pub(super) struct State {
@@ -42,8 +54,9 @@ pub(super) struct State {
     pub(super) expired: Revision,
     /// The revision at each recent tick.
     ticks: VecDeque<(Duration, Revision)>,
-    /// The key prefixes of resources that keep no history.
-    without_history: Vec<Key>,
+    histories: Histories,
+    /// Whether [`State::release`] may find something.
+    pub(super) has_brief_changes: bool,
     pub(super) followers: BTreeMap<u64, Backlog>,
     /// The last id of a watcher or follower.
     pub(super) last_id: u64,
@@ -106,7 +119,7 @@ impl Backlog {
 
 impl State {
     /// `root` is the length of the prefix of all keys.
-    pub(super) fn new(root: usize, without_history: Vec<Key>) -> State {
+    pub(super) fn new(root: usize, histories: Histories) -> State {
         State {
             newest: Snapshot { revision: Revision(0), root, resources: Resources::new_sync() },
             applied: Revision(0),
@@ -114,7 +127,8 @@ impl State {
             empty_since: Revision(0),
             expired: Revision(0),
             ticks: VecDeque::new(),
-            without_history,
+            histories,
+            has_brief_changes: false,
             followers: BTreeMap::new(),
             last_id: 0,
             lists: 0,
@@ -219,7 +233,8 @@ impl State {
 
     fn record(&mut self, event: &Arc<Event>, after: Objects, now: Duration) {
         let prefix = resource_prefix(self.newest.root, &event.key);
-        let has_history = !self.without_history.iter().any(|other| **other == *prefix);
+        let has_history = !self.histories.none.iter().any(|other| **other == *prefix);
+        self.has_brief_changes |= self.histories.brief.iter().any(|other| **other == *prefix);
         let WatchCache { history, watchers, statistics, .. } = self.resource(prefix);
         statistics.events += 1;
         statistics.notifications += watchers.notify(history.end(), event, &event.key[prefix.len()..]) as u64;
@@ -236,6 +251,24 @@ impl State {
         });
     }
 
+    /// Drops the changes that brief histories no longer need.
+    pub(super) fn release(&mut self, now: Duration) {
+        self.has_brief_changes = false;
+        for prefix in &self.histories.brief {
+            let Some(WatchCache { history, watchers, backfill, .. }) = self.resources.get_mut(prefix) else {
+                continue;
+            };
+            // A replay is useless if the beginning of the history moves meanwhile.
+            if backfill.try_lock().is_ok() {
+                history.release(
+                    now.saturating_sub(BRIEF_TIME),
+                    watchers.first_unread().unwrap_or(history.end()),
+                );
+            }
+            self.has_brief_changes |= history.len() > 0;
+        }
+    }
+
     /// Drops history that is too old, even for resources that no longer change.
     pub(super) fn tick(&mut self, now: Duration) {
         let since = now.saturating_sub(HISTORY_TIME);
@@ -246,7 +279,10 @@ impl State {
         self.resources.retain(|prefix, resource| {
             resource.history.trim(since, HISTORY_BYTES_MAX);
             let objects = self.newest.resources.get(prefix).map_or(0, |objects| objects.tree.len());
-            let is_used = objects + resource.history.len() + resource.watchers.len() > 0;
+            // Dropping a brief history would move `empty_since` to a recent revision, for all other resources too.
+            let is_brief = self.histories.brief.contains(prefix);
+            let is_used = is_brief || objects + resource.history.len() + resource.watchers.len() > 0;
+            self.has_brief_changes |= is_brief && resource.history.len() > 0;
             if !is_used {
                 self.empty_since = self.empty_since.max(resource.history.oldest());
                 self.newest.resources.remove_mut(prefix);

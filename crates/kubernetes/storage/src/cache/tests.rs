@@ -9,7 +9,7 @@ use kube_model::{
 use mainstay_client::Value;
 
 use super::{
-    state::{HISTORY_BYTES_MAX, HISTORY_TIME},
+    state::{BRIEF_TIME, HISTORY_BYTES_MAX, HISTORY_TIME},
     *,
 };
 use crate::{Encoding, Options, Selection, Store, object::DECODED, suite};
@@ -22,7 +22,15 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Fixture {
-        let store = Store::in_memory(Options::default()).await;
+        Fixture::with(Options::default()).await
+    }
+
+    async fn with_brief_history() -> Fixture {
+        Fixture::with(Options { brief_history: vec!["pods".to_owned()], ..Options::default() }).await
+    }
+
+    async fn with(options: Options) -> Fixture {
+        let store = Store::in_memory(options).await;
         let pods = Arc::clone(Catalog::built_in().resource("", "v1", "pods").unwrap());
         Fixture { prefix: store.prefix_of(&pods.storage, ""), store, pods }
     }
@@ -49,6 +57,12 @@ impl Fixture {
 
     fn statistics(&self) -> Statistics {
         self.store.cache.statistics(&self.prefix)
+    }
+
+    /// Releases what a brief history would release a little later. Returns the number of changes that it keeps.
+    fn release(&self) -> usize {
+        self.store.cache.shared().change(|state, now| state.release(now + 2 * BRIEF_TIME));
+        self.statistics().history
     }
 
     /// Writes more than a history holds.
@@ -253,6 +267,60 @@ async fn a_replay_keeps_the_newest_changes_that_fit_and_is_not_repeated() {
 }
 
 #[tokio::test]
+async fn a_brief_history_keeps_what_a_watcher_has_not_read() {
+    let fixture = Fixture::with_brief_history().await;
+    fixture.put("pods/a/web", "1").await;
+    let mut watcher = fixture.watch("", "");
+    let written = [fixture.put("pods/a/web", "2").await, fixture.put("pods/a/web", "3").await];
+    assert_eq!(fixture.release(), 2);
+    assert!(watcher.next().await.unwrap().iter().map(|event| event.revision).eq(written));
+    assert_eq!(fixture.release(), 0);
+
+    let usual = Fixture::new().await;
+    usual.put("pods/a/web", "1").await;
+    assert_eq!(usual.release(), 1);
+}
+
+#[tokio::test]
+async fn released_changes_come_from_the_store_until_it_compacts_them() {
+    let fixture = Fixture::with_brief_history().await;
+    let Fixture { store, pods, prefix } = &fixture;
+    let first = fixture.put("pods/a/web", "1").await;
+    let second = fixture.put("pods/a/web", "2").await;
+    let deleted = store.delete_if(format!("{prefix}a/web"), second).await.unwrap();
+    let last = fixture.put("pods/a/other", "3").await;
+    assert_eq!(fixture.release(), 0);
+
+    let objects = store.cache.exactly(prefix, second).await.unwrap();
+    assert!(objects.range(&[], &[]).map(|object| object.value.to_string()).eq(["2"]));
+    store.cache.reach_back(prefix, first).await;
+    let mut watcher = store.cache.watch(prefix, Scope::new(pods, "", &Selector::default()), first).unwrap();
+    let events = watcher.next().await.unwrap();
+    assert!(events.iter().map(|event| event.revision).eq([second, deleted, last]));
+    assert_eq!(events[0].previous.as_ref().unwrap().value.to_string(), "1");
+
+    assert_eq!(fixture.release(), 0);
+    store.compact(last).await.unwrap();
+    assert!(matches!(store.cache.exactly(prefix, first).await, Err(Error::Compacted { .. })));
+}
+
+#[tokio::test]
+async fn a_brief_history_frees_replaced_objects_by_itself() {
+    let fixture = Fixture::with_brief_history().await;
+    fixture.put("pods/a/web", "1").await;
+    let objects = fixture.store.cache.any().objects(&fixture.prefix);
+    let replaced = Arc::downgrade(objects.range(&[], &[]).next().unwrap());
+    drop(objects);
+    fixture.put("pods/a/web", "2").await;
+    let freed = async {
+        while replaced.strong_count() > 0 {
+            sleep(BRIEF_TIME / 10).await;
+        }
+    };
+    timeout(60 * BRIEF_TIME, freed).await.unwrap();
+}
+
+#[tokio::test]
 async fn the_index_of_nodes_agrees_with_the_selector_in_any_state() {
     let fixture = Fixture::new().await;
     let Fixture { store, pods, prefix } = &fixture;
@@ -308,7 +376,7 @@ async fn a_cache_that_is_ahead_of_a_restored_store_lists_again() {
     let memory = Arc::new(Memory::default());
     let create = |name: &str| memory.commit(Write::new((format!("/r/pods/{name}"), Revision(0)), "{}"));
     let source = Source { backend: Arc::clone(&memory) as _, root: 3, prefix: "/r/".to_owned() };
-    let cache = Cache::open(source, None, Vec::new()).await.unwrap();
+    let cache = Cache::open(source, None, Histories::default()).await.unwrap();
     for name in ["kept", "lost1", "lost2", "lost3"] {
         create(name).await.unwrap();
     }
