@@ -72,6 +72,8 @@ unsafe extern "C" {
     safe fn mi_malloc(size: usize) -> *mut u8;
     #[cfg(test)]
     safe fn mi_option_get(option: c_int) -> c_long;
+    #[cfg(test)]
+    safe fn mi_good_size(size: usize) -> usize;
     /// Has no effect if the environment sets the option.
     safe fn mi_option_set_default(option: c_int, value: c_long);
     /// Without `force`, only memory whose purge delay has expired is returned.
@@ -125,6 +127,14 @@ mod tests {
         assert_eq!(mi_option_get(PURGE_DELAY), 1000);
         return_memory_soon();
         assert_eq!(mi_option_get(PURGE_DELAY), PURGE_DELAY_MS);
+    }
+
+    #[test]
+    fn a_large_block_has_its_own_memory() {
+        // A block in a shared page would be rounded up to the next of a few sizes.
+        const BYTES: usize = 257 << 10;
+        let own = BYTES.next_multiple_of(rustix::param::page_size());
+        assert_eq!(mi_good_size(BYTES), own, "the flags in .cargo/config.toml have no effect");
     }
 
     #[test]
