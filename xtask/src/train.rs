@@ -15,12 +15,13 @@ use crate::{
 /// The options of `bench compare`, and the weight of their counts. The everyday load makes few requests, so the
 /// compiler would otherwise treat its code paths as cold.
 const LOADS: [(&str, u32); 3] = [
-    ("--requests 20000 --only put,put-4k,get,update,list,serializable,watch-100,leases,compactions", 1),
-    ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
+    ("--requests 20000 --only put,put-4k,get,update,list,serializable,watch-100,leases,compactions", 2),
+    ("--requests 20000 --members 3 --tls 1 --only put,get", 2),
     ("--members 3 --tls 1 --only everyday-300", 100),
 ];
-/// The same for the API server: fake nodes, which speak protobuf, and clients with JSON.
-const API_LOADS: [(&str, u32); 2] = [("-nodes 200 -period 20s", 20), ("-mix 1000", 5)];
+/// The same for the API server: fake nodes, which speak protobuf, and clients with JSON. Code is hot if it is among the
+/// blocks that make up 99 % of all counts (`llvm-profdata show --detailed-summary`); what every write runs must be.
+const API_LOADS: [(&str, u32); 2] = [("-nodes 200 -period 20s", 20), ("-mix 1000", 20)];
 
 /// Builds an instrumented binary, runs the loads on it, and stores the profile.
 pub(crate) fn run() -> Result<bool> {
