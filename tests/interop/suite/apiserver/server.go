@@ -31,11 +31,23 @@ const token = "a-token"
 // start starts the store and the API server, and waits until the API is ready.
 func start(t *testing.T) *api {
 	t.Helper()
+	target := mustMainstay(t)
+	return startWith(t, target, harness.StartCluster(t, nil, target, target, target))
+}
+
+// startAlone starts an API server that keeps the objects itself.
+func startAlone(t *testing.T) *api {
+	t.Helper()
+	return startWith(t, mustMainstay(t), nil)
+}
+
+func mustMainstay(t *testing.T) harness.Binary {
+	t.Helper()
 	target := harness.MustTarget(t)
 	if !target.IsMainstay() {
 		t.Skip("skipped: the target is no mainstay")
 	}
-	return startWith(t, target, harness.StartCluster(t, nil, target, target, target))
+	return target
 }
 
 // startWith starts an API server of this binary. Without a store, it keeps the objects itself.
