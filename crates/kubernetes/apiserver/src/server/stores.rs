@@ -83,3 +83,15 @@ async fn open_store(endpoints: &mainstay_client::Settings, options: &Options) ->
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_definitions_have_a_brief_history() {
+        let catalog = Catalog::built_in();
+        let brief = catalog.preferred().filter(|resource| brief_paths().contains(&resource.storage.path));
+        assert!(brief.map(|resource| resource.kind.as_str()).eq(["CustomResourceDefinition"]));
+    }
+}
