@@ -1,6 +1,13 @@
 //! A gRPC client on raw HTTP/2, which can also send what a client library would not.
 
-use std::{fmt, future::Future, marker::PhantomData, net::SocketAddr, rc::Rc};
+use std::{
+    cell::RefCell,
+    fmt,
+    future::Future,
+    marker::PhantomData,
+    net::SocketAddr,
+    rc::{Rc, Weak},
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::{
@@ -17,6 +24,20 @@ use crate::{TIMEOUT, rpcs::Rpc};
 const WINDOW: u32 = 64 << 20;
 /// The code that Go's client returns when the transport fails.
 const UNAVAILABLE: u32 = 14;
+
+thread_local! {
+    /// The runtimes of the clients of this thread.
+    static RUNTIMES: RefCell<Vec<Weak<Runtime>>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Lets the connections of this thread handle what has arrived. Otherwise they only do so during a call.
+pub(crate) fn drive_connections() {
+    RUNTIMES.with_borrow(|runtimes| {
+        for runtime in runtimes.iter().filter_map(Weak::upgrade) {
+            runtime.block_on(tokio::task::yield_now());
+        }
+    });
+}
 
 /// The error of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +102,12 @@ impl Client {
             tokio::spawn(async move { connection.await.ok() });
             sender
         }));
-        Client { runtime: Rc::new(runtime), sender, address, metadata: HeaderMap::new() }
+        let runtime = Rc::new(runtime);
+        RUNTIMES.with_borrow_mut(|runtimes| {
+            runtimes.retain(|other| other.strong_count() > 0);
+            runtimes.push(Rc::downgrade(&runtime));
+        });
+        Client { runtime, sender, address, metadata: HeaderMap::new() }
     }
 
     /// A client on the same connection that adds this metadata field to every call.

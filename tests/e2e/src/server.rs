@@ -13,7 +13,12 @@ use std::{
 use starter::{NotReady, Process, Signal};
 use tempfile::TempDir;
 
-use crate::{TIMEOUT, binary, client::Client, exposition::Page, http1};
+use crate::{
+    TIMEOUT, binary,
+    client::{Client, drive_connections},
+    exposition::Page,
+    http1,
+};
 
 /// The advertised peer URL of every server, so that all have the same ids. Nothing connects to it.
 pub const PEER_URL: &str = "http://127.0.0.1:2380";
@@ -247,9 +252,12 @@ impl Server {
     fn wait_logged_ready(&mut self) -> Option<Option<i32>> {
         let ready = self.process.wait_ready(TIMEOUT, |process| {
             let log = process.log();
+            // Parsing the log at each poll would take more time than the start.
+            if !log.contains("ready to serve client requests") {
+                return None;
+            }
             self.listeners = listeners(&json_lines(&log));
-            let listens = self.listeners.grpc.is_some() && self.listeners.http.is_some();
-            (listens && log.contains("ready to serve client requests")).then_some(())
+            (self.listeners.grpc.is_some() && self.listeners.http.is_some()).then_some(())
         });
         match ready {
             Ok(()) => None,
@@ -351,12 +359,17 @@ impl Server {
         self.process.signal(signal).unwrap_or_else(|error| panic!("signal {name}: {error}"));
     }
 
-    /// Waits until the process has exited.
+    /// Waits until the process has exited. Meanwhile the clients of this thread answer its last ping, for which it
+    /// would wait for seconds.
     ///
     /// # Panics
     /// Panics if it takes too long.
     pub fn wait(&mut self) -> ExitStatus {
-        self.process.wait(TIMEOUT).expect("the server ends")
+        let status = poll(|| {
+            drive_connections();
+            self.process.status()
+        });
+        status.expect("the server ends")
     }
 
     /// Kills the process.

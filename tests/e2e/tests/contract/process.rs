@@ -3,6 +3,7 @@
 use std::{
     os::unix::{net::UnixDatagram, process::ExitStatusExt},
     process::Command,
+    thread,
 };
 
 use e2e::{
@@ -15,6 +16,7 @@ use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     signals_stop_the_server => "http" [];
+    a_frozen_client_does_not_prevent_a_stop => "http" [];
     a_signal_stops_a_member_that_is_not_ready => "http" [];
     a_member_without_a_quorum_answers_on_its_metrics_listener => "http" [];
     systemd_is_notified => "http" [];
@@ -40,6 +42,16 @@ fn signals_stop_the_server() {
         let again = Server::start_on(dir.path(), &[]).unwrap();
         assert_eq!(get(&again.client(), "k").as_deref(), Some("v"));
     }
+}
+
+fn a_frozen_client_does_not_prevent_a_stop() {
+    let server = Server::start(&[]);
+    let client = server.client();
+    let mut stream = watch(&client);
+    create_ok(&mut stream, create("k"));
+    // This thread's client cannot answer while another thread waits.
+    let status = thread::spawn(move || server.stop()).join().unwrap();
+    assert_eq!(status.signal(), Some(15));
 }
 
 /// A member without a quorum never finishes starting.
