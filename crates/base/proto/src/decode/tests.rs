@@ -72,7 +72,18 @@ fn field(number: u8, value: &[u8]) -> Vec<u8> {
 
 /// A transaction nested this many levels deep, alternating between the branches.
 fn nested(levels: usize) -> Vec<u8> {
-    (0..levels).fold(Vec::new(), |inner, level| field(2 + (level % 2) as u8, &field(4, &inner)))
+    // The heads are collected from the inside, so that no level copies those within it.
+    let mut heads = Vec::new();
+    let mut length = 0;
+    for level in 0..levels {
+        for number in [4, 2 + (level % 2) as u8] {
+            let mut head = vec![number << 3 | DELIMITED];
+            prost::encoding::encode_varint(length as u64, &mut head);
+            length += head.len();
+            heads.push(head);
+        }
+    }
+    heads.into_iter().rev().flatten().collect()
 }
 
 fn groups(depth: usize) -> Vec<u8> {
