@@ -30,7 +30,7 @@ mod side;
 mod watching;
 mod world;
 
-use std::env;
+use std::{env, thread};
 
 use rng::Rng;
 use world::World;
@@ -39,6 +39,8 @@ use world::World;
 const CASES: u64 = 25_000;
 /// Number of `World`s (sets of permissions and requests) that run on the same two members, one after the other.
 const WORLDS_PER_LIFE: usize = 12;
+/// Number of pairs of members that run at the same time. Each pair waits for half of its time.
+const PAIRS: usize = 4;
 
 fn number(name: &str) -> Option<u64> {
     env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
@@ -48,13 +50,18 @@ fn number(name: &str) -> Option<u64> {
 fn hidden_keys_have_no_influence() {
     let cases = number("NONINTERFERENCE_CASES").unwrap_or(CASES);
     let only = number("NONINTERFERENCE_SEED");
-    let mut seeds = only.unwrap_or(0)..;
-    let mut done = Totals::default();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    while done.cases < cases && (only.is_none() || done.worlds == 0) {
-        let lives = if only.is_some() { 1 } else { WORLDS_PER_LIFE };
-        let seeds: Vec<u64> = seeds.by_ref().take(lives).collect();
-        tokio::task::LocalSet::new().block_on(&runtime, life(&seeds, &mut done));
+    let mut seeds = 0..;
+    let mut done = only.map_or_else(Totals::default, |seed| life(&[seed]));
+    while only.is_none() && done.cases < cases {
+        let lives: Vec<_> = (0..PAIRS)
+            .map(|_| {
+                let seeds: Vec<u64> = seeds.by_ref().take(WORLDS_PER_LIFE).collect();
+                thread::spawn(move || life(&seeds))
+            })
+            .collect();
+        for running in lives {
+            done.add(&running.join().expect("no answer differs"));
+        }
     }
     println!("{done:?}");
     let Totals { cases: asked, granted, events, attached, blind_deletions, .. } = done;
@@ -86,16 +93,33 @@ struct Totals {
     blind_deletions: u64,
 }
 
+impl Totals {
+    fn add(&mut self, other: &Totals) {
+        self.worlds += other.worlds;
+        self.cases += other.cases;
+        self.json += other.json;
+        self.granted += other.granted;
+        self.events += other.events;
+        self.attached += other.attached;
+        self.blind_deletions += other.blind_deletions;
+    }
+}
+
 /// Starts two members, and runs one `World` per seed on them.
-async fn life(seeds: &[u64], totals: &mut Totals) {
-    let mut sides = [side::Side::start().await, side::Side::start().await];
-    let mut start = 1;
-    for &seed in seeds {
-        let name = format!("seed {seed} of the run that began with {}", seeds[0]);
-        start = World::new(Rng::new(seed), name, start).run(&mut sides, totals).await;
-        totals.worlds += 1;
-    }
-    for side in sides {
-        side.stop();
-    }
+fn life(seeds: &[u64]) -> Totals {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    tokio::task::LocalSet::new().block_on(&runtime, async {
+        let mut totals = Totals::default();
+        let mut sides = [side::Side::start().await, side::Side::start().await];
+        let mut start = 1;
+        for &seed in seeds {
+            let name = format!("seed {seed} of the run that began with {}", seeds[0]);
+            start = World::new(Rng::new(seed), name, start).run(&mut sides, &mut totals).await;
+            totals.worlds += 1;
+        }
+        for side in sides {
+            side.stop();
+        }
+        totals
+    })
 }
