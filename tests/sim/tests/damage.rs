@@ -3,7 +3,7 @@
 //! lost. In clusters, damage is repaired automatically if the side file still lists the lost records.
 //! `MAINSTAY_EXHAUSTIVE=1` runs a hundred times as many cases.
 
-use std::{collections::BTreeMap, env, ops::RangeInclusive, time::Duration};
+use std::{env, ops::RangeInclusive, time::Duration};
 
 use sim::{Encryption, FaultKind, Options, run_with};
 
@@ -51,28 +51,36 @@ fn row(members: usize, kind: FaultKind, seeds: RangeInclusive<u64>) -> Row {
     row
 }
 
-#[test]
-fn no_damage_gives_a_wrong_answer_and_clusters_heal() {
+/// Runs all kinds of damage on clusters of one size.
+fn check(members: usize) {
     let seeds = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 100 } else { 1 };
-    let mut sums: BTreeMap<usize, Row> = BTreeMap::new();
-    for members in [1, 3, 5] {
-        for kind in KINDS {
-            let row = row(members, kind, 1..=seeds);
-            println!("{members} members, {kind:?}: {row:?}");
-            let sum = sums.entry(members).or_default();
-            sum.hurt += row.hurt;
-            sum.repaired += row.repaired;
-            sum.impossible += row.impossible;
-            sum.checked += row.checked;
-        }
+    let mut hurt = 0;
+    let mut repaired = 0;
+    for kind in KINDS {
+        let row = row(members, kind, 1..=seeds);
+        println!("{members} members, {kind:?}: {row:?}");
+        hurt += row.hurt;
+        repaired += row.repaired;
     }
-    for (members, sum) in &sums {
-        assert!(sum.hurt >= 3 * seeds, "{members} members were hurt {} times", sum.hurt);
-        if *members > 1 {
-            // Damage often hits bytes that are never read again, so a single seed may need no repair.
-            let repairs = |seed| KINDS.iter().any(|kind| row(*members, *kind, seed..=seed).repaired > 0);
-            let is_repaired = sum.repaired > 0 || (seeds + 1..seeds + 5).any(repairs);
-            assert!(is_repaired, "{members} members: nothing was repaired: {sum:?}");
-        }
+    assert!(hurt >= 3 * seeds, "members were hurt {hurt} times");
+    if members > 1 {
+        // Damage often hits bytes that are never read again, so a single seed may need no repair.
+        let repairs = |seed| KINDS.iter().any(|kind| row(members, *kind, seed..=seed).repaired > 0);
+        assert!(repaired > 0 || (seeds + 1..seeds + 5).any(repairs), "nothing was repaired");
     }
+}
+
+#[test]
+fn a_single_member_gives_no_wrong_answer() {
+    check(1);
+}
+
+#[test]
+fn three_members_give_no_wrong_answer_and_heal() {
+    check(3);
+}
+
+#[test]
+fn five_members_give_no_wrong_answer_and_heal() {
+    check(5);
 }
