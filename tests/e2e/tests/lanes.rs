@@ -6,7 +6,7 @@ use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 use tempfile::TempDir;
 
 const ALWAYS: [&str; 2] = ["lint", "rust"];
-const OTHERS: [&str; 5] = ["kubernetes", "page", "simulator", "store", "tools"];
+const OTHERS: [&str; 7] = ["kubernetes", "operations", "page", "past", "simulator", "store", "tools"];
 /// A lane fails if the file `fail-LANE` exists beside the repository, and a process panics if `panic-LANE` does.
 const LANE: &str = r#"#!/bin/sh
 # A stand-in.
@@ -84,15 +84,16 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
         "{}",
         again.table
     );
-    let changes: [(&str, &[&str]); 10] = [
+    let changes: [(&str, &[&str]); 11] = [
         ("crates/core/mvcc/src/lib.rs", &OTHERS),
         ("crates/new/src/lib.rs", &OTHERS),
-        ("crates/kubernetes/validation/src/lib.rs", &["kubernetes"]),
-        ("crates/operations/backup/src/lib.rs", &["kubernetes", "page", "simulator", "tools"]),
-        ("tests/interop/suite/history/history_test.go", &["kubernetes", "store", "tools"]),
+        ("crates/kubernetes/validation/src/lib.rs", &["kubernetes", "past"]),
+        ("crates/operations/backup/src/lib.rs", &["operations", "page", "past", "simulator"]),
+        ("tests/interop/suite/harness/binary.go", &["kubernetes", "operations", "past", "store", "tools"]),
+        ("tests/interop/suite/backup/run_test.go", &["operations"]),
         ("tests/ui/page.test.mjs", &["page"]),
         ("tests/sim/src/main.rs", &["simulator"]),
-        ("docs/operate.md", &["tools"]),
+        ("docs/operate.md", &["operations", "tools"]),
         ("crates/core/mvcc/tests/main.rs", &[]),
         ("Cargo.lock", &OTHERS),
     ];
