@@ -212,10 +212,11 @@ impl Target {
         }
         if self.name.is_empty()
             && matches!(self.verb, Verb::List | Verb::Watch)
+            && let Some(name) = selector::only_value(&narrowed.field_selector, "metadata.name")
+            // Last, because this runs on a network thread, and a long label selector takes long to parse.
             && selector::Selector::is_of_labels(&narrowed.label_selector)
         {
-            narrowed.name =
-                selector::only_value(&narrowed.field_selector, "metadata.name").unwrap_or_default();
+            narrowed.name = name;
         }
         narrowed
     }
@@ -238,9 +239,14 @@ mod tests {
 
     #[test]
     fn a_malformed_selector_narrows_nothing() {
-        for (selector, name) in
-            [("metadata.name=a,x!=%3B", "a"), ("metadata.name=a,x!=;", ""), ("metadata.name=a,x!=%z", "")]
-        {
+        for (selector, name) in [
+            ("metadata.name=a,x!=%3B", "a"),
+            ("metadata.name=a,x!=;", ""),
+            ("metadata.name=a,x!=%z", ""),
+            ("metadata.name=a&labelSelector=b", "a"),
+            ("metadata.name=a&labelSelector=(", ""),
+            ("x=a&labelSelector=b", ""),
+        ] {
             let query = Query::parse(&format!("fieldSelector={selector}"));
             let narrowed = Target::read(&Method::GET, "/apis/g/v1/things", &query).narrowed(&query);
             assert_eq!(narrowed.name, name, "{selector}");
