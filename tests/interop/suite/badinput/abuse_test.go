@@ -122,10 +122,11 @@ func attackUntilEnd(ctx context.Context, addr string, attack attack, begun chan<
 // authentication. Well-behaved clients must not be delayed much more than they are on an equally busy
 // machine without an attack.
 func TestAbuse(t *testing.T) {
+	// It does not depend on the attack, and keeps all processors busy for seconds.
+	before, _, _ := measureDuring(t, harness.Start(t, harness.MustTarget(t), harness.Options{}), leaveAlone)
 	for name := range attacks {
 		t.Run(name, func(t *testing.T) {
 			s := harness.Start(t, harness.MustTarget(t), harness.Options{})
-			before, _, _ := measureDuring(t, s, leaveAlone)
 			during, grown, rounds := measureDuring(t, s, name)
 			t.Logf("p99 %v beside a busy processor, %v beside %d connections, %d KiB more", before, during, rounds, grown>>10)
 			judge(t, before, during, grown, 0)
