@@ -84,11 +84,15 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
         "{}",
         again.table
     );
-    let changes: [(&str, &[&str]); 11] = [
+    let changes: [(&str, &[&str]); 12] = [
         ("crates/core/mvcc/src/lib.rs", &OTHERS),
         ("crates/new/src/lib.rs", &OTHERS),
         ("crates/kubernetes/validation/src/lib.rs", &["kubernetes", "past"]),
         ("crates/operations/backup/src/lib.rs", &["operations", "page", "past", "simulator"]),
+        (
+            "tests/interop/suite/history/history_test.go",
+            &["kubernetes", "operations", "past", "store", "tools"],
+        ),
         ("tests/interop/suite/harness/binary.go", &["kubernetes", "operations", "past", "store", "tools"]),
         ("tests/interop/suite/backup/run_test.go", &["operations"]),
         ("tests/ui/page.test.mjs", &["page"]),
