@@ -55,7 +55,7 @@ pub(crate) fn row(name: &str, what: &str, figures: &Figures) -> String {
 
 /// Replaces the table in the page. Unless `whole`, the rows of other targets are kept.
 pub(crate) fn write(page: &Path, seconds: u32, rows: &[String], whole: bool) -> Result<()> {
-    let rows = if whole { rows.to_vec() } else { merged(&place(page, BEGIN, END)?.1, rows) };
+    let rows = if whole { rows.to_vec() } else { merged(&split_page(page, BEGIN, END)?.1, rows) };
     let table = format!(
         "{seconds} seconds for each target.\n\n| target | decodes | executions | edges | corpus | findings open |\n|---|---|---|---|---|---|\n{}",
         rows.join("\n")
@@ -64,7 +64,7 @@ pub(crate) fn write(page: &Path, seconds: u32, rows: &[String], whole: bool) -> 
 }
 
 /// Splits a page into the parts before, inside and after the marks of a table.
-fn place(page: &Path, begin: &str, end: &str) -> Result<(String, String, String)> {
+fn split_page(page: &Path, begin: &str, end: &str) -> Result<(String, String, String)> {
     let text = fs::read_to_string(page).with_context(|| page.display().to_string())?;
     let (before, rest) = text.split_once(begin).context("the page has no place for the table")?;
     let (old, after) = rest.split_once(end).context("the place for the table has no end")?;
@@ -73,7 +73,7 @@ fn place(page: &Path, begin: &str, end: &str) -> Result<(String, String, String)
 
 /// Replaces the text between two marks of a page.
 pub(crate) fn replace(page: &Path, begin: &str, end: &str, with: &str) -> Result<()> {
-    let (before, _, after) = place(page, begin, end)?;
+    let (before, _, after) = split_page(page, begin, end)?;
     fs::write(page, format!("{before}{begin}\n{with}\n{end}{after}"))?;
     Ok(())
 }

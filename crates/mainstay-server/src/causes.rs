@@ -26,7 +26,7 @@ mod tests {
         let error = node::BootError::Directory { path: "/d".into(), source: denied() };
         let error = anyhow::Error::from(error).context("the member does not start");
         assert_eq!(text_of(&error), "the member does not start: cannot prepare /d: permission denied");
-        let told = anyhow::Error::from(denied()).context("a log");
-        assert_eq!(text_of(&told), "a log: permission denied");
+        let wrapped = anyhow::Error::from(denied()).context("a log");
+        assert_eq!(text_of(&wrapped), "a log: permission denied");
     }
 }

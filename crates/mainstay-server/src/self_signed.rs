@@ -125,11 +125,11 @@ mod tests {
     #[test]
     fn a_certificate_is_created_once_and_reused() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (data, place) = (dir.path().join("data"), dir.path().join("data/fixtures/client"));
+        let (data, fixtures) = (dir.path().join("data"), dir.path().join("data/fixtures/client"));
         let one = url("https://127.0.0.1:2379");
         let two = url("https://a.example:2379");
         let mut tls = Tls { auto: true, ..Tls::default() };
-        make_for(&mut tls, "client", &place, &[&one, &two], 1).expect("a certificate");
+        make_for(&mut tls, "client", &fixtures, &[&one, &two], 1).expect("a certificate");
         let cert = tls.cert.clone().expect("a certificate");
         let key = tls.key.clone().expect("a key");
         for (path, mode) in [(&data, 0o700), (&key, 0o600)] {
@@ -139,7 +139,7 @@ mod tests {
         let first = fs::read(&cert).expect("the certificate is there");
 
         let mut again = Tls { auto: true, ..Tls::default() };
-        make_for(&mut again, "client", &place, &[&one], 1).expect("the same certificate");
+        make_for(&mut again, "client", &fixtures, &[&one], 1).expect("the same certificate");
         assert_eq!((again.cert.as_ref(), again.client_key.as_ref()), (Some(&cert), Some(&key)));
         assert_eq!(fs::read(&cert).expect("it is there"), first);
     }

@@ -73,8 +73,8 @@ fn totals(counters: &rpc::Metrics) -> Vec<MethodTotals> {
         let sum =
             |of: &dyn Fn(&rpc::metrics::MethodCounts) -> u64| counters.sum(|shard| of(shard.method(method)));
         let mut count = 0;
-        let bounds = rpc::metrics::HANDLING_BUCKETS.iter().enumerate().map(|(place, bound)| {
-            count += sum(&|counts| counts.handling.counts[place].value());
+        let bounds = rpc::metrics::HANDLING_BUCKETS.iter().enumerate().map(|(index, bound)| {
+            count += sum(&|counts| counts.handling.counts[index].value());
             (*bound, count)
         });
         let bounds = bounds.collect();

@@ -224,8 +224,8 @@ fn proxy(args: &[String]) -> ExitCode {
 fn start(mut settings: config::Settings, run_server: RunServer) -> ExitCode {
     let notices = std::mem::take(&mut settings.notices);
     if let Err(error) = logging::start(&settings.log) {
-        let told = Notice::warn("failed to verify flags").with("error", format!("log-outputs: {error}"));
-        return fail(&[notices, vec![told]].concat(), None);
+        let notice = Notice::warn("failed to verify flags").with("error", format!("log-outputs: {error}"));
+        return fail(&[notices, vec![notice]].concat(), None);
     }
     log_notices(&notices);
     match run_server(settings) {
@@ -235,12 +235,12 @@ fn start(mut settings: config::Settings, run_server: RunServer) -> ExitCode {
         }
         Err(error) => {
             let error = text_of(&error);
-            let told = Notice::fatal("discovery failed").with("error", error.as_str());
-            let told = match mainstay::advice::about(&error) {
-                Some(advice) => told.with("advice", advice),
-                None => told,
+            let notice = Notice::fatal("discovery failed").with("error", error.as_str());
+            let notice = match mainstay::advice::about(&error) {
+                Some(advice) => notice.with("advice", advice),
+                None => notice,
             };
-            fail(&[told], None)
+            fail(&[notice], None)
         }
     }
 }

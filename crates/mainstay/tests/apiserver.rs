@@ -402,11 +402,11 @@ fn built_in_kinds_are_watched_and_guarded() {
     assert_eq!(code, 200);
     let events = BufReader::new(watch).lines().map_while(Result::ok);
     let events = events.filter_map(|line| serde_json::from_str::<Value>(&line).ok()).filter(Value::is_object);
-    let told: Vec<_> = events
+    let received: Vec<_> = events
         .take(2)
         .map(|event| (event["type"].clone(), event["object"]["metadata"]["name"].clone()))
         .collect();
-    assert_eq!(told, [(json!("ADDED"), json!("two")), (json!("DELETED"), json!("one"))]);
+    assert_eq!(received, [(json!("ADDED"), json!("two")), (json!("DELETED"), json!("one"))]);
 
     // All pages of a list show the same state.
     let (_, page) = api.get(&format!("{MAPS}?limit=1"));

@@ -146,18 +146,18 @@ fn watches_resume_where_they_stopped() {
         };
         assert_eq!((watches.add(range("a")).await, watches.add(range("b")).await), (0, 1));
         watches.ask_progress().await.unwrap();
-        let told = watches.next().await.unwrap();
-        assert!(told.reply.events.is_empty() && told.watches == [0, 1], "{told:?}");
+        let received = watches.next().await.unwrap();
+        assert!(received.reply.events.is_empty() && received.watches == [0, 1], "{received:?}");
 
         let mut seen = Vec::new();
         for round in 0..4 {
             direct.put(put("a", &round.to_string())).await.unwrap();
             direct.put(put("b", &round.to_string())).await.unwrap();
             for _ in 0..2 {
-                let told = watches.next().await.unwrap();
-                let kv = told.reply.events[0].kv.clone().unwrap();
-                seen.push((told.watches[0], String::from_utf8(kv.value.to_vec()).unwrap()));
-                assert_eq!(told.reply.events.len(), 1);
+                let received = watches.next().await.unwrap();
+                let kv = received.reply.events[0].kv.clone().unwrap();
+                seen.push((received.watches[0], String::from_utf8(kv.value.to_vec()).unwrap()));
+                assert_eq!(received.reply.events.len(), 1);
             }
             // The connection breaks between two events, when both watches have received all events.
             relay.cut();
@@ -169,8 +169,11 @@ fn watches_resume_where_they_stopped() {
 
         direct.compact(pb::CompactionRequest { revision: 5, physical: true }).await.unwrap();
         let old = watches.add(pb::WatchCreateRequest { start_revision: 2, ..range("a") }).await;
-        let told = watches.next().await.unwrap();
-        assert!(told.watches == [old] && told.reply.canceled && told.reply.compact_revision == 5, "{told:?}");
+        let received = watches.next().await.unwrap();
+        assert!(
+            received.watches == [old] && received.reply.canceled && received.reply.compact_revision == 5,
+            "{received:?}"
+        );
         assert!(!watches.is_over());
     });
 }
@@ -195,11 +198,11 @@ fn a_quiet_watch_survives_a_compaction() {
             revision = direct.put(put("c", "1")).await.unwrap().header.unwrap().revision;
         }
         // The server reports the progress of both watches together, but only one has requested it.
-        let mut told = 0;
-        while told < 2 {
+        let mut notified = 0;
+        while notified < 2 {
             let next = watches.next().await.unwrap();
             assert_eq!(next.watches, [other]);
-            told += u32::from(next.reply.header.unwrap().revision >= revision);
+            notified += u32::from(next.reply.header.unwrap().revision >= revision);
         }
         direct.compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
         relay.cut();

@@ -51,8 +51,8 @@ fn damage(path: &Path, from: u64) {
     let mut block = vec![0; BLOCK as usize];
     for at in (from * BLOCK..file.metadata().unwrap().len()).step_by(BLOCK as usize) {
         let read = file.read_at(&mut block, at).unwrap();
-        if let Some(place) = (read / 2..read).find(|place| block[*place] != 0) {
-            file.write_all_at(&[!block[place]], at + place as u64).unwrap();
+        if let Some(offset) = (read / 2..read).find(|offset| block[*offset] != 0) {
+            file.write_all_at(&[!block[offset]], at + offset as u64).unwrap();
             changed += 1;
         }
     }

@@ -150,7 +150,7 @@ impl World {
         }
     }
 
-    pub(crate) fn backup_told(&mut self, ask: &Ask, outcome: &Outcome) {
+    pub(crate) fn on_backup_reply(&mut self, ask: &Ask, outcome: &Outcome) {
         let time = self.backup_time();
         let now = self.now;
         let Some(backups) = &mut self.backups else { return };

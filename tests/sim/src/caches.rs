@@ -151,7 +151,7 @@ impl World {
     }
 
     /// Processes an answer for a cache.
-    pub(crate) fn cache_told(&mut self, client: usize, ask: &Ask, outcome: &Outcome) {
+    pub(crate) fn on_cache_reply(&mut self, client: usize, ask: &Ask, outcome: &Outcome) {
         let watcher = client - CACHES;
         let is_list = is_list(ask);
         let now = Duration::from_nanos(self.now);

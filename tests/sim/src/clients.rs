@@ -263,13 +263,13 @@ impl World {
         if client == PROBE {
             self.probed.insert(machine_index, outcome);
         } else if client == OPERATOR {
-            self.operator_told(machine_index, &outcome);
+            self.on_operator_reply(machine_index, &outcome);
         } else if client == BACKUP {
-            self.backup_told(&ask, &outcome);
+            self.on_backup_reply(&ask, &outcome);
         } else if client >= LOCKERS {
-            self.locker_told(client, &ask, called, &outcome);
+            self.on_locker_reply(client, &ask, called, &outcome);
         } else if client >= CACHES {
-            self.cache_told(client, &ask, &outcome);
+            self.on_cache_reply(client, &ask, &outcome);
         } else {
             let think = self.think();
             let think = self.load.random.around(think);

@@ -60,19 +60,19 @@ impl World {
     fn unreachable(&mut self, from: usize, to: usize) {
         let about = self.machines[to].id;
         let machine = &mut self.machines[from];
-        if machine.unreachable_told_at + UNREACHABLE_PAUSE <= self.now {
-            machine.unreachable_told_at = self.now;
+        if machine.unreachable_reported_at + UNREACHABLE_PAUSE <= self.now {
+            machine.unreachable_reported_at = self.now;
             let input = PeerInput::Unreachable(about);
-            self.heap.plan(self.now + self.options.delay, Event::Told { machine_index: from, input });
+            self.heap.plan(self.now + self.options.delay, Event::PeerInput { machine_index: from, input });
         }
     }
 
     fn snapshot_sent(&mut self, from: usize, to: u64, delivered: bool) {
         let input = PeerInput::SnapshotSent { to: MemberId(to), delivered };
-        self.heap.plan(self.now + self.options.delay, Event::Told { machine_index: from, input });
+        self.heap.plan(self.now + self.options.delay, Event::PeerInput { machine_index: from, input });
     }
 
-    pub(crate) fn tell(&mut self, machine_index: usize, input: PeerInput) {
+    pub(crate) fn push_input(&mut self, machine_index: usize, input: PeerInput) {
         if let Some(life) = &self.machines[machine_index].life {
             life.stepped.handle().peer_input(input);
             self.touch(machine_index);
@@ -87,7 +87,7 @@ impl World {
         if self.machines[to].life.is_none() || self.network.is_cut(from, to) {
             return self.unreachable(from, to);
         }
-        self.tell(to, PeerInput::Messages(vec![message]));
+        self.push_input(to, PeerInput::Messages(vec![message]));
     }
 
     pub(crate) fn snapshot(&mut self, from: usize, to: usize, message: Message, mut file: Vec<u8>, sum: u64) {
@@ -114,7 +114,7 @@ impl World {
         self.snapshot_sent(from, message.to, received);
         if received {
             self.count("database received");
-            self.tell(to, PeerInput::Messages(vec![message]));
+            self.push_input(to, PeerInput::Messages(vec![message]));
         }
     }
 

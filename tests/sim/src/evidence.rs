@@ -47,8 +47,10 @@ impl World {
     pub(crate) fn report_refusal(&mut self, machine_index: usize, about: usize, at: u64) {
         if machine_index != about {
             let at = at + self.chance.between(self.options.delay + 1, 3 * self.options.delay);
-            self.heap
-                .plan(at, Event::Told { machine_index, input: PeerInput::Refused(self.machines[about].id) });
+            self.heap.plan(
+                at,
+                Event::PeerInput { machine_index, input: PeerInput::Refused(self.machines[about].id) },
+            );
         }
     }
 }

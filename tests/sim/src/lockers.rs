@@ -101,7 +101,7 @@ impl World {
     }
 
     /// Processes an answer.
-    pub(crate) fn locker_told(&mut self, client: usize, ask: &Ask, called: Called, outcome: &Outcome) {
+    pub(crate) fn on_locker_reply(&mut self, client: usize, ask: &Ask, called: Called, outcome: &Outcome) {
         let drift = self.options.drift;
         let locker = &mut self.lockers[client - LOCKERS];
         match (ask, outcome) {

@@ -98,7 +98,7 @@ pub(crate) struct Machine {
     /// Whether it has published its client URLs.
     pub(crate) published: bool,
     /// The time at which it was last informed that a message was not delivered.
-    pub(crate) unreachable_told_at: u64,
+    pub(crate) unreachable_reported_at: u64,
 }
 
 /// A running member.
@@ -218,7 +218,7 @@ impl Machine {
             replaces_itself: false,
             voter: true,
             published: false,
-            unreachable_told_at: 0,
+            unreachable_reported_at: 0,
         }
     }
 

@@ -50,7 +50,7 @@ impl World {
     }
 
     /// Processes an answer for the operator.
-    pub(crate) fn operator_told(&mut self, machine_index: usize, outcome: &Outcome) {
+    pub(crate) fn on_operator_reply(&mut self, machine_index: usize, outcome: &Outcome) {
         self.operator_waits = false;
         if matches!(outcome, Err(node::Error::Unhealthy)) {
             // The request was refused before it was proposed, so it has not removed any member.

@@ -143,8 +143,8 @@ impl World {
             match self.frame(watcher, &frame) {
                 Ok(Stream::Open) => {}
                 Ok(Stream::Compacted(at)) => {
-                    let told = self.cache_hears(watcher, &[frame.head(), frame.body()].concat());
-                    self.judge(told);
+                    let verdict = self.cache_hears(watcher, &[frame.head(), frame.body()].concat());
+                    self.judge(verdict);
                     self.count("watch compacted");
                     self.watchers[watcher].watched.next = at;
                     broken.push(watcher);

@@ -32,7 +32,7 @@ pub(crate) enum Event {
     /// A database arrives, with its message.
     Snapshot { from: usize, to: usize, message: Message, file: Vec<u8>, sum: u64 },
     /// A member learns that a peer is unreachable.
-    Told { machine_index: usize, input: PeerInput },
+    PeerInput { machine_index: usize, input: PeerInput },
     /// A member starts.
     Start { machine_index: usize },
     /// A client makes its next call.
@@ -240,7 +240,7 @@ impl World {
             Event::Work { machine_index, life, part } => self.work(machine_index, life, part),
             Event::Message { from, to, message } => self.message(from, to, message),
             Event::Snapshot { from, to, message, file, sum } => self.snapshot(from, to, message, file, sum),
-            Event::Told { machine_index, input } => self.tell(machine_index, input),
+            Event::PeerInput { machine_index, input } => self.push_input(machine_index, input),
             Event::Start { machine_index } => self.start(machine_index),
             Event::Client { client } => self.client(client),
             Event::Readers { machine_index } => self.release_readers(machine_index),

@@ -274,16 +274,16 @@ fn variables_apply_unless_the_flag_is_given() {
         ("TOOL_OTHER", "y"),
         ("TOOLS", "z"),
     ]);
-    let told = flags.set_from_variables("TOOL", &set, &["OTHER"]);
+    let notices = flags.set_from_variables("TOOL", &set, &["OTHER"]);
     assert_eq!(flags.get(typed::List("endpoints")), ["c", "d"]);
     assert_eq!((flags.get(typed::Nanos("dial-timeout")), flags.get(typed::Int("limit"))), (2_000_000_000, 0));
     let unknown = |text: &str| Notice::Unknown(text.to_owned());
-    assert_eq!(told, [unknown("TOOL_LIMIT=3"), unknown("TOOL_WRITE_OUT=")]);
+    assert_eq!(notices, [unknown("TOOL_LIMIT=3"), unknown("TOOL_WRITE_OUT=")]);
 
     let mut flags = call("get --hex").flags;
     let both = variables(&[("TOOL_X", "1"), ("TOOL_HEX", "true"), ("TOOL_Y", "1")]);
-    let told = flags.set_from_variables("TOOL", &both, &[]);
-    assert_eq!(told, [unknown("TOOL_X=1"), Notice::Conflict("TOOL_HEX".to_owned())]);
+    let notices = flags.set_from_variables("TOOL", &both, &[]);
+    assert_eq!(notices, [unknown("TOOL_X=1"), Notice::Conflict("TOOL_HEX".to_owned())]);
 }
 
 #[test]

@@ -48,8 +48,8 @@ impl Fields {
             let end = message.len() - rest.len();
             len += 1 + match field {
                 Field::Bytes(1 | 2, bytes) if !bytes.is_empty() => {
-                    let place = if number == 1 { &mut fields.key } else { &mut fields.value };
-                    *place = end - bytes.len()..end;
+                    let span = if number == 1 { &mut fields.key } else { &mut fields.value };
+                    *span = end - bytes.len()..end;
                     encoded_len_varint(bytes.len() as u64) + bytes.len()
                 }
                 Field::Number(3, lease) if lease != 0 => {

@@ -47,11 +47,11 @@ impl ShortBytes {
         }
         // Writing all ten bytes is faster than a loop. The length only grows by the bytes that the number needs.
         let [ninth, tenth] = [(number >> 56) as u8 | 0x80, (number >> 63) as u8];
-        let place = &mut self.bytes[self.len..self.len + NUMBER_MAX];
-        place[..8].copy_from_slice(&(split_sevens(number) | CONTINUED).to_le_bytes());
-        place[8..].copy_from_slice(&[ninth, tenth]);
+        let spare = &mut self.bytes[self.len..self.len + NUMBER_MAX];
+        spare[..8].copy_from_slice(&(split_sevens(number) | CONTINUED).to_le_bytes());
+        spare[8..].copy_from_slice(&[ninth, tenth]);
         let len = (u64::BITS - number.leading_zeros()).div_ceil(7) as usize;
-        place[len - 1] &= 0x7f;
+        spare[len - 1] &= 0x7f;
         self.len += len;
     }
 

@@ -24,12 +24,12 @@ fn generated_code_is_current() {
     for file in fs::read_dir(written.path()).unwrap() {
         let file = file.unwrap();
         let new = fs::read_to_string(file.path()).unwrap();
-        let place = stored.join(file.file_name());
+        let path = stored.join(file.file_name());
         if update {
-            fs::write(&place, &new).unwrap();
+            fs::write(&path, &new).unwrap();
         }
-        let old = fs::read_to_string(&place).unwrap_or_default();
-        assert!(old == new, "{} is not of the .proto files: set UPDATE_PROTO=1", place.display());
+        let old = fs::read_to_string(&path).unwrap_or_default();
+        assert!(old == new, "{} is not of the .proto files: set UPDATE_PROTO=1", path.display());
     }
     let count = |folder: &Path| fs::read_dir(folder).unwrap().count();
     assert_eq!(count(&stored), count(written.path()), "a file is left of a package that is gone");

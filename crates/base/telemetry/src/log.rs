@@ -78,25 +78,25 @@ struct Logger {
 impl Logger {
     /// Writes a line, preceded by the number of dropped lines if there are any. Counts the line as dropped if
     /// there is no room.
-    fn write(&self, level: Level, place: &str, message: &str, fields: &[(&str, Value)]) {
-        if !self.take(self.text(level, place, message, fields)) {
+    fn write(&self, level: Level, location: &str, message: &str, fields: &[(&str, Value)]) {
+        if !self.take(self.text(level, location, message, fields)) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
             return;
         }
         let dropped = self.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
-            let place = caller(file!(), line!());
+            let location = caller(file!(), line!());
             let fields = [("count", dropped.into())];
-            if !self.take(self.text(Level::Warn, &place, "dropped log lines", &fields)) {
+            if !self.take(self.text(Level::Warn, &location, "dropped log lines", &fields)) {
                 self.dropped.fetch_add(dropped, Ordering::Relaxed);
             }
         }
     }
 
-    fn text(&self, level: Level, place: &str, message: &str, fields: &[(&str, Value)]) -> String {
+    fn text(&self, level: Level, location: &str, message: &str, fields: &[(&str, Value)]) -> String {
         match self.format {
-            Format::Json => json(level, place, message, fields),
-            Format::Console => console(level, place, message, fields),
+            Format::Json => json(level, location, message, fields),
+            Format::Console => console(level, location, message, fields),
         }
     }
 

@@ -99,10 +99,10 @@ impl Measurement {
         for (id, thread) in threads() {
             // If a thread started during the measurement, all of its time counts.
             let before = self.before.get(&id).map_or([0; 2], |thread| thread.ticks);
-            for (side, place) in ["program", "kernel"].into_iter().enumerate() {
+            for (side, mode) in ["program", "kernel"].into_iter().enumerate() {
                 let ticks = thread.ticks[side] - before[side];
                 if ticks > 0 {
-                    profile.add(&[place, &thread.name], &[ticks, ticks * TICK_NANOS]);
+                    profile.add(&[mode, &thread.name], &[ticks, ticks * TICK_NANOS]);
                 }
             }
         }

@@ -57,8 +57,8 @@ impl Client {
     }
 
     /// Asks for the server version on the connection of another call. Empty if the member does not report a version.
-    pub(crate) async fn version_beside(&self, place: (Connection, Uri)) -> String {
-        let asked = self.inner.ask_beside(place, STATUS, framed(&wire::Nothing {}));
+    pub(crate) async fn version_beside(&self, origin: (Connection, Uri)) -> String {
+        let asked = self.inner.ask_beside(origin, STATUS, framed(&wire::Nothing {}));
         match timeout(self.timeout, asked).await {
             Ok(Ok(reply)) => {
                 decoded::<wire::Status>(&reply).map_or_else(|_| String::new(), |status| status.version)

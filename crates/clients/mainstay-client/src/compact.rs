@@ -43,7 +43,7 @@ impl Client {
         let order = wire::WatchRequest { order: Some(wire::WatchOrder::Create(create)) };
         let method = Method { shape: Shape::Both, ..Method::new(WATCH, Class::Read) };
         let mut answered = self.open::<wire::WatchResponse>(method, &order).await?;
-        let told = async {
+        let lookup = async {
             let mut reply = answered.first;
             loop {
                 if reply.compact_revision > 0 {
@@ -66,6 +66,6 @@ impl Client {
             }
         };
         let late = |_| Err(Error::Unavailable { reason: "the server did not answer in time".to_owned() });
-        tokio::time::timeout(self.timeout, told).await.unwrap_or_else(late)
+        tokio::time::timeout(self.timeout, lookup).await.unwrap_or_else(late)
     }
 }

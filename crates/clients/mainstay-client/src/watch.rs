@@ -336,8 +336,8 @@ impl Watch {
                 {
                     return Err(Error::Compacted { oldest: confirmed.min(known.revision) });
                 }
-                let place = answered.exchange.place();
-                let tells_progress = wants_progress && tells_progress(&client.version_beside(place).await);
+                let origin = answered.exchange.origin();
+                let tells_progress = wants_progress && tells_progress(&client.version_beside(origin).await);
                 Ok(Opened { answered, tells_progress })
             });
         }

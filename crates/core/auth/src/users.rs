@@ -86,8 +86,8 @@ impl Auth {
         }
         match user.roles.binary_search(&request.role) {
             Ok(_) => Ok(Applied::default()),
-            Err(place) => {
-                user.roles.insert(place, request.role.clone());
+            Err(index) => {
+                user.roles.insert(index, request.role.clone());
                 Ok(Applied::writes(self.put_user(&request.user, user)))
             }
         }

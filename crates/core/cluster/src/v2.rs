@@ -143,8 +143,8 @@ impl Node {
             None => text.push_str("null"),
             Some(children) => {
                 text.push('{');
-                for (place, (name, node)) in children.iter().enumerate() {
-                    text.push_str(if place == 0 { "" } else { "," });
+                for (position, (name, node)) in children.iter().enumerate() {
+                    text.push_str(if position == 0 { "" } else { "," });
                     text.push_str(&quote(name));
                     text.push(':');
                     node.write(&format!("{}/{name}", path.trim_end_matches('/')), text);

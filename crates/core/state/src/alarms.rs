@@ -52,19 +52,19 @@ impl Alarms {
     /// because `rpc` refuses it earlier.
     pub(crate) fn apply(&mut self, request: &AlarmRequest) -> (Vec<AlarmMember>, Vec<Write>) {
         let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };
-        let place = (request.alarm, request.member_id);
+        let key = (request.alarm, request.member_id);
         match AlarmAction::try_from(request.action) {
             Ok(AlarmAction::Get) => (self.of_number(request.alarm), Vec::new()),
             Ok(AlarmAction::Activate) if request.alarm == AlarmType::None as i32 => Default::default(),
             Ok(AlarmAction::Activate) => {
-                let writes = if self.active.insert(place) {
+                let writes = if self.active.insert(key) {
                     vec![Write::put(bucket::ALARM, alarm.encode_to_vec(), Bytes::new())]
                 } else {
                     Vec::new()
                 };
                 (vec![alarm], writes)
             }
-            Ok(AlarmAction::Deactivate) if self.active.remove(&place) => {
+            Ok(AlarmAction::Deactivate) if self.active.remove(&key) => {
                 let writes = vec![Write::delete(bucket::ALARM, alarm.encode_to_vec())];
                 (vec![alarm], writes)
             }

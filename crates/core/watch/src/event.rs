@@ -88,7 +88,7 @@ impl Event {
             (ChangeKind::Put, true) => Kind::Create,
             (ChangeKind::Put, false) => Kind::Update,
         };
-        Event::new(place_of(change.key(), &change.row), kind, change.row.clone())
+        Event::new(span_of(change.key(), &change.row), kind, change.row.clone())
     }
 
     /// Creates an event from a row of the history; `None` if it is not a valid `KeyValue`.
@@ -99,7 +99,7 @@ impl Event {
             false if kv.create_revision == kv.mod_revision => Kind::Create,
             false => Kind::Update,
         };
-        Some(Event::new(place_of(kv.key, &row.row), kind, row.row.clone()))
+        Some(Event::new(span_of(kv.key, &row.row), kind, row.row.clone()))
     }
 
     /// The changed key.
@@ -183,7 +183,7 @@ impl Event {
 }
 
 /// The position of `key` in the row that contains it.
-fn place_of(key: &[u8], row: &[u8]) -> Range<u32> {
+fn span_of(key: &[u8], row: &[u8]) -> Range<u32> {
     // Rows begin with the key, after its tag and length. Rows written by other programs may differ.
     let usual = 1 + encoded_len_varint(key.len() as u64);
     let start = match row.get(usual..) {

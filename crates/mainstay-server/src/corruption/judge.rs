@@ -39,7 +39,7 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
     let mut compared = 0;
     let mut corrupt = Vec::new();
     for other in asked {
-        let told = |what: &'static str, theirs: Option<&HashAnswer>, error: Option<&HashRefusal>| {
+        let log_mismatch = |what: &'static str, theirs: Option<&HashAnswer>, error: Option<&HashRefusal>| {
             log!(Warn, what,
                 "local-member-id" => me.to_string(), "local-member-revision" => own.revision,
                 "local-member-compact-revision" => own.compacted, "local-member-hash" => u64::from(own.hash),
@@ -52,11 +52,11 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
         match &other.answer {
             Ok(theirs) if theirs.hash == own.hash => compared += 1,
             Ok(theirs) if theirs.compacted == own.compacted => {
-                told("found different hash values from remote peer", Some(theirs), None);
+                log_mismatch("found different hash values from remote peer", Some(theirs), None);
                 corrupt.push(other.id);
             }
             Ok(theirs) => {
-                told("found different compact revision values from remote peer", Some(theirs), None);
+                log_mismatch("found different compact revision values from remote peer", Some(theirs), None);
             }
             Err(error) => {
                 let what = match error {
@@ -65,7 +65,7 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
                     HashRefusal::ClusterMismatch => "cluster ID mismatch",
                     HashRefusal::Other(_) => "cannot fetch hash from remote peer",
                 };
-                told(what, None, Some(error));
+                log_mismatch(what, None, Some(error));
             }
         }
     }

@@ -233,9 +233,9 @@ fn write(path: &Path, address: &ChosenAddress) -> io::Result<()> {
 }
 
 /// The address of this machine for connections to the cluster. No packet is sent.
-fn own_address(places: &[String]) -> Result<IpAddr> {
+fn own_address(addresses: &[String]) -> Result<IpAddr> {
     let mut last = None;
-    for address in places {
+    for address in addresses {
         match way_to(address) {
             Ok(ip) => return Ok(ip),
             Err(error) => last = Some(error.context(format!("--join: {address}"))),

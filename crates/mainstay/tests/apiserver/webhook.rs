@@ -27,14 +27,14 @@ impl Webhook {
         let answer = Arc::new(answer);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("https://{}", listener.local_addr().unwrap());
-        let (tell, asked) = mpsc::channel();
+        let (sender, asked) = mpsc::channel();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
                 let config = Arc::clone(&config);
                 let answer = Arc::clone(&answer);
-                let tell = tell.clone();
+                let sender = sender.clone();
                 // The API server closes the connection if a response is too slow.
-                thread::spawn(move || drop(serve(stream, config, &*answer, &tell)));
+                thread::spawn(move || drop(serve(stream, config, &*answer, &sender)));
             }
         });
         Webhook { url, ca, asked }
@@ -63,7 +63,7 @@ fn serve(
     stream: TcpStream,
     config: Arc<ServerConfig>,
     answer: &(impl Fn(&str, &Value) -> Value + ?Sized),
-    tell: &mpsc::Sender<(String, Value)>,
+    sender: &mpsc::Sender<(String, Value)>,
 ) -> std::io::Result<()> {
     stream.set_read_timeout(Some(Duration::from_secs(20)))?;
     let connection = ServerConnection::new(config).map_err(std::io::Error::other)?;
@@ -86,7 +86,7 @@ fn serve(
     stream.read_exact(&mut body)?;
     let question: Value = serde_json::from_slice(&body)?;
     let path = first.split([' ', '?']).nth(1).unwrap_or_default();
-    let _ = tell.send((path.to_owned(), question.clone()));
+    let _ = sender.send((path.to_owned(), question.clone()));
     let body = answer(path, &question).to_string();
     let stream = stream.get_mut();
     write!(

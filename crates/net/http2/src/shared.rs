@@ -12,7 +12,7 @@ use crate::{
     limits::Limits,
     numbers::Slot,
     output::Output,
-    streams::{Stream, Streams, Turn},
+    streams::{Stream, Streams, Ticket},
 };
 
 /// If this many bytes are waiting to be written, replies must wait. A reply that was woken for its turn may fill the
@@ -39,12 +39,12 @@ pub(crate) struct Shared {
     /// Bytes returned to `window` but not announced yet.
     owed: u32,
     limits: Limits,
-    /// Streams that wait for shared capacity, in the order of their turns, with the number of bytes that each
+    /// Streams that wait for shared capacity, in the order of their tickets, with the number of bytes that each
     /// wants to send.
     waiting: BTreeMap<u64, (Slot, usize)>,
-    /// The last turn number that was assigned.
-    last_turn: u64,
-    /// How many streams are [`Turn::Called`].
+    /// The last ticket number that was assigned.
+    last_ticket: u64,
+    /// How many streams are [`Ticket::Called`].
     called: usize,
     /// Frames sent for replies so far.
     pub(crate) replies: u64,
@@ -66,7 +66,7 @@ impl Shared {
             owed: 0,
             limits: limits.clone(),
             waiting: BTreeMap::new(),
-            last_turn: 0,
+            last_ticket: 0,
             called: 0,
             replies: 0,
             is_gone: false,
@@ -199,7 +199,7 @@ impl Shared {
     /// Records that one half of the stream was dropped. Dropping the last half ends the stream, in any state.
     pub(crate) fn drop_handle(&mut self, slot: Slot, is_body: bool) {
         if !is_body {
-            self.end_turn(slot);
+            self.drop_ticket(slot);
         }
         let stream = self.streams.get(slot);
         stream.handles -= 1;
@@ -222,9 +222,9 @@ impl Shared {
     /// How many of `wanted` bytes a reply may send now.
     pub(crate) fn capacity(&mut self, slot: Slot, wanted: usize) -> usize {
         let stream = self.streams.get(slot);
-        let out_max = match stream.turn {
+        let out_max = match stream.ticket {
             // Other replies may have filled the output since this reply was woken, so it gets a higher limit.
-            Turn::Called(_) => 2 * OUT_MAX,
+            Ticket::Called(_) => 2 * OUT_MAX,
             // Replies that were woken go first. Otherwise a long reply that always has more to send would starve them.
             _ if self.called > 0 => 0,
             _ => OUT_MAX,
@@ -242,33 +242,33 @@ impl Shared {
         let stream = self.streams.get(slot);
         if stream.send_window <= 0 {
             // A WINDOW_UPDATE for this stream will wake the reply.
-            return self.end_turn(slot);
+            return self.drop_ticket(slot);
         }
-        let number = match stream.turn {
-            Turn::None => {
-                self.last_turn += 1;
-                self.last_turn
+        let number = match stream.ticket {
+            Ticket::None => {
+                self.last_ticket += 1;
+                self.last_ticket
             }
-            Turn::Waits(number) => number,
+            Ticket::Waits(number) => number,
             // The reply was woken but found too little capacity. It keeps its position in the queue.
-            Turn::Called(number) => {
+            Ticket::Called(number) => {
                 self.called -= 1;
                 number
             }
         };
-        stream.turn = Turn::Waits(number);
+        stream.ticket = Ticket::Waits(number);
         self.waiting.insert(number, (slot, wanted));
     }
 
-    /// Ends the turn of a reply that has sent data or no longer waits for shared capacity. If it waits again, it joins
+    /// Drops the ticket of a reply that has sent data or no longer waits for shared capacity. If it waits again, it joins
     /// the back of the queue.
-    fn end_turn(&mut self, slot: Slot) {
-        match std::mem::take(&mut self.streams.get(slot).turn) {
-            Turn::None => {}
-            Turn::Waits(number) => {
+    fn drop_ticket(&mut self, slot: Slot) {
+        match std::mem::take(&mut self.streams.get(slot).ticket) {
+            Ticket::None => {}
+            Ticket::Waits(number) => {
                 self.waiting.remove(&number);
             }
-            Turn::Called(_) => self.called -= 1,
+            Ticket::Called(_) => self.called -= 1,
         }
     }
 
@@ -287,7 +287,7 @@ impl Shared {
             && let Some((number, (slot, wanted))) = self.waiting.pop_first()
         {
             let stream = self.streams.get(slot);
-            stream.turn = Turn::Called(number);
+            stream.ticket = Ticket::Called(number);
             stream.wake();
             self.called += 1;
             room -= wanted.min(SEND_MAX) as i64;
@@ -365,7 +365,7 @@ impl Shared {
 
     /// Sends data for which the windows have room.
     pub(crate) fn send_data(&mut self, slot: Slot, data: Bytes, end: bool) {
-        self.end_turn(slot);
+        self.drop_ticket(slot);
         let stream = self.streams.get(slot);
         stream.reply_ended = end;
         stream.send_window -= data.len() as i64;
@@ -383,7 +383,7 @@ impl Shared {
         len: usize,
         data: impl FnOnce(&mut Vec<u8>),
     ) {
-        self.end_turn(slot);
+        self.drop_ticket(slot);
         let stream = self.streams.get(slot);
         stream.reply_ended = true;
         stream.send_window -= len as i64;

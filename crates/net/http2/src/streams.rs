@@ -8,7 +8,7 @@ use crate::numbers::{Numbers, Slot};
 
 /// A reply's place in the queue for the send capacity that all streams share. Lower numbers come first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum Ticket {
     /// The reply is not waiting, or is only waiting for its own window.
     #[default]
     None,
@@ -31,7 +31,7 @@ pub(crate) struct Stream {
     /// Bytes that the client accepts.
     pub(crate) send_window: i64,
     /// The reply's position in the queue for send capacity. Always `None` after the reply was dropped.
-    pub(crate) turn: Turn,
+    pub(crate) ticket: Ticket,
     /// Bytes that are still missing from a body of known length.
     pub(crate) missing: Option<u64>,
     /// Whether the client has finished its request.
@@ -127,9 +127,9 @@ impl Streams {
         stream.is_listed = true;
         let slot = match self.free.pop() {
             Some(slot) => {
-                let place = &mut self.slots[slot as usize];
-                stream.waker = place.waker.take();
-                *place = stream;
+                let entry = &mut self.slots[slot as usize];
+                stream.waker = entry.waker.take();
+                *entry = stream;
                 slot
             }
             None => {

@@ -176,12 +176,12 @@ impl Target {
     pub fn open_with(url: &str, access: Access) -> Result<Target> {
         // Some tools accept an access key in front of the bucket name. The key must not appear in logs.
         let shown = match (url.split_once("://"), url.rsplit_once('@')) {
-            (Some((scheme, _)), Some((_, place))) => format!("{scheme}://...@{place}"),
+            (Some((scheme, _)), Some((_, address))) => format!("{scheme}://...@{address}"),
             _ => url.to_owned(),
         };
         // Azure's URLs may end with a token.
         let shown = match shown.split_once('?') {
-            Some((place, _)) if place.contains("://") => format!("{place}?..."),
+            Some((address, _)) if address.contains("://") => format!("{address}?..."),
             _ => shown,
         };
         let misused =

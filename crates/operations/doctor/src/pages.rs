@@ -7,7 +7,7 @@ use crate::{Finding, Kind, Metrics, Weight};
 const SAMPLES_MIN: f64 = 1000.0;
 
 /// Checks disks, file descriptors, panics, leader changes and old revisions.
-pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
+pub fn from_metrics(endpoint: &str, page: &Metrics, found: &mut Vec<Finding>) {
     for (name, what, warn, fail) in [
         ("etcd_disk_wal_fsync_duration_seconds", "log syncs", 0.010, 0.025),
         ("etcd_disk_backend_commit_duration_seconds", "database commits", 0.025, 0.25),
@@ -19,7 +19,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
         found.push(Finding { kind: Kind::DiskSlow,
             weight: if p99 > fail { Weight::Fail } else { Weight::Warn },
             what: format!("the p99 latency of {what} is {:.0} ms or more", p99 * 1e3),
-            at: vec![place.to_owned()],
+            at: vec![endpoint.to_owned()],
             why: "writes wait for the disk, and a leader with a slow disk loses its leadership".into(),
             next:
                 "use a local SSD that nothing else uses; `mainstay bench disk` in the data directory measures it"
@@ -33,7 +33,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
             kind: Kind::Descriptors,
             weight: Weight::Warn,
             what: format!("{used} of {max} file descriptors are in use"),
-            at: vec![place.to_owned()],
+            at: vec![endpoint.to_owned()],
             why: "at the limit no connection is accepted".into(),
             next: "raise the limit (`LimitNOFILE` in systemd), and restart the member".into(),
         });
@@ -43,7 +43,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
             kind: Kind::Panic,
             weight: Weight::Warn,
             what: "a call or a task has ended on a bug".into(),
-            at: vec![place.to_owned()],
+            at: vec![endpoint.to_owned()],
             why: "a part of the member may no longer work".into(),
             next: "keep its standard error for a bug report, and restart it".into(),
         });
@@ -53,7 +53,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
             kind: Kind::LeaderChanges,
             weight: Weight::Note,
             what: "the leader has changed more than ten times since the start".into(),
-            at: vec![place.to_owned()],
+            at: vec![endpoint.to_owned()],
             why: "each change stops writes for about an election timeout".into(),
             next: "check disks and networks, or raise `--heartbeat-interval` and `--election-timeout`".into(),
         });
@@ -67,7 +67,7 @@ pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
             kind: Kind::OldRevisions,
             weight: Weight::Warn,
             what: format!("{:.0} old revisions are kept", now - compacted.max(0.0)),
-            at: vec![place.to_owned()],
+            at: vec![endpoint.to_owned()],
             why: "they fill the database until they are compacted".into(),
             next: "set `--auto-compaction-retention` on the members, or run `mainstay compact`".into(),
         });

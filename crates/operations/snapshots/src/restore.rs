@@ -82,17 +82,17 @@ impl Restore {
         }
         let members = self.members(log)?;
         self.check_targets()?;
-        self.tell(log, "restoring snapshot");
+        self.log_step(log, "restoring snapshot");
         let snapshot = keys::file(Path::new(&self.snapshot), key)?;
         let disk =
             keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
         let checked = self.check_snapshot(&snapshot)?;
         build::build(self, &members, Some((&snapshot, checked)), &disk, log)?;
-        self.tell(log, "restored snapshot");
+        self.log_step(log, "restored snapshot");
         Ok(())
     }
 
-    fn tell(&self, log: Log, message: &str) {
+    fn log_step(&self, log: Log, message: &str) {
         log.info(
             message,
             &[

@@ -71,13 +71,13 @@ impl Screen {
         let room = self.width.unwrap_or(usize::MAX).max(indent + 2 * CELL_MIN);
         let mut lines = head.to_owned();
         let mut column = indent;
-        for (place, word) in text.split(' ').enumerate() {
+        for (index, word) in text.split(' ').enumerate() {
             let length = word.chars().count();
-            if place > 0 && column.saturating_add(1 + length) > room {
+            if index > 0 && column.saturating_add(1 + length) > room {
                 lines.push('\n');
                 lines.extend(std::iter::repeat_n(' ', indent));
                 column = indent;
-            } else if place > 0 {
+            } else if index > 0 {
                 lines.push(' ');
                 column += 1;
             }

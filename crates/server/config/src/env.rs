@@ -130,8 +130,11 @@ mod tests {
         let mut given = Given::default();
         let mut notices = Vec::new();
         super::apply(&mut given, &BTreeSet::new(), &variables, &mut notices).unwrap();
-        let told = format!("{notices:?}");
-        assert!(notices.len() == 3 && !["p1", "p2", "p3"].iter().any(|word| told.contains(word)), "{told}");
+        let logged = format!("{notices:?}");
+        assert!(
+            notices.len() == 3 && !["p1", "p2", "p3"].iter().any(|word| logged.contains(word)),
+            "{logged}"
+        );
         assert_eq!(given.text("discovery-password"), "p2");
     }
 

@@ -23,9 +23,9 @@ pub(crate) enum FileError {
     #[error("error converting YAML to JSON: yaml: {0}")]
     Yaml(String),
     #[error(
-        "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {found} into {place} of type {wanted}"
+        "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {found} into {location} of type {wanted}"
     )]
-    Type { found: String, place: String, wanted: &'static str },
+    Type { found: String, location: String, wanted: &'static str },
     #[error("{0}")]
     Value(String),
     /// Printed without a log line.
@@ -129,12 +129,14 @@ fn value(flag: &'static Flag, key: &'static str, json: &Json) -> Result<Value, F
 
 fn of_kind(kind: Kind, key: &str, json: &Json) -> Result<Value, FileError> {
     kind.read_json(json).map_err(|error| match error {
-        JsonError::Type { found, wanted } => FileError::Type { found, place: format!("field {key}"), wanted },
+        JsonError::Type { found, wanted } => {
+            FileError::Type { found, location: format!("field {key}"), wanted }
+        }
         JsonError::Value(reason) => FileError::Value(reason),
     })
 }
 
-fn wrong_type(json: &Json, place: String, wanted: &'static str) -> FileError {
+fn wrong_type(json: &Json, location: String, wanted: &'static str) -> FileError {
     let found = match json {
         Json::Array(_) => "array",
         Json::Object(_) => "object",
@@ -143,7 +145,7 @@ fn wrong_type(json: &Json, place: String, wanted: &'static str) -> FileError {
         Json::Bool(_) => "bool",
         Json::Null => "null",
     };
-    FileError::Type { found: found.into(), place, wanted }
+    FileError::Type { found: found.into(), location, wanted }
 }
 
 /// All valid keys of the file.

@@ -139,8 +139,8 @@ fn defaults_are_accepted_from_everywhere() {
         let variable = flag.variable();
         if !matches!(flag.name, "version" | "listen-client-urls" | "config-file") {
             let world = World { variables: &[(&variable, flag.default)], ..World::default() };
-            let told = lines(&world.settings(&[])).iter().any(|line| line.contains(&variable));
-            assert!(told, "{variable} is used, or warned about when empty");
+            let is_logged = lines(&world.settings(&[])).iter().any(|line| line.contains(&variable));
+            assert!(is_logged, "{variable} is used, or warned about when empty");
         }
         if let Some(key) = flag.key {
             let text = in_file(key, &json_default(flag));
@@ -187,14 +187,15 @@ fn removed_flags_are_unknown_or_old_spellings() {
             Replacement::Gate(name) => format!("replaced by gate {name}"),
         };
         assert_eq!(replaced, row.meaning);
-        let (default, told) = match now {
+        let (default, advice) = match now {
             Replacement::Flag(name) => (find(name).default, format!("--{name}")),
             Replacement::Gate(name) => ("false", name.to_string()),
         };
         let old = &row.flag;
         let settings = settings(&[&format!("--{old}={default}")]);
-        let warned =
-            |line: &String| line.starts_with(&format!("--{old} was removed in v3.7")) && line.contains(&told);
+        let warned = |line: &String| {
+            line.starts_with(&format!("--{old} was removed in v3.7")) && line.contains(&advice)
+        };
         assert!(lines(&settings).iter().any(warned), "--{old}");
         let variable = format!("ETCD_{}", old.to_uppercase().replace('-', "_"));
         let world = World { variables: &[(&variable, "x")], ..World::default() };
@@ -243,8 +244,8 @@ fn ignored_flags_are_ignored_with_a_warning() {
     assert_eq!(rows.iter().map(|row| row.flag.as_str()).collect::<Vec<_>>(), IGNORED);
     for name in IGNORED {
         for arg in [format!("--{name}"), format!("--{name}=anything")] {
-            let told = format!("flag is no longer supported - ignoring: {name}");
-            assert!(lines(&settings(&[&arg])).contains(&told), "{arg}");
+            let warning = format!("flag is no longer supported - ignoring: {name}");
+            assert!(lines(&settings(&[&arg])).contains(&warning), "{arg}");
         }
     }
 }
@@ -269,9 +270,9 @@ fn gates() {
 fn flags_without_effect_are_warned_about() {
     let settings = settings(&["--backend-bbolt-freelist-type=array", "--feature-gates=PriorityRequest=true"]);
     assert_eq!(settings.without_effect(), ["backend-bbolt-freelist-type", "feature-gates=PriorityRequest"]);
-    let told: Vec<_> =
+    let logged: Vec<_> =
         settings.notices.iter().map(line).filter(|line| line.starts_with("flag has no effect")).collect();
-    assert_eq!(told.len(), 2);
+    assert_eq!(logged.len(), 2);
 }
 
 #[test]
@@ -295,12 +296,12 @@ fn the_environment() {
             .starts_with("advertise client URLs are not set")
     );
     let variables = [("ETCD_VERSION", "true"), ("ETCD_BOGUS", "1"), ("ETCD_MAX_WALS", "")];
-    let told = lines(&World { variables: &variables, ..World::default() }.settings(&["--name=a"]));
+    let logged = lines(&World { variables: &variables, ..World::default() }.settings(&["--name=a"]));
     assert!(
-        told.contains(&"cannot set special environment variable: ETCD_VERSION, true".to_string()),
-        "{told:?}"
+        logged.contains(&"cannot set special environment variable: ETCD_VERSION, true".to_string()),
+        "{logged:?}"
     );
-    assert!(told.contains(&"unrecognized environment variable: ETCD_BOGUS=1".to_string()));
+    assert!(logged.contains(&"unrecognized environment variable: ETCD_BOGUS=1".to_string()));
 }
 
 #[test]
@@ -314,9 +315,9 @@ fn the_file_replaces_everything_else() {
         assert_eq!((settings.member.name.as_str(), settings.storage.wals_max), ("from-file", 5));
         assert_eq!(settings.storage.snapshot_count, 3);
         assert_eq!(settings.cluster.initial, "from-file=http://localhost:2380");
-        let told = lines(&settings);
-        assert!(told.iter().any(|line| line.starts_with("loaded server configuration,")), "{told:?}");
-        assert!(!told.iter().any(|line| line.contains("environment variable:")), "{told:?}");
+        let logged = lines(&settings);
+        assert!(logged.iter().any(|line| line.starts_with("loaded server configuration,")), "{logged:?}");
+        assert!(!logged.iter().any(|line| line.contains("environment variable:")), "{logged:?}");
     }
     // Errors on the command line are still reported.
     assert_eq!(world.refusal(&["--bogus"]), "usage: flag provided but not defined: -bogus");

@@ -326,7 +326,7 @@ fn settings_derived_from_other_flags() {
     assert_eq!((settings.storage.backend_batch_limit, settings.cluster.learners_max), (1, 0));
     assert_eq!(settings.tls_policy.cipher_suites, ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"]);
     assert_eq!(settings.raft.read_timeout, Duration::from_secs(5));
-    let told = lines(&settings).join("\n");
+    let logged = lines(&settings).join("\n");
     for text in [
         "Running http and grpc server on single port. This is not recommended for production.",
         "raft-read-timeout increased to minimum value: 5s",
@@ -336,7 +336,7 @@ fn settings_derived_from_other_flags() {
         "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
         "'data-dir' was empty; using default: a.etcd",
     ] {
-        assert!(told.contains(text), "{text} in\n{told}");
+        assert!(logged.contains(text), "{text} in\n{logged}");
     }
 }
 
@@ -388,7 +388,7 @@ fn empty_urls_leave_the_defaults() {
 #[test]
 fn certificates_without_https_urls_give_a_warning() {
     let files = [("c", ""), ("k", "")];
-    let told = lines(&World { files: &files, ..World::default() }.settings(&[
+    let logged = lines(&World { files: &files, ..World::default() }.settings(&[
         "--cert-file=c",
         "--key-file=k",
         "--client-cert-auth",
@@ -399,7 +399,7 @@ fn certificates_without_https_urls_give_a_warning() {
         "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL: http://localhost:2379",
         "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL: http://localhost:2380",
     ] {
-        assert!(told.iter().any(|line| line == text), "{text}");
+        assert!(logged.iter().any(|line| line == text), "{text}");
     }
 }
 
@@ -418,14 +418,14 @@ fn auto_tls_ignores_other_tls_flags() {
     ]);
     let alone = Tls { auto: true, ..Tls::default() };
     assert_eq!((&settings.client_tls, &settings.peer_tls), (&alone, &alone));
-    let told = lines(&settings);
+    let logged = lines(&settings);
     for (flag, dropped) in [
         ("auto-tls", "trusted-ca-file, client-cert-auth"),
         ("peer-auto-tls", "peer-trusted-ca-file, peer-cert-allowed-cn"),
     ] {
         let text =
             format!("--{flag} accepts all clients and members: these settings have no effect: {dropped}");
-        assert!(told.contains(&text), "{text} in\n{told:#?}");
+        assert!(logged.contains(&text), "{text} in\n{logged:#?}");
     }
     let files = [("c", ""), ("k", ""), ("a", "")];
     let args = ["--auto-tls", "--cert-file=c", "--key-file=k", "--trusted-ca-file=a"];

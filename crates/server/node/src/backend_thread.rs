@@ -33,10 +33,10 @@ pub(crate) const DEFRAG_PAGES_PER_STEP: u64 = 256;
 
 /// How long the thread works before it pauses to let waiting requests be served. On a machine with few CPUs, they
 /// would otherwise wait until the whole batch is applied.
-const SHORT_TURN: Duration = Duration::from_micros(100);
-/// The longer work period for a batch that has taken longer than [`LATE`]. With shorter turns, the backend would fall
+const SHORT_SLICE: Duration = Duration::from_micros(100);
+/// The longer work period for a batch that has taken longer than [`LATE`]. With shorter slices, the backend would fall
 /// behind under full load, and its queue would take memory.
-const LONG_TURN: Duration = Duration::from_millis(2);
+const LONG_SLICE: Duration = Duration::from_millis(2);
 const LATE: Duration = Duration::from_millis(30);
 /// Operations between two checks of the clock.
 const OPS_BETWEEN_LOOKS: usize = 64;
@@ -153,7 +153,7 @@ impl BackendThread {
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
-        let mut handle = begun;
+        let mut resumed = begun;
         let mut ops = list.drain(..);
         let mut deletes = Deletes::default();
         let mut deleting_since = None;
@@ -174,9 +174,9 @@ impl BackendThread {
                 continue;
             }
             let now = Instant::now();
-            if now - handle >= if now - begun < LATE { SHORT_TURN } else { LONG_TURN } {
+            if now - resumed >= if now - begun < LATE { SHORT_SLICE } else { LONG_SLICE } {
                 std::thread::yield_now();
-                handle = Instant::now();
+                resumed = Instant::now();
             }
         }
         drop(ops);

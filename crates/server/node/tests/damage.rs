@@ -53,11 +53,11 @@ fn flip_everywhere(sample: u64, file: impl Fn(&Path) -> bool) -> Outcomes {
     let (disk, pairs) = prepared();
     let path: PathBuf = disk.files().into_iter().find(|path| file(path)).expect("the file is there");
     let len = disk.contents(&path).unwrap().len() as u64;
-    let places: u64 = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 10_000 } else { sample };
+    let samples: u64 = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 10_000 } else { sample };
     let mut outcomes = Outcomes::default();
-    for place in 0..places {
+    for index in 0..samples {
         // Spreads the flips over the whole file, and over all bit positions in a byte.
-        let bit = (len * place / places) * 8 + place % 8;
+        let bit = (len * index / samples) * 8 + index % 8;
         let damaged = disk.crash(CrashPlan::KeepUnsynced);
         damaged.flip_bit(&path, bit).unwrap();
         let Some(member) = try_start(Path::new(DIR), Arc::new(damaged)) else {

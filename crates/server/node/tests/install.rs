@@ -262,7 +262,7 @@ fn power_loss_at_any_point_of_the_installation() {
 fn meet_new_leader(network: &Network, members: &[TestMember], pair: [usize; 2]) {
     network.cut(members[3 - pair[0] - pair[1]].id);
     let old = wait_for("a leader of two", || {
-        pair.into_iter().find(|place| members[*place].status().leader == members[*place].id.0)
+        pair.into_iter().find(|index| members[*index].status().leader == members[*index].id.0)
     });
     let next = if old == pair[0] { pair[1] } else { pair[0] };
     wait_for("a new leader", || {

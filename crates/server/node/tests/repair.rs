@@ -120,7 +120,7 @@ fn caught_up(member: &TestMember, pairs: &BTreeMap<String, String>) {
 }
 
 /// Positions spread over `count` items.
-fn places(count: usize) -> impl Iterator<Item = usize> {
+fn sampled(count: usize) -> impl Iterator<Item = usize> {
     let wanted = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 400 } else { 12 };
     (0..wanted).map(move |n| count * n / wanted)
 }
@@ -138,20 +138,20 @@ fn a_damaged_database_is_replaced_and_the_log_goes_on_from_it() {
         let mut hurt = Hurt::new(snapshots, behind);
         let db = hurt.file("snap/db");
         let len = used(&hurt.victim.disk, &db);
-        for place in places(len) {
+        for index in sampled(len) {
             hurt.go_on();
-            let bit = place as u64 * 8 + place as u64 % 8;
+            let bit = index as u64 * 8 + index as u64 % 8;
             let healed = hurt.start_damaged(|disk| disk.flip_bit(&db, bit).unwrap());
             assert_eq!(healed, Ok(()), "bit {bit}");
         }
-        for place in places(len / SECTOR) {
-            let sector = place * SECTOR..(place + 1) * SECTOR;
+        for index in sampled(len / SECTOR) {
+            let sector = index * SECTOR..(index + 1) * SECTOR;
             let zero = |disk: &SimDisk| disk.damage(&db, |bytes| bytes[sector.clone()].fill(0)).unwrap();
-            assert_eq!(hurt.start_damaged(zero), Ok(()), "sector {place}");
+            assert_eq!(hurt.start_damaged(zero), Ok(()), "sector {index}");
         }
-        for place in places(len / SECTOR).step_by(3) {
-            let unreadable = |disk: &SimDisk| disk.break_sector(&db, (place * SECTOR) as u64).unwrap();
-            assert_eq!(hurt.start_damaged(unreadable), Ok(()), "sector {place}, which cannot be read");
+        for index in sampled(len / SECTOR).step_by(3) {
+            let unreadable = |disk: &SimDisk| disk.break_sector(&db, (index * SECTOR) as u64).unwrap();
+            assert_eq!(hurt.start_damaged(unreadable), Ok(()), "sector {index}, which cannot be read");
         }
         let gone = |disk: &SimDisk| vfs::Disk::remove_file(disk, &db).unwrap();
         assert_eq!(hurt.start_damaged(gone), Ok(()));
@@ -169,19 +169,19 @@ fn a_damaged_log_is_mended_to_the_byte() {
         let mut hurt = Hurt::new(snapshots, behind);
         let log = hurt.file(".wal");
         let len = used(&hurt.victim.disk, &log);
-        for place in places(len) {
-            let bit = place as u64 * 8 + place as u64 % 8;
+        for index in sampled(len) {
+            let bit = index as u64 * 8 + index as u64 % 8;
             let healed = hurt.start_damaged(|disk| disk.flip_bit(&log, bit).unwrap());
             assert_eq!(healed, Ok(()), "bit {bit}");
         }
-        for place in places(len / SECTOR) {
-            let sector = place * SECTOR..(place + 1) * SECTOR;
+        for index in sampled(len / SECTOR) {
+            let sector = index * SECTOR..(index + 1) * SECTOR;
             let zero = |disk: &SimDisk| disk.damage(&log, |bytes| bytes[sector.clone()].fill(0)).unwrap();
-            assert_eq!(hurt.start_damaged(zero), Ok(()), "sector {place}");
-            let unreadable = |disk: &SimDisk| disk.break_sector(&log, (place * SECTOR) as u64).unwrap();
-            assert_eq!(hurt.start_damaged(unreadable), Ok(()), "sector {place}, which cannot be read");
-            let one = place;
-            let other = len / SECTOR - 1 - place;
+            assert_eq!(hurt.start_damaged(zero), Ok(()), "sector {index}");
+            let unreadable = |disk: &SimDisk| disk.break_sector(&log, (index * SECTOR) as u64).unwrap();
+            assert_eq!(hurt.start_damaged(unreadable), Ok(()), "sector {index}, which cannot be read");
+            let one = index;
+            let other = len / SECTOR - 1 - index;
             let swap = |disk: &SimDisk| {
                 let change = |bytes: &mut Vec<u8>| {
                     for at in 0..SECTOR {
@@ -202,10 +202,10 @@ fn damaged_length_words_of_the_log_are_restored() {
     let log = hurt.file(".wal");
     let mut offsets = Vec::new();
     wal::scan(&hurt.victim.disk, &dir, None, |located| offsets.push(located.offset)).unwrap();
-    for place in places(offsets.len()) {
+    for index in sampled(offsets.len()) {
         for bit in [0, 9, 17, 35, 58, 63] {
-            let flip = |disk: &SimDisk| disk.flip_bit(&log, offsets[place] * 8 + bit).unwrap();
-            assert_eq!(hurt.start_damaged(flip), Ok(()), "bit {bit} of record {place}");
+            let flip = |disk: &SimDisk| disk.flip_bit(&log, offsets[index] * 8 + bit).unwrap();
+            assert_eq!(hurt.start_damaged(flip), Ok(()), "bit {bit} of record {index}");
         }
     }
 }

@@ -96,19 +96,19 @@ fn next(port: &Port, output: &mut WatchOutput) -> WatchResponse {
 }
 
 /// Everything sent so far: revisions of events and cancel reasons, by watcher.
-fn told(port: &Port, input: &WatchInput, output: &mut WatchOutput) -> Vec<(i64, Result<i64, String>)> {
+fn received(port: &Port, input: &WatchInput, output: &mut WatchOutput) -> Vec<(i64, Result<i64, String>)> {
     let progress = RequestUnion::ProgressRequest(WatchProgressRequest {});
     input.send(WatchRequest { request_union: Some(progress) });
-    let mut told = Vec::new();
+    let mut received = Vec::new();
     loop {
         let response = next(port, output);
         if response.canceled {
-            told.push((response.watch_id, Err(response.cancel_reason)));
+            received.push((response.watch_id, Err(response.cancel_reason)));
         } else if response.events.is_empty() {
-            return told;
+            return received;
         } else {
             let revisions = response.events.into_iter().map(|event| event.kv.unwrap().mod_revision);
-            told.extend(revisions.map(|revision| (response.watch_id, Ok(revision))));
+            received.extend(revisions.map(|revision| (response.watch_id, Ok(revision))));
         }
     }
 }
@@ -128,12 +128,12 @@ fn a_revoked_permission_ends_the_watch_with_the_entry_that_revokes_it() {
     put(&port, "b");
     let x = put(&port, "x");
     let expected = [(1, Ok(before)), (1, Ok(between)), (1, Err(DENIED.to_owned())), (2, Ok(x))];
-    assert_eq!(told(&port, &input, &mut output), expected);
-    assert_eq!(told(&port, &root_input, &mut root_output).len(), 4, "root sees all of it");
+    assert_eq!(received(&port, &input, &mut output), expected);
+    assert_eq!(received(&port, &root_input, &mut root_output).len(), 4, "root sees all of it");
     // Granting the permission again does not restore the watch.
     grant(&port, "a", "c");
     put(&port, "b");
-    assert_eq!(told(&port, &input, &mut output), []);
+    assert_eq!(received(&port, &input, &mut output), []);
     member.stop().unwrap();
 }
 
@@ -172,7 +172,7 @@ fn enabling_authentication_ends_watches_without_permission() {
     let (input, mut eve) = watch(&port, named("eve"));
     change(&port, AuthCall::Enable(AuthEnableRequest {}));
     let revision = put(&port, "a");
-    assert_eq!(told(&port, &input, &mut eve), [(1, Ok(revision))]);
+    assert_eq!(received(&port, &input, &mut eve), [(1, Ok(revision))]);
     assert!(next(&port, &mut unknown_user).canceled && next(&port, &mut unknown_user).canceled);
     member.stop().unwrap();
 }
@@ -184,7 +184,7 @@ fn without_the_option_a_watch_continues() {
     let (input, mut output) = watch(&port, named("eve"));
     revoke(&port, "a", "c");
     let revision = put(&port, "b");
-    assert_eq!(told(&port, &input, &mut output), [(1, Ok(revision))]);
+    assert_eq!(received(&port, &input, &mut output), [(1, Ok(revision))]);
     member.stop().unwrap();
 }
 

@@ -84,7 +84,7 @@ impl Dialer {
     }
 
     async fn connect_patiently(&self, url: &Url) -> io::Result<Box<dyn Io>> {
-        let (stream, host): (Box<dyn Io>, &str) = match &url.place {
+        let (stream, host): (Box<dyn Io>, &str) = match &url.address {
             Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
                 let stream = families::connect(&addresses, self.way.source).await?;

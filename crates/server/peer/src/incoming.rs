@@ -78,9 +78,9 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
 
 /// Compares the checksum of the received file with the checksum in the sender's trailer, if there is one.
 pub(crate) fn compare(trailers: Option<&HeaderMap>, came: u32) -> io::Result<()> {
-    let Some(told) = trailers.and_then(|trailers| trailers.get(FILE_SUM)) else { return Ok(()) };
-    let told = told.to_str().ok().and_then(|text| u32::from_str_radix(text, 16).ok());
-    if told == Some(came) {
+    let Some(expected) = trailers.and_then(|trailers| trailers.get(FILE_SUM)) else { return Ok(()) };
+    let expected = expected.to_str().ok().and_then(|text| u32::from_str_radix(text, 16).ok());
+    if expected == Some(came) {
         return Ok(());
     }
     Err(io::Error::other("the file was damaged in transit: its checksum differs from the sender's"))

@@ -10,7 +10,7 @@ use std::{
 pub(crate) struct Url {
     /// Whether it uses TLS.
     pub(crate) secure: bool,
-    pub(crate) place: Address,
+    pub(crate) address: Address,
     text: String,
 }
 
@@ -35,7 +35,7 @@ impl Url {
             "unixs" => (true, true),
             _ => return None,
         };
-        let place = if is_file {
+        let address = if is_file {
             Address::Unix(rest.to_owned())
         } else {
             let port = url.port()?;
@@ -44,12 +44,12 @@ impl Url {
             let is_plain = !host.is_empty() && host.is_ascii() && rest.trim_end_matches('/') == url.host;
             is_plain.then_some(Address::Tcp { host: host.to_owned(), port: port.parse().ok()? })?
         };
-        Some(Url { secure, place, text: text.trim_end_matches('/').to_owned() })
+        Some(Url { secure, address, text: text.trim_end_matches('/').to_owned() })
     }
 
     /// The value of the `Host` header.
     pub(crate) fn authority(&self) -> &str {
-        match &self.place {
+        match &self.address {
             Address::Tcp { .. } => self.text.split_once("://").map_or("", |(_, rest)| rest),
             Address::Unix(_) => "localhost",
         }
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn urls_are_taken_apart() {
         let tcp = |host: &str, port| Some(Address::Tcp { host: host.into(), port });
-        for (text, secure, place) in [
+        for (text, secure, address) in [
             ("http://127.0.0.1:2380", false, tcp("127.0.0.1", 2380)),
             ("https://[::1]:1", true, tcp("::1", 1)),
             ("https://a.b:65535/", true, tcp("a.b", 65535)),
@@ -139,7 +139,7 @@ mod tests {
             ("", false, None),
         ] {
             let url = Url::parse(text);
-            assert_eq!(url.as_ref().map(|url| url.place.clone()), place, "{text}");
+            assert_eq!(url.as_ref().map(|url| url.address.clone()), address, "{text}");
             assert!(url.is_none_or(|url| url.secure == secure));
         }
         assert_eq!(Url::parse("https://[::1]:1").unwrap().authority(), "[::1]:1");

@@ -228,19 +228,19 @@ mod tests {
             remote: "10.0.0.8:5000".into(),
         };
         let slow = [slow];
-        let told = busy.json(Duration::from_secs(4), &slow, true);
+        let report = busy.json(Duration::from_secs(4), &slow, true);
         let prefix = STANDARD.encode("/registry/pods/");
         assert_eq!(
-            told["prefixes"],
+            report["prefixes"],
             json!([{"prefix": prefix, "per_second": 8.0, "writes_per_second": 8.0}])
         );
-        assert_eq!(told["clients"][0]["client"], "ann at 10.0.0.7");
-        assert_eq!(told["clients"][0]["per_second"], 12.0);
+        assert_eq!(report["clients"][0]["client"], "ann at 10.0.0.7");
+        assert_eq!(report["clients"][0]["per_second"], 12.0);
         let behind = json!({"key": "YS8=", "range_end": "YTA=", "client": "10.0.0.8", "behind": 7});
-        assert_eq!(told["watchers"]["slowest"], json!([behind]));
-        let told = busy.json(Duration::from_secs(4), &slow, false);
-        assert!(told["prefixes"].is_null() && told["clients"].is_null());
-        assert!(told["watchers"]["slowest"].is_null());
+        assert_eq!(report["watchers"]["slowest"], json!([behind]));
+        let report = busy.json(Duration::from_secs(4), &slow, false);
+        assert!(report["prefixes"].is_null() && report["clients"].is_null());
+        assert!(report["watchers"]["slowest"].is_null());
     }
 
     #[test]
@@ -253,8 +253,8 @@ mod tests {
         };
         busy.sample(vec![totals(1)]);
         busy.sample(vec![totals(3)]);
-        let told = busy.json(Duration::from_secs(5), &[], false);
-        let put = &told["methods"][0];
+        let report = busy.json(Duration::from_secs(5), &[], false);
+        let put = &report["methods"][0];
         assert_eq!((&put["per_second"], &put["mean_seconds"]), (&json!(40.0), &json!(0.005)));
     }
 

@@ -60,7 +60,7 @@ struct Ring {
     before: Totals,
     samples: VecDeque<Sample>,
     /// All series as JSON, cached for all pages until the next sample.
-    told: Option<Bytes>,
+    encoded: Option<Bytes>,
 }
 
 impl Ring {
@@ -77,13 +77,13 @@ impl Ring {
         }
         self.samples.push_back(sample);
         self.before = now;
-        self.told = None;
+        self.encoded = None;
     }
 
     fn text(&mut self) -> Bytes {
-        let told = self.told.take().unwrap_or_else(|| self.json().to_string().into());
-        self.told = Some(told.clone());
-        told
+        let encoded = self.encoded.take().unwrap_or_else(|| self.json().to_string().into());
+        self.encoded = Some(encoded.clone());
+        encoded
     }
 
     /// All series, of equal length. Values before the member started are null.
@@ -115,8 +115,8 @@ pub(crate) fn slowest_of_100(before: &(Vec<(f64, u64)>, u64), now: &(Vec<(f64, u
     let rank = 0.99 * all as f64;
     let mut bound_below = 0.0;
     let mut count_below = 0.0;
-    for (place, (bound, count)) in now.0.iter().enumerate() {
-        let earlier = before.0.get(place).map_or(0, |(_, count)| *count);
+    for (index, (bound, count)) in now.0.iter().enumerate() {
+        let earlier = before.0.get(index).map_or(0, |(_, count)| *count);
         let count = count.saturating_sub(earlier) as f64;
         if count >= rank {
             return bound_below

@@ -65,15 +65,15 @@ fn tables_are_those_of_the_api_server() {
     for (name, new) in
         [("kinds.tsv", kinds(&all_kinds)), ("fields.tsv", fields(&read("fields.tsv"), &all_kinds))]
     {
-        let place = root.join("assets/kubernetes").join(name);
+        let path = root.join("assets/kubernetes").join(name);
         if env::var_os("UPDATE_TABLES").is_some() {
-            fs::write(&place, &new).unwrap();
+            fs::write(&path, &new).unwrap();
         }
-        let old = fs::read_to_string(&place).unwrap();
+        let old = fs::read_to_string(&path).unwrap();
         assert!(
             old == new,
             "{} differs from the API server's tables: UPDATE_TABLES=1 writes it again",
-            place.display()
+            path.display()
         );
     }
 }

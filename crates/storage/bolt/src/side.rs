@@ -16,7 +16,7 @@ use crate::{
     format::{PageId, Txid, fnv1a, put_u32, put_u64, u32_at, u64_at},
     meta::{Meta, Stamp},
     page_file::PageFile,
-    sums::{PAGES_PER_BLOCK, SumTable, block_count, place},
+    sums::{PAGES_PER_BLOCK, SumTable, block_count, locate},
 };
 
 /// Name of the file in the side directory.
@@ -273,8 +273,8 @@ impl SideFile {
 
     /// Records that the checksums of the pages `start .. start + len` have changed in the table.
     pub(crate) fn touch(&mut self, start: PageId, len: u64) {
-        let first = place(start).0;
-        let last = place(start + len - 1).0;
+        let first = locate(start).0;
+        let last = locate(start + len - 1).0;
         if self.blocks.len() <= last {
             self.blocks.resize(last + 1, BlockState::NEW);
         }

@@ -73,13 +73,13 @@ impl SumTable {
     }
 
     fn load(&self, id: PageId) -> u32 {
-        let (block, index) = place(id);
+        let (block, index) = locate(id);
         self.blocks().get(block).map_or(UNKNOWN, |b| b[index].load(Ordering::Acquire))
     }
 
     /// Records a checksum from [`sum_of`]. Pages beyond [`SumTable::reserve`] are ignored.
     pub(crate) fn set(&self, id: PageId, sum: u32) {
-        let (block, index) = place(id);
+        let (block, index) = locate(id);
         if let Some(block) = self.blocks().get(block) {
             block[index].store(sum, Ordering::Release);
         }
@@ -116,7 +116,7 @@ pub(crate) fn block_count(high_water: PageId) -> usize {
 }
 
 /// The block of a page, and its position in it.
-pub(crate) fn place(id: PageId) -> (usize, usize) {
+pub(crate) fn locate(id: PageId) -> (usize, usize) {
     (id as usize / PAGES_PER_BLOCK, id as usize % PAGES_PER_BLOCK)
 }
 

@@ -113,7 +113,7 @@ fn mismatch(head: &Head, data: &[u8], chain: Option<u32>) -> Option<String> {
 }
 
 pub(crate) fn row_of(frame: &Frame, offset: u64) -> Row {
-    let (index, term) = frame.record.place();
+    let (index, term) = frame.record.position();
     let length = (frame.end - offset) as u32;
     Row { offset, kind: frame.record.kind(), length, crc: frame.frame_crc, index, term }
 }

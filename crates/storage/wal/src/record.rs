@@ -113,12 +113,12 @@ impl Record {
     }
 
     /// The index and term with which the side file lists this record.
-    pub(crate) fn place(&self) -> (u64, u64) {
+    pub(crate) fn position(&self) -> (u64, u64) {
         match self {
             Record::Entry(entry) => (entry.index, entry.term),
             Record::HardState(state) => (state.commit, state.term),
             Record::Snapshot(snapshot) => (snapshot.index, snapshot.term),
-            Record::Key(name) => key_place(*name),
+            Record::Key(name) => key_position(*name),
             Record::Metadata(..) | Record::Crc(_) => (0, 0),
         }
     }
@@ -185,7 +185,7 @@ pub(crate) fn decode_key(data: &[u8]) -> Option<RecordKeyName> {
 }
 
 /// Packs `name` into the index and term fields of a side file row, so that the key record can be restored.
-pub(crate) fn key_place(name: RecordKeyName) -> (u64, u64) {
+pub(crate) fn key_position(name: RecordKeyName) -> (u64, u64) {
     let mut bytes = [0; 16];
     bytes[..4].copy_from_slice(&name.data_key.to_le_bytes());
     bytes[4..].copy_from_slice(&name.salt);

@@ -94,9 +94,9 @@ fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Re
     let mut budget =
         Budget((window.len() - offset + SEARCH_CANDIDATE_BYTES).saturating_mul(SEARCH_FACTOR_MAX));
     let mut at = offset;
-    while let Some(place) = window.first_nonzero(at, window.len())? {
+    while let Some(nonzero) = window.first_nonzero(at, window.len())? {
         // Frames begin at multiples of 8, and a length word is never zero.
-        at = (place & !7).max(at);
+        at = (nonzero & !7).max(at);
         let Some(anchor) = candidate(window, at)? else {
             at += 8;
             continue;

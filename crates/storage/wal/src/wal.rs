@@ -28,7 +28,7 @@ use crate::{
     name::SegmentName,
     options::WalOptions,
     prepare::SegmentPreparer,
-    record::{Metadata, Record, SnapshotRecord, encode_hard_state, key_place},
+    record::{Metadata, Record, SnapshotRecord, encode_hard_state, key_position},
     side::{Row, SideWriter},
 };
 
@@ -268,7 +268,7 @@ impl Wal {
 
     pub(crate) fn encode_hard_state(&mut self, state: HardState) {
         let start = self.encoder.content(self.end, RecordKind::HardState, [&encode_hard_state(state), &[]]);
-        self.name_record(start, RecordKind::HardState, Record::HardState(state).place());
+        self.name_record(start, RecordKind::HardState, Record::HardState(state).position());
     }
 
     /// Prepares the row in the side file for the record that starts at `start` in the buffer.
@@ -394,7 +394,7 @@ impl Wal {
             return Ok(());
         }
         if let Some((start, name)) = self.encode_new_key(self.last_segment().name.sequence)? {
-            self.name_record(start, RecordKind::Key, key_place(name));
+            self.name_record(start, RecordKind::Key, key_position(name));
         }
         Ok(())
     }

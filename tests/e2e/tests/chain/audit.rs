@@ -59,7 +59,7 @@ impl Audit {
         let position = Arc::new(AtomicI64::new(0));
         let over = Arc::new(AtomicBool::new(false));
         let client = client.clone();
-        let told = Arc::clone(&position);
+        let progress = Arc::clone(&position);
         let ends = Arc::clone(&over);
         let (mut state, mut candidates, mut watch) = list(&client).await;
         let task = tokio::spawn(async move {
@@ -108,7 +108,7 @@ impl Audit {
                 }
                 apply(&mut state, &changes.events);
                 check_pairs(&state, last);
-                told.store(last.0, Ordering::Relaxed);
+                progress.store(last.0, Ordering::Relaxed);
             }
             println!("leaders wrote {done} keys; {terms} candidates ended");
             assert!(done > 0);

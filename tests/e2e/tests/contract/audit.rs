@@ -18,7 +18,7 @@ fn lines(path: &Path) -> Vec<Value> {
 }
 
 /// The user, method and code of a line.
-fn told(line: &Value) -> (&str, &str, &str) {
+fn summary(line: &Value) -> (&str, &str, &str) {
     let text = |name: &str| line[name].as_str().unwrap_or_default();
     (text("user"), text("method").rsplit('/').next().unwrap(), text("code"))
 }
@@ -50,7 +50,7 @@ fn calls_are_logged_with_user_and_result() {
     let before = lines(&moved);
     let after = lines(&path);
     let of = |user: &str, method: &str, code: &str| {
-        let found = before.iter().find(|line| told(line) == (user, method, code));
+        let found = before.iter().find(|line| summary(line) == (user, method, code));
         found.unwrap_or_else(|| panic!("{user} {method} {code} is not in {before:#?}")).clone()
     };
     let written = of("bob", "Put", "OK");
@@ -61,7 +61,7 @@ fn calls_are_logged_with_user_and_result() {
     let failed = of("", "Authenticate", "InvalidArgument");
     assert_eq!(failed["request"], serde_json::json!({ "name": "ann" }));
     assert_eq!(of("", "UserAdd", "OK")["request"]["name"], "ann");
-    assert!(after.iter().all(|line| told(line) == ("ann", "Range", "OK")), "{after:#?}");
+    assert!(after.iter().all(|line| summary(line) == ("ann", "Range", "OK")), "{after:#?}");
     let text = fs::read_to_string(&moved).unwrap();
     assert!(!text.contains("hidden") && !text.contains("secret") && !text.contains("wrong"));
 }
@@ -79,7 +79,8 @@ fn keys_can_be_omitted_and_standard_error_can_be_used() {
         created.then_some(lines)
     });
     let lines = seen.expect("the watch is in the log");
-    let written = lines.iter().find(|line| told(line) == ("", "Put", "OK")).expect("the put is in the log");
+    let written =
+        lines.iter().find(|line| summary(line) == ("", "Put", "OK")).expect("the put is in the log");
     let sum = written["request"]["key"].as_str().unwrap();
     assert!(sum.starts_with('#') && sum.len() == 17, "{sum}");
     assert!(!server.log().contains("visible-key"));
@@ -89,6 +90,6 @@ fn keys_can_be_omitted_and_standard_error_can_be_used() {
 fn an_unusable_path_is_reported() {
     let exit = e2e::server::run(&["--mainstay-audit-log=/nowhere/audit.log"], &[]);
     assert_eq!(exit.code, Some(1));
-    let told = "the audit log /nowhere/audit.log cannot be opened";
-    assert!(exit.stderr.contains(told), "{}", exit.stderr);
+    let expected = "the audit log /nowhere/audit.log cannot be opened";
+    assert!(exit.stderr.contains(expected), "{}", exit.stderr);
 }

@@ -413,11 +413,11 @@ fn removed_flags() {
         let needs_gate = name == "experimental-enable-lease-checkpoint-persist";
         let exit = start_nowhere(if needs_gate { &flags } else { &flags[..1] }, &[]);
         assert_accepted(&exit, &flag);
-        let told = exit.log().into_iter().any(|line| {
+        let is_logged = exit.log().into_iter().any(|line| {
             let text = line["msg"].as_str().unwrap_or_default();
             line["level"] == "warn" && text.starts_with(&format!("--{name} was removed in v3.7"))
         });
-        assert!(told, "{flag}: {}", exit.stderr);
+        assert!(is_logged, "{flag}: {}", exit.stderr);
     }
 }
 

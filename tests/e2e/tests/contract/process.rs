@@ -67,9 +67,9 @@ fn systemd_is_notified() {
     let socket = UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(e2e::TIMEOUT)).unwrap();
     let server = Server::start_with(&[], &[("NOTIFY_SOCKET", path.to_str().unwrap())]);
-    let mut told = [0; 64];
-    let length = socket.recv(&mut told).unwrap();
-    assert_eq!(&told[..length], b"READY=1");
+    let mut datagram = [0; 64];
+    let length = socket.recv(&mut datagram).unwrap();
+    assert_eq!(&datagram[..length], b"READY=1");
     put_ok(&server.client(), "k", "v");
 }
 

@@ -69,11 +69,12 @@ fn refused(data: &Path, flags: &[&str]) -> Exit {
 pub(crate) fn assert_says(exit: &Exit, row: &str, parts: &[&str]) {
     let promised = table::row("errors", row);
     let text = promised.cell("message");
-    let told: String = exit.log().iter().flat_map(|line| [&line["msg"], &line["error"]]).map(shown).collect();
-    let told = told + &exit.stderr.replace("\\\"", "\"");
+    let logged: String =
+        exit.log().iter().flat_map(|line| [&line["msg"], &line["error"]]).map(shown).collect();
+    let logged = logged + &exit.stderr.replace("\\\"", "\"");
     for part in parts {
         assert!(text.contains(part), "{part} is not part of {text}");
-        assert!(told.contains(part), "missing in the output: {part}\n{}", exit.stderr);
+        assert!(logged.contains(part), "missing in the output: {part}\n{}", exit.stderr);
     }
     // A Go panic exits with code 2. Mainstay's errors exit with code 1.
     assert!(matches!(exit.code, Some(1 | 2)), "{exit:?}");
@@ -420,8 +421,8 @@ fn another_cluster_is_refused() {
     let files = damage::files(one.path());
     let exit = refused(one.path(), &[]);
     assert_eq!(exit.code, Some(1), "{exit:?}");
-    let told = exit.fatal().to_string();
-    assert!(told.contains("different members or clusters"), "{told}");
+    let logged = exit.fatal().to_string();
+    assert!(logged.contains("different members or clusters"), "{logged}");
     assert_unchanged(&files, one.path(), "another cluster");
 }
 

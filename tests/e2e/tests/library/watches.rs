@@ -129,12 +129,12 @@ fn progress_is_reported_on_request() {
         let client = connect(&address).await;
         let mut watch = client.watch("a").with_progress().await.unwrap();
         let last = client.put("b", "1").await.unwrap();
-        let mut told = Revision(0);
-        while told < last {
+        let mut reported = Revision(0);
+        while reported < last {
             watch.ask_progress();
             let changes = watch.next().await.unwrap();
-            assert!(changes.events.is_empty() && changes.revision >= told, "{changes:?}");
-            told = changes.revision;
+            assert!(changes.events.is_empty() && changes.revision >= reported, "{changes:?}");
+            reported = changes.revision;
         }
         assert_eq!(watch.position(), last.next());
     });

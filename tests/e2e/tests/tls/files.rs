@@ -60,13 +60,16 @@ fn invalid_files_prevent_the_start() {
         ("a certificate instead of a list", |files, root| files.write("crl.pem", &root.pem()), "crl.pem"),
         ("random text instead of a list", |files, _| files.write("crl.pem", "noise"), "revocation"),
     ];
-    for (case, change, told) in cases {
+    for (case, change, expected) in cases {
         match Secure::try_new(&[], change) {
             Ok(_) => panic!("{case}: the server starts"),
             Err(exit) => {
                 assert_eq!(exit.code, Some(1), "{case}: {exit:?}");
                 let fatal = exit.fatal().to_string();
-                assert!(fatal.to_lowercase().contains(told), "{case}: {fatal} does not contain {told}");
+                assert!(
+                    fatal.to_lowercase().contains(expected),
+                    "{case}: {fatal} does not contain {expected}"
+                );
             }
         }
     }
@@ -161,8 +164,8 @@ fn a_list_revokes_only_certificates_of_its_authority() {
             let since = secure.mark();
             let refusal =
                 try_connect(listener, &client(Some(identity))).expect_err("accepted with a forged list");
-            let told = secure.reason(listener, refusal.local, since);
-            assert!(told.contains("invalid certificate revocation list"), "{}: {told}", listener.name);
+            let logged = secure.reason(listener, refusal.local, since);
+            assert!(logged.contains("invalid certificate revocation list"), "{}: {logged}", listener.name);
         }
     }
     secure.files().write("crl.pem", &own);

@@ -195,8 +195,8 @@ pub(crate) fn ask(stream: &mut (impl Read + Write), protocol: Protocol) -> Resul
     stream.write_all(&request).and_then(|()| stream.flush()).map_err(|error| error.to_string())?;
     let mut answer = vec![0; if matches!(protocol, Protocol::Grpc) { 9 } else { 12 }];
     stream.read_exact(&mut answer).map_err(|error| error.to_string())?;
-    let told = if matches!(protocol, Protocol::Grpc) { &answer[3..4] } else { &answer[..] };
-    if told == expected { Ok(()) } else { Err(format!("answered {answer:?}")) }
+    let actual = if matches!(protocol, Protocol::Grpc) { &answer[3..4] } else { &answer[..] };
+    if actual == expected { Ok(()) } else { Err(format!("answered {answer:?}")) }
 }
 
 /// Sends bytes and reads to the end. Only alerts are allowed in the response.

@@ -135,16 +135,16 @@ impl Secure {
     /// Earlier connections may have had the same port, so lines before `since` are ignored.
     pub(crate) fn reason(&self, listener: &SecureListener, local: SocketAddr, since: usize) -> String {
         let local = local.to_string();
-        let place = if listener.name == "peer" { "peer endpoint" } else { "client endpoint" };
-        let message = format!("rejected connection on {place}");
-        let told = poll(|| {
+        let side = if listener.name == "peer" { "peer endpoint" } else { "client endpoint" };
+        let message = format!("rejected connection on {side}");
+        let logged = poll(|| {
             let log = self.server.log();
             let mut lines =
                 log[since..].lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
             let line = lines.find(|line| line["remote-addr"] == *local && line["msg"] == *message)?;
             Some(line["error"].as_str().unwrap_or_default().to_owned())
         });
-        told.unwrap_or_else(|| panic!("{}: the log does not mention {local}", listener.name))
+        logged.unwrap_or_else(|| panic!("{}: the log does not mention {local}", listener.name))
     }
 
     /// The log so far.
@@ -167,10 +167,10 @@ impl Secure {
                 Ok(()) => panic!("{case}: accepted by {}", listener.name),
                 Err(refusal) => refusal,
             };
-            let told = self.reason(listener, refusal.local, since);
+            let logged = self.reason(listener, refusal.local, since);
             assert!(
-                told.contains(reason),
-                "{case} at {}: {told:?} does not contain {reason:?}",
+                logged.contains(reason),
+                "{case} at {}: {logged:?} does not contain {reason:?}",
                 listener.name
             );
             self.assert_serves(listener);

@@ -237,11 +237,12 @@ mod tests {
         let lists = [vec![member(1, "a")], vec![member(1, "a"), member(2, "b")], vec![member(2, "b")]];
 
         let list = Ask::Members(pb::MemberListRequest { linearizable: true });
-        let told = |members: &Vec<_>| {
+        let reply_with = |members: &Vec<_>| {
             Answer::Members(pb::MemberListResponse { members: members.clone(), header: None })
         };
         for (index, fair) in [(1, [true, true, true]), (5, [false, true, true]), (9, [false, false, true])] {
-            let judged = lists.each_ref().map(|members| log.check(index, &list, &told(members)).is_ok());
+            let judged =
+                lists.each_ref().map(|members| log.check(index, &list, &reply_with(members)).is_ok());
             assert_eq!(judged, fair, "from {index}");
         }
 

@@ -17,14 +17,14 @@ const LEAF: usize = 2;
 /// A root, an intermediate certificate and a leaf, after changes to some of them.
 fn chain(changes: &[(usize, Change)]) -> Vec<Vec<u8>> {
     let mut all = [authority("root"), authority("between"), leaf()];
-    for (place, change) in changes {
-        change(&mut all[*place]);
+    for (index, change) in changes {
+        change(&mut all[*index]);
     }
     let keys = [(); 3].map(|()| KeyPair::generate().unwrap());
-    let sign = |place: usize| {
-        let above = place.saturating_sub(1);
-        all[place]
-            .signed_by(&keys[place], &Issuer::from_params(&all[above], &keys[above]))
+    let sign = |index: usize| {
+        let above = index.saturating_sub(1);
+        all[index]
+            .signed_by(&keys[index], &Issuer::from_params(&all[above], &keys[above]))
             .unwrap()
             .der()
             .to_vec()

@@ -118,10 +118,10 @@ impl Maker {
     }
 
     fn write(&self, cert: &str, key: &KeyPair) -> Case {
-        let place = |name: &str| self.dir.path().join(name);
-        fs::write(place("cert"), cert).unwrap();
-        fs::write(place("key"), key.serialize_pem()).unwrap();
-        Case { cert: place("cert"), key: place("key"), ca: place("ca"), crl: None }
+        let path = |name: &str| self.dir.path().join(name);
+        fs::write(path("cert"), cert).unwrap();
+        fs::write(path("key"), key.serialize_pem()).unwrap();
+        Case { cert: path("cert"), key: path("key"), ca: path("ca"), crl: None }
     }
 
     fn with(&self, change: impl FnOnce(&mut CertificateParams)) -> Case {
@@ -302,9 +302,9 @@ fn a_revocation_list_does_not_revoke_its_own_authority() {
             revoked_certs: vec![revoked],
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let place = maker.dir.path().join("crl");
-        fs::write(&place, params.signed_by(issuer).unwrap().pem().unwrap()).unwrap();
-        shake(&Case { crl: Some(place), ..shown.clone() })
+        let path = maker.dir.path().join("crl");
+        fs::write(&path, params.signed_by(issuer).unwrap().pem().unwrap()).unwrap();
+        shake(&Case { crl: Some(path), ..shown.clone() })
     };
     assert_eq!(list(1, &Issuer::new(params, key)), Ok(()));
     let error = list(77, &maker.root).unwrap_err();
@@ -340,8 +340,8 @@ fn text_around_keys_is_skipped() {
     let both = format!("\u{feff}a remark\r\n{}\r\n{}", key.replace('\n', "\r\n"), cert.replace('\n', "\r\n"));
     let utf16 = both.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, content) in [("both", both.into_bytes()), ("utf16", utf16)] {
-        let place = maker.dir.path().join(name);
-        fs::write(&place, content).unwrap();
-        assert_eq!(shake(&Case { cert: place.clone(), key: place.clone(), ca: place, crl: None }), Ok(()));
+        let path = maker.dir.path().join(name);
+        fs::write(&path, content).unwrap();
+        assert_eq!(shake(&Case { cert: path.clone(), key: path.clone(), ca: path, crl: None }), Ok(()));
     }
 }

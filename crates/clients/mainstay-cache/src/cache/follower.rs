@@ -133,7 +133,7 @@ impl Follower {
             }
             // The position does not change here, because a server may report progress too early and send
             // earlier changes afterwards.
-            if self.progress.is_some_and(|told| told < seen) {
+            if self.progress.is_some_and(|reported| reported < seen) {
                 self.progress = Some(seen);
                 return Ok(Arc::new(Changes { revision: seen, events: Vec::new() }));
             }

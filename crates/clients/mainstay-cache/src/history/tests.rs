@@ -48,10 +48,10 @@ const NOW: Duration = Duration::ZERO;
 #[test]
 fn entries_do_not_hold_on_to_replies() {
     let mut history = History::new(snapshot(5, ""), BOUNDS);
-    let told = changes(6, "a=1");
-    let Event::Put { entry: reply, .. } = &told.events[0] else { panic!("{told:?}") };
+    let batch = changes(6, "a=1");
+    let Event::Put { entry: reply, .. } = &batch.events[0] else { panic!("{batch:?}") };
     let reply = reply.clone();
-    history.apply(told, NOW);
+    history.apply(batch, NOW);
     let newest = history.newest();
     let kept = newest.get("a").unwrap();
     assert_eq!(*kept, reply);
@@ -100,9 +100,9 @@ fn a_new_list_is_reported_as_differences() {
     let old = history.newest().map.get(&b"c"[..]).unwrap().clone();
     list.map.insert_mut("c".into(), old);
     history.replace(list, NOW);
-    let told = history.after(Revision(8)).unwrap().unwrap();
+    let batch = history.after(Revision(8)).unwrap().unwrap();
     let keys: Vec<_> =
-        told.events.iter().map(|event| (event.key().to_string(), event.entry().is_some())).collect();
+        batch.events.iter().map(|event| (event.key().to_string(), event.entry().is_some())).collect();
     assert_eq!(keys, [("b".into(), false), ("a".into(), true), ("d".into(), true)]);
     // The states between the old revision and the list are unknown.
     assert_eq!(at(&history, 8), "a=1 b=1 c=1");

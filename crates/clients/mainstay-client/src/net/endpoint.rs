@@ -96,7 +96,7 @@ pub fn host_of(authority: &str) -> &str {
 fn split(text: &str) -> (Option<&str>, &str) {
     let (scheme, rest) = text.split_once("://").map_or((None, text), |(scheme, rest)| (Some(scheme), rest));
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    (scheme, authority.rsplit_once('@').map_or(authority, |(_, place)| place))
+    (scheme, authority.rsplit_once('@').map_or(authority, |(_, address)| address))
 }
 
 /// Splits off the port. A colon within the brackets of an IPv6 address does not count.
@@ -119,7 +119,7 @@ pub fn with_usual_port(text: &str) -> String {
 #[must_use]
 pub fn without_login(text: &str) -> String {
     let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
-    rest.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, place)| format!("{scheme}{place}"))
+    rest.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, address)| format!("{scheme}{address}"))
 }
 
 impl fmt::Display for Endpoint {

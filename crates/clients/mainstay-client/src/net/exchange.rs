@@ -161,7 +161,7 @@ impl Exchange {
     }
 
     /// The connection and URL, for another call to the same member.
-    pub(crate) fn place(&self) -> (Connection, Uri) {
+    pub(crate) fn origin(&self) -> (Connection, Uri) {
         (self.under_way.connection.clone(), self.url.clone())
     }
 

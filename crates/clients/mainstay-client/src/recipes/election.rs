@@ -100,7 +100,7 @@ impl Client {
     #[must_use]
     pub fn observe(&self, name: impl Into<Key>) -> Observer {
         let keys = Keys::prefix(folder(&name.into()));
-        Observer { client: self.clone(), keys, candidates: BTreeMap::new(), watch: None, told: None }
+        Observer { client: self.clone(), keys, candidates: BTreeMap::new(), watch: None, reported: None }
     }
 }
 
@@ -113,7 +113,7 @@ pub struct Observer {
     candidates: BTreeMap<Revision, Entry>,
     watch: Option<Watch>,
     /// The `mod_revision` of the last returned entry; 0 if there was no leader.
-    told: Option<Revision>,
+    reported: Option<Revision>,
 }
 
 impl Observer {
@@ -146,8 +146,8 @@ impl Observer {
             }
             let leader = self.candidates.values().next();
             let revision = leader.map_or(Revision(0), |entry| entry.mod_revision);
-            if self.watch.is_some() && self.told != Some(revision) {
-                self.told = Some(revision);
+            if self.watch.is_some() && self.reported != Some(revision) {
+                self.reported = Some(revision);
                 return Ok(leader.cloned());
             }
         }

@@ -201,7 +201,7 @@ fn restore<S: LogStore>(core: &mut Core<S>, snapshot: Snapshot) -> Result<bool, 
         return Ok(false);
     }
     if core.log.matches(id) {
-        note_place(core, "fast-forwarded commit to snapshot", id);
+        note_position(core, "fast-forwarded commit to snapshot", id);
         if core.log.commit_to(id.index).is_err() {
             unreachable!("the log has the entry that it just matched");
         }
@@ -210,11 +210,11 @@ fn restore<S: LogStore>(core: &mut Core<S>, snapshot: Snapshot) -> Result<bool, 
     let tracker = core.tracker.restore(id.index, conf_state)?;
     core.log.restore(snapshot, &mut core.journal);
     core.switch_to(tracker);
-    note_place(core, "restored snapshot", id);
+    note_position(core, "restored snapshot", id);
     Ok(true)
 }
 
-fn note_place<S: LogStore>(core: &mut Core<S>, what: &str, snapshot: EntryId) {
+fn note_position<S: LogStore>(core: &mut Core<S>, what: &str, snapshot: EntryId) {
     let (last, EntryId { term, index }) = (core.log.last(), snapshot);
     note!(
         core.journal,

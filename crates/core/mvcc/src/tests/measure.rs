@@ -17,8 +17,8 @@ fn key(i: u64) -> [u8; 40] {
     let scattered = i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20 & 0xffff_ffff;
     let digit = |shift: u32| b"0123456789abcdef"[(scattered >> shift & 15) as usize];
     key[25..27].copy_from_slice(&[b'0' + (scattered % 10) as u8, b'0' + (scattered / 10 % 10) as u8]);
-    for (place, byte) in key[32..].iter_mut().enumerate() {
-        *byte = digit(4 * place as u32);
+    for (position, byte) in key[32..].iter_mut().enumerate() {
+        *byte = digit(4 * position as u32);
     }
     key
 }
@@ -126,8 +126,8 @@ fn index_of_random_keys() {
     let mut index = crate::index::KeyIndex::default();
     for i in 0..KEYS {
         let mut key = [0; 40];
-        for (place, chunk) in (0_u64..).zip(key.chunks_mut(8)) {
-            let word = (i * 5 + place + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        for (position, chunk) in (0_u64..).zip(key.chunks_mut(8)) {
+            let word = (i * 5 + position + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             chunk.copy_from_slice(&(word ^ word >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9).to_le_bytes());
         }
         index.push(&key, |_| crate::index::Record {

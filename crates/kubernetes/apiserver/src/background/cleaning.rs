@@ -119,9 +119,10 @@ pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
         }
     }
     let uid = meta(&namespace).uid().get();
-    let told = |old: &Value| remains.applied_to(old, Moment::now()).filter(|_| meta(old).uid() == uid);
-    if told(&namespace).is_some() {
-        engine::write_status(engine, resource, wanted, told).await?;
+    let with_conditions =
+        |old: &Value| remains.applied_to(old, Moment::now()).filter(|_| meta(old).uid() == uid);
+    if with_conditions(&namespace).is_some() {
+        engine::write_status(engine, resource, wanted, with_conditions).await?;
     }
     if !remains.is_nothing() {
         return remains.failure().cloned().map_or(Ok(Next::After(AGAIN)), Err);

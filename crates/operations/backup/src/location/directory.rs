@@ -72,7 +72,7 @@ impl Directory {
     }
 
     /// Moves a complete, synced file to its final name.
-    fn place(&self, name: &str, file: &Path) -> io::Result<()> {
+    fn publish(&self, name: &str, file: &Path) -> io::Result<()> {
         let path = self.path.join(name);
         let folder = path.parent().unwrap_or(&self.path);
         if !folder.exists() {
@@ -155,7 +155,7 @@ impl Store for Directory {
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let draft = self.prepare(bytes)?;
-        self.place(name, &draft.0.path)
+        self.publish(name, &draft.0.path)
     }
 
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -172,7 +172,7 @@ impl Store for Directory {
                 true => Ok(()),
                 false => Err(io::ErrorKind::AlreadyExists.into()),
             },
-            Err(_) => self.place(name, &draft.0.path),
+            Err(_) => self.publish(name, &draft.0.path),
         }
     }
 
@@ -180,7 +180,7 @@ impl Store for Directory {
         let opened = open_no_link(&file.path)?;
         self.hand_over(&opened);
         opened.sync_all()?;
-        self.place(name, &file.path)
+        self.publish(name, &file.path)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {

@@ -39,7 +39,7 @@ pub(super) struct Copied {
     file: std::sync::Arc<dyn vfs::File>,
     length: u64,
     /// The offset and the length of each pair in the file.
-    places: BTreeMap<Bytes, (u64, usize)>,
+    spans: BTreeMap<Bytes, (u64, usize)>,
 }
 
 impl Earlier {
@@ -51,8 +51,8 @@ impl Earlier {
                 rows.map(|row| Row { key: row.key, at: row.rev, bytes: row.row_len as usize }).collect()
             }
             Earlier::Copied(copied) => {
-                let places = copied.places.range(range.key.clone()..);
-                let inside = places.take_while(|(key, _)| range.contains(key)).take(limit);
+                let spans = copied.spans.range(range.key.clone()..);
+                let inside = spans.take_while(|(key, _)| range.contains(key)).take(limit);
                 inside
                     .map(|(key, (_, bytes))| Row { key: key.clone(), at: Revision::new(0, 0), bytes: *bytes })
                     .collect()
@@ -83,7 +83,7 @@ impl Copied {
         let scratch = private.scratch()?;
         let path = scratch.path.join("keys");
         let opened = LocalFile::scratch(&path).and_then(|local| local.open_as(vfs::OpenMode::Create));
-        Ok(Copied { revision, file: opened.map_err(file(&path))?, length: 0, places: BTreeMap::new() })
+        Ok(Copied { revision, file: opened.map_err(file(&path))?, length: 0, spans: BTreeMap::new() })
     }
 
     /// Copies the keys of a range.
@@ -100,8 +100,8 @@ impl Copied {
                 client.range(request.clone()).await.map_err(|error| not_in_history(self.revision, error))?;
             let mut bytes = Vec::new();
             for pair in &page.kvs {
-                let place = (self.length + bytes.len() as u64, pair.encoded_len());
-                self.places.insert(Bytes::copy_from_slice(&pair.key), place);
+                let span = (self.length + bytes.len() as u64, pair.encoded_len());
+                self.spans.insert(Bytes::copy_from_slice(&pair.key), span);
                 bytes.extend(pair.encode_to_vec());
             }
             self.file.write_all_at(&bytes, self.length).map_err(unusable)?;
@@ -116,7 +116,7 @@ impl Copied {
     fn pair(&self, key: &[u8]) -> Result<KeyValue> {
         let missing =
             || Error::Missing(format!("revision {} of the cluster lacks a key that it had", self.revision));
-        let (offset, length) = *self.places.get(key).ok_or_else(missing)?;
+        let (offset, length) = *self.spans.get(key).ok_or_else(missing)?;
         let mut bytes = vec![0; length];
         self.file.read_exact_at(&mut bytes, offset).map_err(unusable)?;
         KeyValue::decode(Bytes::from(bytes)).map_err(unusable)

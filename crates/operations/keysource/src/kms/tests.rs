@@ -18,11 +18,11 @@ fn generated_code_is_current() {
     let descriptors = protox::compile(["kms.proto"], [root.join("proto")]).unwrap();
     prost_build::Config::new().btree_map(["."]).out_dir(written.path()).compile_fds(descriptors).unwrap();
     let new = fs::read_to_string(written.path().join("v2.rs")).unwrap();
-    let place = root.join("src/kms/v2.rs");
+    let path = root.join("src/kms/v2.rs");
     if std::env::var_os("UPDATE_PROTO").is_some() {
-        fs::write(&place, &new).unwrap();
+        fs::write(&path, &new).unwrap();
     }
-    assert!(fs::read_to_string(place).unwrap() == new, "v2.rs is not of kms.proto: set UPDATE_PROTO=1");
+    assert!(fs::read_to_string(path).unwrap() == new, "v2.rs is not of kms.proto: set UPDATE_PROTO=1");
 }
 
 #[test]

@@ -138,10 +138,10 @@ async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
     let members = match context.flags.get(flag::HTTP_ENDPOINTS) {
         "" => statuses(&client).await?.iter().map(Member::of).collect(),
         list => {
-            let at = |place: &str| Member {
-                name: place.to_owned(),
+            let at = |address: &str| Member {
+                name: address.to_owned(),
                 id: String::new(),
-                endpoint: place.to_owned(),
+                endpoint: address.to_owned(),
                 report: Ok(Report::default()),
             };
             list.split(',').map(str::trim).map(at).collect()
@@ -183,8 +183,8 @@ pub(crate) async fn rotate(context: Context) -> Done {
     }
 }
 
-async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
-    let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
+async fn begin(settings: &Settings, address: &str) -> Result<Report, String> {
+    let endpoint = Endpoint::parse(address, settings.secure).map_err(|error| error.to_string())?;
     let request_timeout = settings.request_timeout.max(Some(ROTATE_TIMEOUT));
     let posted =
         client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;

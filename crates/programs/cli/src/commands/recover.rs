@@ -2,7 +2,7 @@
 
 mod first;
 mod judge;
-mod place;
+mod source;
 mod steps;
 
 use std::{
@@ -20,7 +20,7 @@ use tokio::{net::TcpStream, time::timeout};
 
 use self::{
     judge::{Verdict, judge},
-    place::{Candidate, Live},
+    source::{Candidate, Live},
 };
 use super::encryption;
 use crate::{
@@ -51,8 +51,8 @@ fn wal_dir(context: &Context) -> Option<PathBuf> {
 
 /// # Errors
 /// When `--wal-dir` would apply to several members. They would look like one member, and the others would seem lost.
-fn check_one_log(places: &[String], wal_dir: Option<&Path>) -> Done {
-    let directories = places.iter().filter(|place| Path::new(&words::to_os(place)).is_dir());
+fn check_one_log(sources: &[String], wal_dir: Option<&Path>) -> Done {
+    let directories = sources.iter().filter(|source| Path::new(&words::to_os(source)).is_dir());
     if wal_dir.is_none() || directories.count() < 2 {
         return Ok(());
     }
@@ -71,7 +71,7 @@ pub(crate) async fn plan(context: Context) -> Done {
     let mut left = Vec::new();
     let mut live = Vec::new();
     for word in &context.args {
-        match place::read(word, wal_dir.as_deref(), key.as_ref(), &context).await? {
+        match source::read(word, wal_dir.as_deref(), key.as_ref(), &context).await? {
             Candidate::Files(found) => left.extend(found),
             Candidate::Live(member) => live.push(member),
         }
@@ -135,7 +135,7 @@ fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
         return Vec::new();
     }
     let others = left.iter().filter(|other| other.id != best.id).filter(is_here);
-    let told = others.filter_map(|other| {
+    let sentences = others.filter_map(|other| {
         let name = judge::label(&other.name, &other.id);
         let best_name = judge::label(&best.name, &best.id);
         match are_alike(best, other, key) {
@@ -147,7 +147,7 @@ fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
             Err(error) => Some(format!("Warning: {name} cannot be compared with {best_name}: {error}")),
         }
     });
-    told.collect()
+    sentences.collect()
 }
 
 pub(crate) async fn apply(context: Context) -> Done {
@@ -268,9 +268,9 @@ mod tests {
 
     #[test]
     fn members_with_separate_logs_are_planned_one_by_one() {
-        let check = |places: &[&str], log: Option<&str>| {
-            let places: Vec<String> = places.iter().map(|place| (*place).to_owned()).collect();
-            check_one_log(&places, log.map(Path::new)).is_ok()
+        let check = |sources: &[&str], log: Option<&str>| {
+            let sources: Vec<String> = sources.iter().map(|source| (*source).to_owned()).collect();
+            check_one_log(&sources, log.map(Path::new)).is_ok()
         };
         assert!(check(&["/", "m2.json"], Some("/log")) && check(&["/", "/"], None));
         assert!(!check(&["/", "/"], Some("/log")));

@@ -361,7 +361,7 @@ fn row(one: &Seen, all: &[Seen]) -> Row {
 pub(crate) async fn health(context: Context) -> Done {
     let settings = context.settings()?;
     let mut asked = JoinSet::new();
-    for (place, only) in settings.each().enumerate() {
+    for (index, only) in settings.each().enumerate() {
         asked.spawn(async move {
             let begun = std::time::Instant::now();
             let read = async {
@@ -375,11 +375,11 @@ pub(crate) async fn health(context: Context) -> Done {
                 }
                 _ => alarms(&only).await,
             };
-            (place, only.endpoints.concat(), problem, begun.elapsed())
+            (index, only.endpoints.concat(), problem, begun.elapsed())
         });
     }
     let mut all = asked.join_all().await;
-    all.sort_by_key(|(place, ..)| *place);
+    all.sort_by_key(|(index, ..)| *index);
     let healthy = all.iter().all(|(_, _, problem, _)| problem.is_none());
     let rows = all.into_iter().map(|(_, endpoint, error, took)| {
         let ms = took.as_secs_f64() * 1e3;

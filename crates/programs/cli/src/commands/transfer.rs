@@ -249,7 +249,7 @@ fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
                 seen.insert(pair.key.clone(), kept.len());
                 kept.push(pair);
             }
-            Some(place) if kept[*place].value == pair.value => {}
+            Some(index) if kept[*index].value == pair.value => {}
             Some(_) => {
                 let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
                 return Err(Failed::new(what).next("remove one of them; nothing was imported"));

@@ -53,7 +53,7 @@ pub(crate) async fn perf(mut context: Context) -> Done {
     let prefix = context.flags.get(flag::KEY_PREFIX).to_owned();
     check_empty(&clients[0], &prefix, '\'').await?;
     let load = Load { prefix: prefix.clone(), key_bytes: 256, value_bytes: 1024 };
-    let told = load.run(&clients, Pace::PerSecond(workload.writes, PERF_TIME)).await;
+    let report = load.run(&clients, Pace::PerSecond(workload.writes, PERF_TIME)).await;
     let cleaned = delete_all(&clients[0], &prefix).await;
     match cleaned {
         Err(error) => say(format!("FAIL: Cleanup failed during key deletion: ERROR({})\n", text(&error)))?,
@@ -66,23 +66,23 @@ pub(crate) async fn perf(mut context: Context) -> Done {
         passed &= good;
         say(if good { pass } else { fail })
     };
-    if !told.errors.is_empty() {
-        judge(false, String::new(), errors_text(&told.errors))?;
+    if !report.errors.is_empty() {
+        judge(false, String::new(), errors_text(&report.errors))?;
     }
-    let rate = told.per_second();
+    let rate = report.per_second();
     let writes = rate as u64 + 1;
     judge(
         rate / f64::from(workload.writes) > THROUGHPUT_MIN,
         format!("PASS: Throughput is {writes} writes/s\n"),
         format!("FAIL: Throughput too low: {writes} writes/s\n"),
     )?;
-    let slowest = told.slowest();
+    let slowest = report.slowest();
     judge(
         slowest <= SLOWEST_MAX,
         format!("PASS: Slowest request took {slowest:.6}s\n"),
         format!("Slowest request took too long: {slowest:.6}s\n"),
     )?;
-    let deviation = told.deviation();
+    let deviation = report.deviation();
     judge(
         deviation <= DEVIATION_MAX,
         format!("PASS: Stddev is {deviation:.6}s\n"),
@@ -106,7 +106,7 @@ pub(crate) async fn data_scale(mut context: Context) -> Done {
         "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value, {count} concurrent clients].\n"
     ))?;
     let load = Load { prefix: prefix.clone(), key_bytes: 512, value_bytes: 512 };
-    let told = load.run(&clients, Pace::Count(keys)).await;
+    let report = load.run(&clients, Pace::Count(keys)).await;
     let after = memory::resident(endpoint, &reach.settings).await;
     let Some(after) = said(after, "after")? else { return Err(Failed::quietly(ERROR)) };
     let revision = delete_all(&clients[0], &prefix).await?;
@@ -114,8 +114,8 @@ pub(crate) async fn data_scale(mut context: Context) -> Done {
         compact(&clients[0], revision).await?;
     }
     defragment(&context, &reach).await?;
-    if !told.errors.is_empty() {
-        say(errors_text(&told.errors))?;
+    if !report.errors.is_empty() {
+        say(errors_text(&report.errors))?;
         return Err(Failed::quietly(ERROR));
     }
     let megabytes = (after - before) / 1024.0 / 1024.0;

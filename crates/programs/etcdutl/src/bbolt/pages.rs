@@ -149,7 +149,7 @@ pub(super) fn page(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure>
         }
         return Ok(());
     }
-    ids.iter().enumerate().try_for_each(|(place, id)| show(*id, place == 0).map(drop))
+    ids.iter().enumerate().try_for_each(|(index, id)| show(*id, index == 0).map(drop))
 }
 
 /// Formats a page.
@@ -256,8 +256,8 @@ pub(super) fn dump(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure>
         return Err(Failure::new("page id required"));
     }
     let file = Pages::open(&*disk(), check_source(&call.args[0])?).map_err(failed)?;
-    for (place, id) in ids.iter().enumerate() {
-        if place > 0 {
+    for (index, id) in ids.iter().enumerate() {
+        if index > 0 {
             print(out, SEPARATOR)?;
         }
         let bytes = file.bytes(*id).map_err(failed)?.ok_or_else(|| Failure::new("EOF"))?;

@@ -88,8 +88,8 @@ fn inline(value: &Value) -> String {
         Value::Object(fields) => {
             let mut fields: Vec<(&String, &Value)> = fields.iter().collect();
             fields.sort_by_key(|(name, _)| ORDER.iter().position(|known| known == name));
-            let told = fields.iter().filter(|(_, value)| **value != Value::Bool(false));
-            told.map(|(name, value)| field(name, value)).collect::<Vec<_>>().join(", ")
+            let visible = fields.iter().filter(|(_, value)| **value != Value::Bool(false));
+            visible.map(|(name, value)| field(name, value)).collect::<Vec<_>>().join(", ")
         }
         Value::Array(parts) => parts.iter().map(inline).collect::<Vec<_>>().join(" "),
         other => other.to_string(),

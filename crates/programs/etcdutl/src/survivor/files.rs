@@ -198,8 +198,8 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     if named.file_name() == Some(OsStr::new("wal")) && above.as_ref() == Some(&member) {
         return Ok(None);
     }
-    let places = [above, fs::canonicalize(&named).ok()];
-    if places.iter().flatten().any(|place| place.starts_with(&member)) {
+    let paths = [above, fs::canonicalize(&named).ok()];
+    if paths.iter().flatten().any(|path| path.starts_with(&member)) {
         let what = format!(
             "the log is in {}, within {}, which is replaced as a whole: move it to another directory, and specify that with --wal-dir",
             named.display(),
@@ -215,10 +215,10 @@ fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathB
     let mut text = format!("no member can start on {}: {why}", database.display());
     if let Some(old) = old {
         let old = old.display();
-        let place = member.wal_dir();
-        let place = place.display();
+        let log_dir = member.wal_dir();
+        let log_dir = log_dir.display();
         text.push_str(&format!(
-            ". The log of this database is in {old}, where an interrupted `mainstay recover apply` has left it: move {place} away if it exists, rename {old} to {place}, and try again"
+            ". The log of this database is in {old}, where an interrupted `mainstay recover apply` has left it: move {log_dir} away if it exists, rename {old} to {log_dir}, and try again"
         ));
     }
     Failure::new(text)

@@ -88,8 +88,8 @@ impl Renewal {
         copy(&self.files.database, &database.path)?;
         catch_up(&database, &self.files)?;
         member.start_from(&database, raised_by)?;
-        let place = data_dir.join("member");
-        let renew = || exchange(&staging.0.join("new/member"), &place);
+        let member_dir = data_dir.join("member");
+        let renew = || exchange(&staging.0.join("new/member"), &member_dir);
         let aside = match wal_dir {
             None => vec![renew()?],
             // The log is swapped first, because a server refuses to start while the log does not match the database.
@@ -97,13 +97,13 @@ impl Renewal {
                 let old_log = exchange(member.wal_dir.as_ref(), wal_dir)?;
                 match sync_parent(wal_dir).and_then(|()| renew()) {
                     Ok(old_member) => vec![old_log, old_member],
-                    Err(error) if place.exists() => return Err(put_back(&old_log, wal_dir, error)),
+                    Err(error) if member_dir.exists() => return Err(put_back(&old_log, wal_dir, error)),
                     // The next start explains how to continue with the new log.
                     Err(error) => return Err(error),
                 }
             }
         };
-        sync_parent(&place)?;
+        sync_parent(&member_dir)?;
         Ok(aside)
     }
 

@@ -53,18 +53,18 @@ impl Leasing {
     }
 
     /// The ownership key of a key.
-    fn place(&self, key: &[u8]) -> Bytes {
+    fn claim_key(&self, key: &[u8]) -> Bytes {
         [&self.prefix, key].concat().into()
     }
 
     /// The ownership keys of a range.
-    fn places(&self, key: &Bytes, end: &Bytes) -> (Bytes, Bytes) {
+    fn claim_range(&self, key: &Bytes, end: &Bytes) -> (Bytes, Bytes) {
         let end = match &end[..] {
             [] => Bytes::new(),
             [0] => prefix_end(&self.prefix).into(),
-            end => self.place(end),
+            end => self.claim_key(end),
         };
-        (self.place(key), end)
+        (self.claim_key(key), end)
     }
 
     /// Answers a range. If this proxy owns the key, the reply comes from memory. Otherwise the proxy tries to take
@@ -104,16 +104,16 @@ impl Leasing {
             (state.writes.ticket(), state.lease_for_more(Instant::now()).unwrap_or_default())
         };
         let key = request.key.clone();
-        let place = self.place(&request.key);
-        let is_free = created_before(place.clone(), Bytes::new(), 1);
+        let claim = self.claim_key(&request.key);
+        let is_free = created_before(claim.clone(), Bytes::new(), 1);
         // Keys with a lease are never owned: the owning proxy would not be notified when the lease deletes the key.
         let stays = held_by(key.clone(), Bytes::new(), 0);
-        let put = PutRequest { key: place.clone(), lease, ..PutRequest::default() };
+        let put = PutRequest { key: claim.clone(), lease, ..PutRequest::default() };
         let txn = TxnRequest {
             // Not sent if `lease` is 0 (see below), because the ownership key would never expire.
             compare: vec![is_free, stays],
             success: vec![get(key.clone(), Bytes::new()), op(Request::RequestPut(put))],
-            failure: vec![get(key.clone(), Bytes::new()), get(place, Bytes::new())],
+            failure: vec![get(key.clone(), Bytes::new()), get(claim, Bytes::new())],
         };
         if lease == 0 {
             return store.read(caller, request).await;
@@ -121,11 +121,11 @@ impl Leasing {
         let reply = store.commit(caller, &txn).await?;
         let header = reply.header.unwrap_or_default();
         let mut pairs = pairs(&reply);
-        let place = pairs.pop().unwrap_or_default().pop();
+        let claim = pairs.pop().unwrap_or_default().pop();
         let pair = pairs.pop().unwrap_or_default().pop();
-        let since = match place {
+        let since = match claim {
             _ if reply.succeeded => Some(header.revision),
-            Some(place) if place.lease == lease && place.value != REVOKE => Some(place.create_revision),
+            Some(claim) if claim.lease == lease && claim.value != REVOKE => Some(claim.create_revision),
             _ => None,
         };
         if pair.as_ref().is_some_and(|pair| pair.lease != 0) {

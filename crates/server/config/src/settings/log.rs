@@ -208,7 +208,7 @@ fn switch(root: &Map<String, Json>, key: &str) -> Result<bool, Problem> {
 }
 
 /// The error text of Go's JSON decoder.
-fn wrong_type(json: &Json, place: &str) -> Problem {
-    let found = describe(json, place.ends_with("int"));
-    Problem::Flags(format!("invalid log rotation config: json: cannot unmarshal {found} into Go {place}"))
+fn wrong_type(json: &Json, location: &str) -> Problem {
+    let found = describe(json, location.ends_with("int"));
+    Problem::Flags(format!("invalid log rotation config: json: cannot unmarshal {found} into Go {location}"))
 }

@@ -84,13 +84,13 @@ pub(super) fn check(
         // Prefer the addresses in the v2 store. The database may have newer ones, and replaying the addition of a
         // member fails if its address is already in use.
         let known = tree.as_ref().unwrap_or(db.cluster);
-        let told = lead(config, members_of(&start.conf_state, known), log, db);
-        db.check_members(&told, "the log").map_err(refuse)?;
+        let replayed = lead(config, members_of(&start.conf_state, known), log, db);
+        db.check_members(&replayed, "the log").map_err(refuse)?;
     }
     match tree {
         Some(members) => {
-            let told = lead(config, members, log, db);
-            db.check_members(&told, &snap_name(log).file_name()).map_err(refuse)
+            let replayed = lead(config, members, log, db);
+            db.check_members(&replayed, &snap_name(log).file_name()).map_err(refuse)
         }
         None => Ok(()),
     }

@@ -225,9 +225,9 @@ impl Repair<'_> {
             return Err(Unrepaired::Why("received a database that was not checked".into()));
         };
         let SnapshotMeta { index, term, conf_state } = snapshot.meta.clone();
-        let place = received::path_of(&dir, index);
-        let failed = |source| BootError::Directory { path: place.clone(), source };
-        self.disk.rename(&arriving, &place).map_err(failed)?;
+        let target = received::path_of(&dir, index);
+        let failed = |source| BootError::Directory { path: target.clone(), source };
+        self.disk.rename(&arriving, &target).map_err(failed)?;
         self.disk.sync_dir(&dir).map_err(failed)?;
         if index > log.start.index {
             snap::write(&**self.disk, &dir, &snapshot).map_err(|error| Unrepaired::Why(error.to_string()))?;

@@ -167,7 +167,7 @@ impl Core {
             messages.extract_if(.., |message| message.kind == MessageKind::Snapshot).collect();
         if !messages.is_empty() {
             observations::explain_hand_over(&mut messages, &self.local);
-            self.persist.held_by_all.tell(&self.raft, &mut messages);
+            self.persist.held_by_all.announce(&self.raft, &mut messages);
             self.peers.send(messages);
         }
         for message in snapshots {

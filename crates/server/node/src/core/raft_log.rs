@@ -33,7 +33,7 @@ impl HeldByAll {
         self.0 = raft.matched_by_all().unwrap_or(self.0);
     }
 
-    pub(super) fn tell(&mut self, raft: &Raft, messages: &mut [Message]) {
+    pub(super) fn announce(&mut self, raft: &Raft, messages: &mut [Message]) {
         for heartbeat in messages.iter_mut().filter(|message| message.kind == MessageKind::Heartbeat) {
             self.count(raft);
             heartbeat.index = self.0;

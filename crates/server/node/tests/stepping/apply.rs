@@ -101,12 +101,12 @@ fn the_quota_alarm_is_proposed_until_it_is_raised() {
     let append =
         Message { kind, from: leader, to: own, term, log_term, index, commit, entries, ..Message::default() };
     world.member.handle().peer_input(PeerInput::Messages(vec![append]));
-    let mut told = 0;
+    let mut proposals = 0;
     world.settle_with(&mut |message: &Message| {
-        told += usize::from(message.kind == MessageKind::Propose);
+        proposals += usize::from(message.kind == MessageKind::Propose);
         None
     });
-    assert_eq!(told, 1, "its proposal goes to the leader, and is lost");
+    assert_eq!(proposals, 1, "its proposal goes to the leader, and is lost");
     // That leader is silent now, and this member becomes leader.
     world.wait(10_000);
     world.lead();
@@ -150,9 +150,9 @@ fn no_read_returns_part_of_a_failed_entry() {
     world.lead();
     let path = Path::new("/data/member/snap/db");
     let file = disk.contents(path).unwrap();
-    let places: Vec<usize> = (0..file.len()).filter(|&at| file[at..].starts_with(value)).collect();
-    assert!(!places.is_empty());
-    places.iter().for_each(|&at| disk.break_sector(path, at as u64).unwrap());
+    let offsets: Vec<usize> = (0..file.len()).filter(|&at| file[at..].starts_with(value)).collect();
+    assert!(!offsets.is_empty());
+    offsets.iter().for_each(|&at| disk.break_sector(path, at as u64).unwrap());
 
     // Entries wait behind a membership change until the log has stored that it is committed.
     let port = world.member.handle().port();

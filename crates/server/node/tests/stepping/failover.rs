@@ -27,14 +27,14 @@ impl Follower {
         Follower::of(0, announced)
     }
 
-    /// Like `new`, but `place` selects which of the two other members leads.
-    fn of(place: usize, announced: bool) -> Follower {
+    /// Like `new`, but `position` selects which of the two other members leads.
+    fn of(position: usize, announced: bool) -> Follower {
         let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default());
         let mut world = World::behind(peers, SimDisk::new(), 0);
         world.settle();
         let others = world.peers.0.lock().unwrap().1.clone();
         let mut follower =
-            Follower { world, leader: others[place].id.0, other: others[1 - place].id.0, log_term: 1 };
+            Follower { world, leader: others[position].id.0, other: others[1 - position].id.0, log_term: 1 };
         follower.append(follower.leader, TERM, vec![Entry::default()]);
         follower.pass(100, true);
         follower.world.settle();
@@ -47,7 +47,10 @@ impl Follower {
     }
 
     fn first(first: bool) -> Follower {
-        (0..2).map(|place| Follower::of(place, true)).find(|follower| follower.is_first() == first).unwrap()
+        (0..2)
+            .map(|position| Follower::of(position, true))
+            .find(|follower| follower.is_first() == first)
+            .unwrap()
     }
 
     fn receive(&mut self, message: Message) {

@@ -41,18 +41,18 @@ fn a_leader_keeps_only_entries_that_a_member_lacks() {
     let port = world.member.handle().port();
     let far = world.peers.0.lock().unwrap().1[0].id.0;
     let mut write = |puts, silent| {
-        let mut told = 0;
+        let mut announced = 0;
         for _ in 0..puts {
             let mut call =
                 pin!(port.put(Caller::default(), PutRequest { key: "k".into(), ..PutRequest::default() }));
             assert!(poll(&port, &mut call).is_none());
             world.wait(10);
             world.settle_with(&mut |message| {
-                told = if message.kind == MessageKind::Heartbeat { message.index } else { told };
+                announced = if message.kind == MessageKind::Heartbeat { message.index } else { announced };
                 answer(message).filter(|_| message.to != silent)
             });
         }
-        (kept(&world), world.member.figures().unwrap().last_index - told)
+        (kept(&world), world.member.figures().unwrap().last_index - announced)
     };
     assert!(write(CATCH_UP - 50, 0).0 > CATCH_UP - 50, "a new member still gets the whole log");
     let (kept, lacking) = write(CATCH_UP, 0);

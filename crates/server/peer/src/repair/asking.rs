@@ -175,7 +175,7 @@ impl RepairSource {
         };
         let begun = Instant::now();
         loop {
-            let mut told = Vec::new();
+            let mut failures = Vec::new();
             let mut again = false;
             for donor in asker.others() {
                 let url = &donor.url;
@@ -189,13 +189,13 @@ impl RepairSource {
                 };
                 log!(Warn, "a member did not send the lost data",
                     "remote-peer-url" => url.to_string(), "error" => why.clone());
-                told.push(format!("{url}: {why}"));
+                failures.push(format!("{url}: {why}"));
             }
-            if told.is_empty() {
+            if failures.is_empty() {
                 return Err("no other member is known".into());
             }
             if !again || begun.elapsed() > self.timeout {
-                return Err(told.join("; "));
+                return Err(failures.join("; "));
             }
             runtime.block_on(sleep(PAUSE));
         }
@@ -221,12 +221,12 @@ impl Asker<'_> {
     /// URLs of the other members, as known locally and as reported by the first member that responds.
     fn others(&self) -> Vec<Candidate> {
         let known: Vec<Url> = self.request.urls.iter().filter_map(|text| Url::parse(text)).collect();
-        let told = known.iter().find_map(|url| {
+        let listed = known.iter().find_map(|url| {
             let asked = timeout(self.dialer.timeout, join::ask(self.dialer, url));
             let cluster = self.runtime.block_on(async { asked.await.ok()?.ok() })?;
             (cluster.id == self.request.cluster).then_some(cluster.members)
         });
-        let Some(members) = told else {
+        let Some(members) = listed else {
             return known.into_iter().map(|url| Candidate { id: None, url }).collect();
         };
         let others = members.iter().filter(|member| member.id != self.request.member);

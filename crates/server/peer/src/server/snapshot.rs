@@ -45,7 +45,7 @@ impl Server {
         receipt: &mut Receipt,
     ) -> Result<Response<Body>, Refusal> {
         let local = || self.shared.config.id.to_string();
-        let Ok(_place) = Arc::clone(&self.shared.snapshots).try_acquire_owned() else {
+        let Ok(_permit) = Arc::clone(&self.shared.snapshots).try_acquire_owned() else {
             let text = "too many snapshots are being received already";
             return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, text));
         };

@@ -57,7 +57,7 @@ impl TestMember {
         let url = format!("{scheme}://{address}");
         let (sender, inputs) = channel();
         let removed = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&removed);
+        let flag = Arc::clone(&removed);
         let permits = Arc::new(AtomicBool::new(false));
         let shown = Arc::clone(&permits);
         let deliver = move |input| match input {
@@ -83,7 +83,7 @@ impl TestMember {
             secret: crate::Secret::generate().unwrap(),
             deliver: Arc::new(deliver),
             zone: String::new(),
-            on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
+            on_removed: Arc::new(move || flag.store(true, Ordering::SeqCst)),
         })
         .unwrap();
         let listener = Listener::serve(socket, transport.server(), secure.map(|secure| secure.server), "3.7");

@@ -91,7 +91,7 @@ impl Driver {
         let (events, received) = channel();
         let inputs = events.clone();
         let told_to_stop = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&told_to_stop);
+        let flag = Arc::clone(&told_to_stop);
         let snap_dir = plan.dir("snap");
         std::fs::create_dir(&snap_dir).unwrap();
         let mut transport = Transport::start(peer::Config {
@@ -109,7 +109,7 @@ impl Driver {
             secret: peer::Secret::generate().unwrap(),
             deliver: Arc::new(move |input| inputs.send(Event::Peer(input)).is_ok()),
             zone: String::new(),
-            on_removed: Arc::new(move || told.store(true, Ordering::SeqCst)),
+            on_removed: Arc::new(move || flag.store(true, Ordering::SeqCst)),
         })
         .unwrap();
         let listener = Listener::serve(socket, transport.server(), None, plan.version);

@@ -113,8 +113,8 @@ fn lines_are_dropped_and_counted_when_the_writer_is_blocked() {
         log.write("last\n".into());
         read.is_finished()
     });
-    let told = read.join().unwrap();
-    assert!(told.contains(&format!("\"dropped\":{dropped}")), "{told}");
+    let logged = read.join().unwrap();
+    assert!(logged.contains(&format!("\"dropped\":{dropped}")), "{logged}");
 }
 
 #[test]

@@ -92,20 +92,20 @@ async fn members_show_certificates_of_their_own_authority() {
     setup.listen.listeners.push(Listener::parse("https://127.0.0.1:0", Traffic::All).unwrap());
     setup.listen.client_tls = demanding(&clients);
     setup.listen.peer_tls = demanding(&peers).map(|tls| Tls { check_origin: true, ..tls });
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let sink = Arc::clone(&told);
+    let notices = Arc::new(Mutex::new(Vec::new()));
+    let sink = Arc::clone(&notices);
     setup.notify = Arc::new(move |notice| sink.lock().unwrap().push(notice));
     let harness = Harness::start(setup);
     let port = harness.port(0);
     assert!(is_served(&peers, port, Some(issue(&peers.ca, "127.0.0.1", "m2"))).await);
     assert!(is_served(&peers, port, Some(issue(&peers.ca, "localhost", "m2"))).await, "a name that resolves");
-    assert!(told.lock().unwrap().is_empty());
+    assert!(notices.lock().unwrap().is_empty());
     assert!(!is_served(&peers, port, None).await, "no certificate");
     assert!(!is_served(&peers, port, Some(issue(&clients.ca, "127.0.0.1", "alice"))).await, "a client's");
     assert!(!is_served(&peers, port, Some(issue(&authority(), "127.0.0.1", "m2"))).await, "a stranger's");
     assert!(!is_served(&peers, port, Some(issue(&peers.ca, "192.0.2.1", "m2"))).await, "of another host");
-    until(|| told.lock().unwrap().len() == 4).await;
-    for notice in told.lock().unwrap().iter() {
+    until(|| notices.lock().unwrap().len() == 4).await;
+    for notice in notices.lock().unwrap().iter() {
         let at_members =
             matches!(notice, Notice::Network(serve::Notice::Rejected { traffic: Traffic::Peer, .. }));
         assert!(at_members, "{notice:?}");

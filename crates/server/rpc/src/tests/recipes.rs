@@ -201,8 +201,8 @@ async fn waiting_calls_are_served_in_order_and_leave_no_keys() {
 
     let unlock = proto::v3lockpb::UnlockRequest { key: first.key };
     assert_eq!(client.unary("/v3lockpb.Lock/Unlock", &unlock).await.outcome.0, 0);
-    let turn: LockResponse = collect(soon(second.1).await.unwrap()).await.message();
-    assert_eq!(turn.key, "l/2");
+    let acquired: LockResponse = collect(soon(second.1).await.unwrap()).await.message();
+    assert_eq!(acquired.key, "l/2");
     assert_eq!(keys(&client).await, ["l/2"]);
 
     // A shutdown ends waiting calls, and removes their keys.

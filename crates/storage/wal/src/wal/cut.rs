@@ -177,7 +177,7 @@ fn named_frame(bytes: &[u8], at: usize, is_encrypted: bool) -> Option<(Row, usiz
     let end = at + word.frame() as usize;
     let frame = bytes.get(at..end)?;
     let (head, data) = frame_parts(frame)?;
-    let (index, term) = decode_unverified(&head, data, is_encrypted)?.place();
+    let (index, term) = decode_unverified(&head, data, is_encrypted)?.position();
     let length = frame.len() as u32;
     let crc = crc32c::crc32c(frame);
     Some((Row { offset: at as u64, kind: head.kind, length, crc, index, term }, end))

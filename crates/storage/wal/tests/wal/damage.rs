@@ -269,10 +269,10 @@ fn damage_in_an_older_segment_is_never_torn() {
 
 /// Zeroes the sectors of the last segment that are completely within the records at the given positions.
 fn zero_records(disk: &SimDisk, from: usize, to: usize) {
-    let mut places = Vec::new();
-    scan(disk, &wal_dir(), None, |l| places.push((l.offset, l.length))).unwrap();
-    let start = places[from].0;
-    let end = places[to].0 + places[to].1;
+    let mut spans = Vec::new();
+    scan(disk, &wal_dir(), None, |l| spans.push((l.offset, l.length))).unwrap();
+    let start = spans[from].0;
+    let end = spans[to].0 + spans[to].1;
     let segment = last_segment(disk);
     for sector in start.div_ceil(512)..end / 512 {
         disk.zero_sector(&segment, sector).unwrap();
@@ -353,15 +353,15 @@ fn a_stale_batch_without_rows_is_detected() {
         disk.make_durable();
         disk
     };
-    let places = |disk: &SimDisk| {
-        let mut places = Vec::new();
-        scan(disk, &wal_dir(), None, |located| places.push(located.offset)).unwrap();
-        places
+    let offsets = |disk: &SimDisk| {
+        let mut offsets = Vec::new();
+        scan(disk, &wal_dir(), None, |located| offsets.push(located.offset)).unwrap();
+        offsets
     };
     let disk = written(2);
-    let now = places(&disk);
+    let now = offsets(&disk);
     // A checksum with leading zeros is shorter, so not every payload leads to the same positions.
-    let older = (4..=u8::MAX).map(written).find(|older| places(older) == now).unwrap();
+    let older = (4..=u8::MAX).map(written).find(|older| offsets(older) == now).unwrap();
     // After the three initial records, each batch is an entry and a hard state.
     let from = now[5];
     let to = now[7];

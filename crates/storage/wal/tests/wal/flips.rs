@@ -33,12 +33,12 @@ fn log() -> (SimDisk, Vec<Entry>) {
     (disk, all)
 }
 
-/// Changes one bit at each of `places`, one at a time. Returns how many changes were noticed.
-fn flip(disk: &SimDisk, places: impl Iterator<Item = u64>) -> u64 {
+/// Changes one bit at each of `offsets`, one at a time. Returns how many changes were noticed.
+fn flip(disk: &SimDisk, offsets: impl Iterator<Item = u64>) -> u64 {
     let options = options(1 << 30, true);
     let segment = last_segment(disk);
     let mut noticed = 0;
-    for byte in places {
+    for byte in offsets {
         let bit = byte * 8 + (byte * 5 + byte / 8) % 8;
         disk.flip_bit(&segment, bit).unwrap();
         match open(disk, &options) {

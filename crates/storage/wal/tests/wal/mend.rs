@@ -7,11 +7,11 @@ use wal::{Metadata, Record, RecordKind, Spare, Wal, WalError, WalOptions, mend, 
 use crate::common::*;
 
 /// The position of a record (sequence number of the segment, offset, length) and its type.
-type Place = (usize, u64, u64, RecordKind);
+type Span = (usize, u64, u64, RecordKind);
 
 /// Returns a closed log of at least three segments whose tail was replaced, every entry written to it
 /// (including the replaced ones), and the place of each record.
-fn log() -> (SimDisk, WalOptions, Vec<Entry>, Vec<Place>) {
+fn log() -> (SimDisk, WalOptions, Vec<Entry>, Vec<Span>) {
     let disk = disk();
     let options = options(2500, true);
     let mut wal = create(&disk, &options);
@@ -28,13 +28,13 @@ fn log() -> (SimDisk, WalOptions, Vec<Entry>, Vec<Place>) {
     }
     wal.close().unwrap();
     disk.make_durable();
-    let mut places = Vec::new();
+    let mut spans = Vec::new();
     scan(&*opened(&disk), &wal_dir(), None, |l| {
-        places.push((l.segment.sequence as usize, l.offset, l.length, l.record.kind()));
+        spans.push((l.segment.sequence as usize, l.offset, l.length, l.record.kind()));
     })
     .unwrap();
     assert!(segments(&disk).len() >= 3);
-    (disk, options, all, places)
+    (disk, options, all, spans)
 }
 
 fn spare(entries: &[Entry]) -> Spare<'_> {
@@ -43,11 +43,11 @@ fn spare(entries: &[Entry]) -> Spare<'_> {
 
 #[test]
 fn every_entry_and_hard_state_can_be_restored() {
-    let (disk, options, all, places) = log();
+    let (disk, options, all, spans) = log();
     let files = segments(&disk);
     let wanted = open(&disk, &options).unwrap().1.entries;
     let mut first = vec![0; files.len()];
-    for (segment, offset, length, kind) in places {
+    for (segment, offset, length, kind) in spans {
         first[segment] += 1;
         let image = disk.crash(CrashPlan::KeepUnsynced);
         let before = image.contents(&files[segment]).unwrap();
@@ -89,9 +89,9 @@ fn a_lost_tail_and_scattered_sectors_are_restored() {
 
 #[test]
 fn other_entries_or_too_few_are_refused() {
-    let (disk, options, all, places) = log();
+    let (disk, options, all, spans) = log();
     let file = &segments(&disk)[0];
-    let (_, offset, ..) = *places.iter().find(|(_, _, _, kind)| *kind == RecordKind::Entry).unwrap();
+    let (_, offset, ..) = *spans.iter().find(|(_, _, _, kind)| *kind == RecordKind::Entry).unwrap();
     disk.damage(file, |b| b[offset as usize + 40] ^= 1).unwrap();
     let damaged = disk.contents(file).unwrap();
     let without: Vec<_> = all.iter().filter(|e| e.index != 1).cloned().collect();
@@ -187,14 +187,14 @@ fn snapshot_records_are_restored_from_snap_files() {
     disk.make_durable();
     let file = &segments(&disk)[0];
     let before = disk.contents(file).unwrap();
-    let mut place = None;
+    let mut span = None;
     scan(&*opened(&disk), &wal_dir(), None, |l| {
         if l.record == Record::Snapshot(record.clone()) {
-            place = Some((l.offset as usize, l.length as usize));
+            span = Some((l.offset as usize, l.length as usize));
         }
     })
     .unwrap();
-    let (offset, length) = place.unwrap();
+    let (offset, length) = span.unwrap();
     disk.damage(file, |bytes| bytes[offset..offset + length].fill(0)).unwrap();
     assert!(mend(&*opened(&disk), &wal_dir(), &side_dir(), Spare::default()).is_err());
     let mut other = record.clone();

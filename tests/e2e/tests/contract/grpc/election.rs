@@ -76,7 +76,7 @@ fn observe(client: &Client, name: &str) -> Stream<LeaderRequest, LeaderResponse>
 }
 
 /// The leader in a reply, as `key=value@mod_revision`.
-fn told(reply: &LeaderResponse) -> String {
+fn summary(reply: &LeaderResponse) -> String {
     let kv = reply.kv.as_ref().expect("a pair");
     let show = |bytes: &bytes::Bytes| String::from_utf8_lossy(bytes).into_owned();
     format!("{}={}@{}", show(&kv.key), show(&kv.value), kv.mod_revision)
@@ -93,12 +93,12 @@ fn leaders_are_elected_in_order() {
     let first = LeaderKey { name: text("e"), key: text("e/a"), rev: 2, lease: 10 };
     assert_eq!((reply.leader.as_ref(), revision(&reply.header)), (Some(&first), 2));
     let mut second = run(&client, "e", 11, "two", 2);
-    assert_eq!(told(&client.ok(leader("e"))), "e/a=one@2");
+    assert_eq!(summary(&client.ok(leader("e"))), "e/a=one@2");
     assert_eq!(revision(&client.ok(resign(&first)).header), 4);
     let reply = second.message();
     assert_eq!(revision(&reply.header), 3, "the revision at which it joined the queue");
     assert_eq!(reply.leader.unwrap(), LeaderKey { name: text("e"), key: text("e/b"), rev: 3, lease: 11 });
-    assert_eq!(told(&client.ok(leader("e"))), "e/b=two@3");
+    assert_eq!(summary(&client.ok(leader("e"))), "e/b=two@3");
     // Resigning a second time changes nothing, and neither does resigning with an older key.
     assert_eq!(revision(&client.ok(resign(&first)).header), 4);
     let old = LeaderKey { key: text("e/b"), ..first };
@@ -114,7 +114,7 @@ fn a_second_campaign_proclaims() {
     assert_eq!(win(&client, "e", lease, "one"), first);
     assert_eq!(client.ok(range("k")).header.unwrap().revision, 2, "nothing was written");
     assert_eq!(win(&client, "e", lease, "two"), first);
-    assert_eq!(told(&client.ok(leader("e"))), format!("e/{lease:x}=two@3"));
+    assert_eq!(summary(&client.ok(leader("e"))), format!("e/{lease:x}=two@3"));
     // Without a lease, the candidate gets its own 60 s lease.
     let free = win(&client, "free", 0, "");
     assert_eq!(free.key, format!("free/{:x}", free.lease));
@@ -162,17 +162,17 @@ fn observers_see_each_value_once() {
     let [a, b] = [grant(&client, 100), grant(&client, 100)];
     let mut early = observe(&client, "e");
     let first = win(&client, "e", a, "one");
-    assert_eq!(told(&early.message()), format!("e/{a:x}=one@2"));
+    assert_eq!(summary(&early.message()), format!("e/{a:x}=one@2"));
     let mut late = observe(&client, "e");
-    assert_eq!(told(&late.message()), format!("e/{a:x}=one@2"));
+    assert_eq!(summary(&late.message()), format!("e/{a:x}=one@2"));
     let mut waits = run(&client, "e", b, "two", 2);
     put_ok(&client, "elsewhere", "");
     client.ok(proclaim(&first, "more"));
     client.ok(resign(&first));
     for observer in [&mut early, &mut late] {
-        assert_eq!(told(&observer.message()), format!("e/{a:x}=more@5"));
+        assert_eq!(summary(&observer.message()), format!("e/{a:x}=more@5"));
         let next = observer.message();
-        assert_eq!(told(&next), format!("e/{b:x}=two@3"), "it joined the queue before the last value");
+        assert_eq!(summary(&next), format!("e/{b:x}=two@3"), "it joined the queue before the last value");
         assert!(revision(&next.header) >= 6);
     }
     // The election has no leader for a moment, and then a key that was written with a plain put becomes the leader.
@@ -180,7 +180,7 @@ fn observers_see_each_value_once() {
     client.ok(delete(&format!("e/{b:x}")));
     put_ok(&client, "e/by hand", "three");
     let next = early.message();
-    assert_eq!((told(&next), revision(&next.header)), ("e/by hand=three@8".into(), 8));
+    assert_eq!((summary(&next), revision(&next.header)), ("e/by hand=three@8".into(), 8));
     let mut short = observe(&client.with("grpc-timeout", b"50m"), "nobody");
     assert!(is_out_of_time(&short.next().expect_err("there is no new leader")));
 }

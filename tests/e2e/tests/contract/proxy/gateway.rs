@@ -69,7 +69,7 @@ fn endpoints_come_back() {
 }
 
 fn bad_addresses_are_refused() {
-    for (flags, told) in [
+    for (flags, expected) in [
         (&["--endpoints=foo"][..], "error parsing endpoint \"foo\""),
         (&["--endpoints="], "no endpoints found"),
         (&["--listen-addr=foo"], "failed to validate listen address: foo"),
@@ -80,7 +80,7 @@ fn bad_addresses_are_refused() {
         ),
     ] {
         let exit = ends("gateway", flags);
-        assert_eq!((exit.code, exit.stdout.trim_end_matches('\n')), (Some(1), told), "{flags:?}");
+        assert_eq!((exit.code, exit.stdout.trim_end_matches('\n')), (Some(1), expected), "{flags:?}");
     }
     let (_silent, taken) = silent_port();
     let exit = ends("gateway", &[&format!("--listen-addr={taken}")]);
@@ -108,7 +108,7 @@ fn no_spelling_of_its_own_address_is_an_endpoint() {
 }
 
 fn bad_command_lines_are_refused() {
-    for (flag, told) in [
+    for (flag, expected) in [
         ("--foo", "unknown flag: --foo"),
         (
             "--retry-delay=x",
@@ -118,10 +118,10 @@ fn bad_command_lines_are_refused() {
         let exit = ends("gateway", &[flag]);
         assert_eq!((exit.code, exit.stdout.as_str()), (Some(1), ""));
         assert!(
-            exit.stderr.starts_with(&format!("Error: {told}\nUsage:\n  etcd gateway start [flags]\n")),
+            exit.stderr.starts_with(&format!("Error: {expected}\nUsage:\n  etcd gateway start [flags]\n")),
             "{exit:?}"
         );
-        assert!(exit.stderr.trim_end().ends_with(told), "{exit:?}");
+        assert!(exit.stderr.trim_end().ends_with(expected), "{exit:?}");
     }
     let exit = ends("gateway", &["--retry-delay=-1s"]);
     assert_eq!(exit.code, Some(1));

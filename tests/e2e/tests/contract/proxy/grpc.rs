@@ -212,17 +212,17 @@ fn registrations_end_with_the_proxy() {
     let one = run("one:1");
     let mut two = run("two:2");
     let client = one.client();
-    let is_told = |urls: &[&str]| {
-        let told = poll(|| {
+    let assert_listed = |urls: &[&str]| {
+        let listed = poll(|| {
             let members = client.ok(pb::MemberListRequest::default()).members;
-            let told: Vec<_> = members.iter().flat_map(|member| &member.client_ur_ls).collect();
-            (told == urls).then_some(())
+            let listed: Vec<_> = members.iter().flat_map(|member| &member.client_ur_ls).collect();
+            (listed == urls).then_some(())
         });
-        assert!(told.is_some(), "{urls:?}");
+        assert!(listed.is_some(), "{urls:?}");
     };
-    is_told(&["one:1", "two:2"]);
+    assert_listed(&["one:1", "two:2"]);
     assert_eq!(two.stop(), Some(15));
-    is_told(&["one:1"]);
+    assert_listed(&["one:1"]);
 }
 
 fn keys_are_in_the_namespace() {
@@ -492,7 +492,7 @@ fn members_speak_tls() {
 }
 
 fn bad_flags_are_refused() {
-    for (flags, told) in [
+    for (flags, expected) in [
         (&["--resolver-prefix=a"][..], "invalid resolver-ttl 0"),
         (&["--resolver-ttl=1"], "invalid resolver-prefix \"\""),
         (
@@ -514,11 +514,11 @@ fn bad_flags_are_refused() {
         (&["--grpc-keepalive-interval=-1s"], "invalid grpc-keepalive-interval -1s: it must not be negative"),
     ] {
         let exit = ends("grpc-proxy", flags);
-        assert_eq!((exit.code, exit.stderr.trim_end()), (Some(1), told), "{flags:?}");
+        assert_eq!((exit.code, exit.stderr.trim_end()), (Some(1), expected), "{flags:?}");
     }
     let exit = ends("grpc-proxy", &["--max-concurrent-streams=4294967296"]);
-    let told = "Error: invalid argument \"4294967296\" for \"--max-concurrent-streams\" flag: strconv.ParseUint: parsing \"4294967296\": value out of range\n";
-    assert!(exit.code == Some(1) && exit.stderr.starts_with(told), "{exit:?}");
+    let expected = "Error: invalid argument \"4294967296\" for \"--max-concurrent-streams\" flag: strconv.ParseUint: parsing \"4294967296\": value out of range\n";
+    assert!(exit.code == Some(1) && exit.stderr.starts_with(expected), "{exit:?}");
 }
 
 fn connection_flags_are_accepted() {

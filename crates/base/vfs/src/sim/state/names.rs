@@ -222,11 +222,11 @@ impl State {
 /// Removes the abandoned changes of a failed sync that newer durable changes have replaced. After a crash, an
 /// old name does not replace a newer synced name.
 fn supersede(names: &mut Vec<Ordered<NameChange>>, newer: &NameChange) {
-    let settled = |place: &(Ino, String)| match newer {
+    let settled = |entry: &(Ino, String)| match newer {
         NameChange::Link { dir, name, .. } | NameChange::Unlink { dir, name } => {
-            *place == (*dir, name.clone())
+            *entry == (*dir, name.clone())
         }
-        NameChange::Move { from, to, .. } => place == from || place == to,
+        NameChange::Move { from, to, .. } => entry == from || entry == to,
     };
     names.retain_mut(|Ordered { change, given_up, .. }| {
         if !*given_up {

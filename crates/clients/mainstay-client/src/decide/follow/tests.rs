@@ -22,13 +22,13 @@ fn events(revision: i64, fragment: bool, events: &[(i64, &str)]) -> wire::WatchR
 }
 
 /// All changes that the caller would get now, such as `2:ab 3:c`.
-fn told(follow: &mut Follow) -> String {
-    let mut told = Vec::new();
+fn delivered(follow: &mut Follow) -> String {
+    let mut delivered = Vec::new();
     while let Some(changes) = follow.take() {
         let keys: String = changes.events.iter().map(|event| event.key().to_string()).collect();
-        told.push(format!("{}:{keys}", changes.revision));
+        delivered.push(format!("{}:{keys}", changes.revision));
     }
-    told.join(" ")
+    delivered.join(" ")
 }
 
 #[test]
@@ -36,14 +36,14 @@ fn fragments_are_combined_into_complete_revisions() {
     let mut follow = Follow::new(Revision(2), false, 3);
     follow.hear(wire::WatchResponse { created: true, ..reply(9) }, false);
     follow.hear(events(4, true, &[(2, "a"), (2, "b"), (3, "c")]), false);
-    assert_eq!(told(&mut follow), "2:ab");
+    assert_eq!(delivered(&mut follow), "2:ab");
     assert_eq!(follow.next(), Revision(3));
     follow.hear(events(4, true, &[(3, "d")]), false);
-    assert_eq!(told(&mut follow), "");
+    assert_eq!(delivered(&mut follow), "");
     follow.hear(events(4, false, &[(3, "e"), (4, "f")]), false);
     // A new watch that starts at this position misses nothing.
     assert_eq!((follow.position(), follow.next()), (Revision(3), Revision(5)));
-    assert_eq!(told(&mut follow), "3:cde 4:f");
+    assert_eq!(delivered(&mut follow), "3:cde 4:f");
     assert_eq!(follow.position(), Revision(5));
 }
 
@@ -54,7 +54,7 @@ fn a_revision_is_reported_once_after_a_broken_stream() {
     follow.reopened();
     assert_eq!(follow.next(), Revision(3));
     follow.hear(events(3, false, &[(3, "b"), (3, "c")]), false);
-    assert_eq!(told(&mut follow), "2:a 3:bc");
+    assert_eq!(delivered(&mut follow), "2:a 3:bc");
 }
 
 #[test]
@@ -64,9 +64,9 @@ fn a_watch_without_a_start_continues_from_its_creation() {
     assert_eq!(follow.next(), Revision(8));
     // Progress moves the watch forward, and is reported if requested.
     follow.hear(reply(12), false);
-    assert_eq!((follow.next(), told(&mut follow)), (Revision(13), "12:".to_owned()));
+    assert_eq!((follow.next(), delivered(&mut follow)), (Revision(13), "12:".to_owned()));
     follow.hear(reply(11), false);
-    assert_eq!((follow.next(), told(&mut follow)), (Revision(13), String::new()));
+    assert_eq!((follow.next(), delivered(&mut follow)), (Revision(13), String::new()));
 }
 
 #[test]
@@ -74,9 +74,9 @@ fn premature_progress_loses_nothing() {
     let mut follow = Follow::new(Revision(2), true, 3);
     follow.hear(reply(5), false);
     follow.hear(events(5, false, &[(4, "a"), (5, "b")]), false);
-    assert_eq!((told(&mut follow), follow.next()), ("5: 4:a 5:b".to_owned(), Revision(6)));
+    assert_eq!((delivered(&mut follow), follow.next()), ("5: 4:a 5:b".to_owned(), Revision(6)));
     follow.hear(events(5, false, &[(5, "b")]), false);
-    assert_eq!(told(&mut follow), "");
+    assert_eq!(delivered(&mut follow), "");
 }
 
 #[test]
@@ -148,7 +148,7 @@ proptest! {
                 let within = rest.peek().is_some_and(|(next, _)| next == now);
                 follow.hear(events(last, within || (fragment && rest.peek().is_some()), &sent), false);
                 sent.clear();
-                seen.push(told(&mut follow));
+                seen.push(delivered(&mut follow));
             }
         }
         let seen: Vec<String> = seen.join(" ").split_whitespace().map(str::to_owned).collect();

@@ -97,7 +97,7 @@ fn r5_7_revisions_that_are_applied_together_come_together() {
 #[test]
 fn r5_7_previous_pairs_count_for_the_size_of_a_reply() {
     let large = "x".repeat(200);
-    let told = |limits| {
+    let counts_with = |limits| {
         let mut world = World::new(limits);
         let stream = world.open(1);
         world.write(&[put("a", &large), put("b", &large)]);
@@ -107,11 +107,11 @@ fn r5_7_previous_pairs_count_for_the_size_of_a_reply() {
         let at_once = world.take(stream, 9).len();
         (at_once, at_once + world.drain(stream).len())
     };
-    assert_eq!(told(Limits::default()), (1, 1));
-    assert_eq!(told(Limits { reply_bytes_max: 300, ..Limits::default() }), (2, 2), "not combined");
+    assert_eq!(counts_with(Limits::default()), (1, 1));
+    assert_eq!(counts_with(Limits { reply_bytes_max: 300, ..Limits::default() }), (2, 2), "not combined");
     let limits = Limits { reply_bytes_max: 300, prev_bytes_max: 100, ..Limits::default() };
-    assert_eq!(told(limits).0, 0, "read on another thread");
-    assert!(told(limits).1 > 0);
+    assert_eq!(counts_with(limits).0, 0, "read on another thread");
+    assert!(counts_with(limits).1 > 0);
 }
 
 #[test]
@@ -649,8 +649,8 @@ fn many_distant_watchers_are_served_in_about_two_passes() {
     let mut world = World::new(limits);
     let stream = world.open(1);
     (0..10 * APART).for_each(|_| world.write(&[put("a", "1")]));
-    for place in 0..10 {
-        world.create(stream, Create { start_revision: 2 + place * APART, ..on("b") });
+    for index in 0..10 {
+        world.create(stream, Create { start_revision: 2 + index * APART, ..on("b") });
     }
     let mut reads = 0;
     loop {

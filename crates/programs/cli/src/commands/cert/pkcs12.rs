@@ -78,10 +78,10 @@ fn random<const N: usize>() -> Done<[u8; N]> {
 fn content(name: &str, chain: &[impl AsRef<[u8]>], key: &EncryptedPrivateKeyInfo) -> der::Result<Vec<u8>> {
     let own = chain.first().map(|leaf| attributes(name, leaf.as_ref())).transpose()?;
     let mut certificates = Vec::new();
-    for (place, certificate) in chain.iter().enumerate() {
+    for (index, certificate) in chain.iter().enumerate() {
         let bag =
             CertBag { cert_id: PKCS_12_X509_CERT_OID, cert_value: OctetString::new(certificate.as_ref())? };
-        let bag_attributes = own.clone().filter(|_| place == 0);
+        let bag_attributes = own.clone().filter(|_| index == 0);
         certificates.push(SafeBag { bag_id: PKCS_12_CERT_BAG_OID, bag_value: bag.to_der()?, bag_attributes });
     }
     let keys =

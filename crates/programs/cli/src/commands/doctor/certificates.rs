@@ -57,10 +57,10 @@ mod tests {
 
     #[test]
     fn expiring_certificates_are_reported() {
-        let told =
+        let verdict =
             |days: i64| judge("m1".into(), days * DAY + 1).map(|finding| (finding.weight, finding.what));
-        assert_eq!(told(30), None);
-        assert_eq!(told(29), Some((Weight::Warn, "the certificate expires in 29 days".into())));
-        assert_eq!(told(-1), Some((Weight::Fail, "the certificate has expired".into())));
+        assert_eq!(verdict(30), None);
+        assert_eq!(verdict(29), Some((Weight::Warn, "the certificate expires in 29 days".into())));
+        assert_eq!(verdict(-1), Some((Weight::Fail, "the certificate has expired".into())));
     }
 }

@@ -50,8 +50,8 @@ pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, timeout: 
     let mut asked = JoinSet::new();
     for (at, member) in members.iter().enumerate().filter(|(_, member)| member.report.is_ok()) {
         let settings = settings.clone();
-        let place = member.endpoint.clone();
-        asked.spawn(async move { (at, report(&settings, &place).await) });
+        let address = member.endpoint.clone();
+        asked.spawn(async move { (at, report(&settings, &address).await) });
     }
     for (at, report) in asked.join_all().await {
         members[at].report = report;
@@ -59,8 +59,8 @@ pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, timeout: 
     members
 }
 
-async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
-    let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
+async fn report(settings: &Settings, address: &str) -> Result<Report, String> {
+    let endpoint = Endpoint::parse(address, settings.secure).map_err(|error| error.to_string())?;
     match fetch(&endpoint, settings, Report::PATH).await.map_err(Failed::from) {
         Ok(text) => {
             serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))

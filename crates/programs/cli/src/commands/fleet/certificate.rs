@@ -19,16 +19,16 @@ pub(in crate::commands) const SOON_DAYS: i64 = 30;
 pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, i64)> {
     // Concurrently, because an unreachable machine takes the whole timeout.
     let mut asked = JoinSet::new();
-    for (place, one) in members.iter().enumerate() {
+    for (index, one) in members.iter().enumerate() {
         // A member that was never started has no endpoint.
         if let Ok(endpoint) = Endpoint::parse(&one.endpoint, settings.secure) {
             let label = one.label();
             let settings = settings.clone();
-            asked.spawn(async move { (place, label, end(&endpoint, &settings).await) });
+            asked.spawn(async move { (index, label, end(&endpoint, &settings).await) });
         }
     }
     let mut ends = asked.join_all().await;
-    ends.sort_by_key(|(place, ..)| *place);
+    ends.sort_by_key(|(index, ..)| *index);
     ends.into_iter().filter_map(|(_, label, end)| Some((label, end.ok()??))).collect()
 }
 

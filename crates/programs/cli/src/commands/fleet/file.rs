@@ -71,10 +71,10 @@ fn clusters(root: &Value, folder: &Path, timeout: Duration) -> Result<Vec<Cluste
     }
     let mut names = BTreeSet::new();
     let mut clusters = Vec::new();
-    for (place, one) in all.iter().enumerate() {
-        let one = one.as_object().ok_or_else(|| format!("cluster {}: it is not a map", place + 1))?;
+    for (index, one) in all.iter().enumerate() {
+        let one = one.as_object().ok_or_else(|| format!("cluster {}: it is not a map", index + 1))?;
         let name = one.get("name").and_then(Value::as_str).filter(|name| !name.is_empty());
-        let name = name.ok_or_else(|| format!("cluster {}: its `name` is missing", place + 1))?;
+        let name = name.ok_or_else(|| format!("cluster {}: its `name` is missing", index + 1))?;
         if !names.insert(name) {
             return Err(format!("two clusters are called {name:?}"));
         }

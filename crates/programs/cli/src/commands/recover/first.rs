@@ -8,8 +8,8 @@ use std::{
 use super::{
     HEADS,
     judge::{judge, label, voters},
-    place::{self, Live},
     quoted,
+    source::{self, Live},
 };
 use crate::{
     context::Context,
@@ -27,7 +27,7 @@ const ENTRIES_MAX: usize = 1000;
 pub(super) async fn advise(context: &Context) -> Done {
     let mut live: Vec<Live> = Vec::new();
     for endpoint in context.settings()?.endpoints {
-        match place::ask(&endpoint, context).await {
+        match source::ask(&endpoint, context).await {
             Ok(member) if live.iter().any(|known| known.id == member.id) => {}
             Ok(member) => live.push(member),
             Err(failed) => {
@@ -79,7 +79,7 @@ fn text(live: &[Live], directories: &[String]) -> String {
             all / 2 + 1
         ),
     };
-    let (places, note) = match directories {
+    let (sources, note) = match directories {
         [] => ("DIRECTORY".to_owned(), "DIRECTORY is the --data-dir of a member."),
         _ => (
             directories.iter().map(|path| quoted(path)).collect::<Vec<_>>().join(" "),
@@ -91,7 +91,7 @@ fn text(live: &[Live], directories: &[String]) -> String {
          1. If the members that are down still have their disks, start them again: nothing is lost.\n\
          2. If half of the members or more are lost for good, stop the rest, and compare their data. This writes nothing,\n   \
             and prints the commands that follow:\n\n  \
-            mainstay recover plan {places}\n\n   \
+            mainstay recover plan {sources}\n\n   \
             {note}\n   \
             For a survivor on another machine, run `mainstay recover plan DIRECTORY -o json > m2.json` there, copy the file\n   \
             here, and add it to the command.\n\

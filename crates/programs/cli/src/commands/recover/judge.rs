@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use etcdutl::Survivor;
 
-use super::place::Live;
+use super::source::Live;
 use crate::fail::{Done, Failed};
 
 /// The way to recover, from [`judge`].

@@ -4,7 +4,7 @@ use etcdutl::{Peer, Survivor};
 
 use super::{
     judge::{Verdict, label, voters},
-    place::Live,
+    source::Live,
 };
 use crate::output::{count, quoted};
 

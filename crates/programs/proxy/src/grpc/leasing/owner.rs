@@ -87,13 +87,13 @@ impl Leasing {
                 reply = watch.next() => {
                     let Some(reply) = reply? else { return Ok(()) };
                     for event in reply.events {
-                        let Some(place) = event.kv else { continue };
-                        let key = place.key.slice(folder.len()..);
+                        let Some(claim) = event.kv else { continue };
+                        let key = claim.key.slice(folder.len()..);
                         if event.r#type == i32::from(EventType::Delete) {
                             self.state().give_up(&key, Instant::now());
-                        } else if place.value == REVOKE && place.lease == granted.id {
+                        } else if claim.value == REVOKE && claim.lease == granted.id {
                             self.state().give_up(&key, Instant::now());
-                            self.leave(client, place).await?;
+                            self.leave(client, claim).await?;
                         }
                     }
                 }
@@ -102,10 +102,10 @@ impl Leasing {
     }
 
     /// Deletes the ownership key of a released key, unless it was taken again in the meantime.
-    async fn leave(&self, client: &Client, place: KeyValue) -> Result<(), client::Error> {
-        let delete = DeleteRangeRequest { key: place.key.clone(), ..DeleteRangeRequest::default() };
+    async fn leave(&self, client: &Client, claim: KeyValue) -> Result<(), client::Error> {
+        let delete = DeleteRangeRequest { key: claim.key.clone(), ..DeleteRangeRequest::default() };
         let txn = TxnRequest {
-            compare: vec![created_before(place.key, Bytes::new(), place.mod_revision)],
+            compare: vec![created_before(claim.key, Bytes::new(), claim.mod_revision)],
             success: vec![op(Request::RequestDeleteRange(delete))],
             failure: Vec::new(),
         };

@@ -99,10 +99,10 @@ impl Leasing {
             return Ok(store.commit(caller, txn).await?.encode_to_vec().into());
         }
         let Guarded { success, is_flat, ranges } = Guarded::new(request, written);
-        let places: Vec<_> = ranges.iter().map(|(key, end)| self.places(key, end)).collect();
-        let failure: Vec<_> = places.iter().map(|(place, end)| get(place.clone(), end.clone())).collect();
+        let claims: Vec<_> = ranges.iter().map(|(key, end)| self.claim_range(key, end)).collect();
+        let failure: Vec<_> = claims.iter().map(|(claim, end)| get(claim.clone(), end.clone())).collect();
         loop {
-            let compare = self.guards(&ranges, &places);
+            let compare = self.guards(&ranges, &claims);
             let txn = TxnRequest { compare, success: success.clone(), failure: failure.clone() };
             let number = self.state().begin(written);
             let mut writing = Writing { leasing: self, number, answered: false };
@@ -115,9 +115,9 @@ impl Leasing {
             }
             let there: Vec<_> = pairs(&reply).into_iter().flatten().collect();
             self.forget_missing(&ranges, &there);
-            for place in there {
-                if !self.is_known(&place) {
-                    self.revoke(store, caller, &place).await?;
+            for claim in there {
+                if !self.is_known(&claim) {
+                    self.revoke(store, caller, &claim).await?;
                 }
             }
         }
@@ -125,21 +125,21 @@ impl Leasing {
 
     /// Builds the comparisons which ensure that no other proxy owns a written key: the ownership key must be absent, or
     /// belong to this proxy.
-    fn guards(&self, written: &[Range], places: &[Range]) -> Vec<Compare> {
+    fn guards(&self, written: &[Range], claims: &[Range]) -> Vec<Compare> {
         let state = self.state();
         let mut guards = Vec::new();
-        for ((key, end), (place, place_end)) in written.iter().zip(places) {
+        for ((key, end), (claim, claim_end)) in written.iter().zip(claims) {
             let within = |other: &Bytes| overlap((other, &Bytes::new()), (key, end));
             let guard = match state.lease {
                 // Compares leases, not revisions: other proxies may have acquired keys in the range before this proxy
                 // did.
                 Some((lease, _)) if !end.is_empty() && state.owned.keys().any(within) => {
-                    held_by(place.clone(), place_end.clone(), lease)
+                    held_by(claim.clone(), claim_end.clone(), lease)
                 }
                 _ => {
                     let since =
                         state.owned.get(key).filter(|_| end.is_empty()).map_or(0, |owned| owned.since);
-                    created_before(place.clone(), place_end.clone(), since + 1)
+                    created_before(claim.clone(), claim_end.clone(), since + 1)
                 }
             };
             if !guards.contains(&guard) {
@@ -151,7 +151,7 @@ impl Leasing {
 
     /// Removes owned keys in the written ranges if their ownership keys no longer exist.
     fn forget_missing(&self, written: &[Range], there: &[KeyValue]) {
-        let there: HashSet<&[u8]> = there.iter().map(|place| &place.key[self.prefix.len()..]).collect();
+        let there: HashSet<&[u8]> = there.iter().map(|claim| &claim.key[self.prefix.len()..]).collect();
         let one = Bytes::new();
         let in_range =
             |key: &Bytes| written.iter().any(|(from, to)| !to.is_empty() && overlap((key, &one), (from, to)));
@@ -159,19 +159,19 @@ impl Leasing {
     }
 
     /// Whether this proxy owns the key that an ownership key refers to.
-    fn is_known(&self, place: &KeyValue) -> bool {
-        let key = place.key.slice(self.prefix.len()..);
-        self.state().owned.get(&key).is_some_and(|owned| owned.since == place.create_revision)
+    fn is_known(&self, claim: &KeyValue) -> bool {
+        let key = claim.key.slice(self.prefix.len()..);
+        self.state().owned.get(&key).is_some_and(|owned| owned.since == claim.create_revision)
     }
 
     /// Asks the owner of a key to release it, and waits until that has happened.
-    async fn revoke(&self, store: &Store, caller: &Caller, place: &KeyValue) -> Result<(), Status> {
+    async fn revoke(&self, store: &Store, caller: &Caller, claim: &KeyValue) -> Result<(), Status> {
         let still_there = Compare {
             result: CompareResult::Equal.into(),
-            ..created_before(place.key.clone(), Bytes::new(), place.create_revision)
+            ..created_before(claim.key.clone(), Bytes::new(), claim.create_revision)
         };
         let put = PutRequest {
-            key: place.key.clone(),
+            key: claim.key.clone(),
             value: REVOKE.into(),
             ignore_lease: true,
             ..PutRequest::default()
@@ -186,7 +186,7 @@ impl Leasing {
             return Ok(());
         }
         let create = WatchCreateRequest {
-            key: store.namespace.key(&place.key),
+            key: store.namespace.key(&claim.key),
             start_revision: reply.header.map_or(0, |header| header.revision) + 1,
             ..WatchCreateRequest::default()
         };

@@ -74,15 +74,15 @@ impl Etcd {
         }
     }
 
-    /// Sends at most `count` events to one watch that is behind. `turn` selects the watch.
-    fn send_events(&mut self, count: usize, turn: usize) -> bool {
+    /// Sends at most `count` events to one watch that is behind. `choice` selects the watch.
+    fn send_events(&mut self, count: usize, choice: usize) -> bool {
         let revision = self.revision();
         let header = self.header();
         let mut behind: Vec<_> = self.watches.iter_mut().filter(|(_, (_, next))| *next <= revision).collect();
         if behind.is_empty() {
             return false;
         }
-        let at = turn % behind.len();
+        let at = choice % behind.len();
         let (id, (request, next)) = &mut behind[at];
         let mut events = Vec::new();
         while *next <= revision && events.len() < count {
@@ -118,7 +118,7 @@ struct World {
     etcd: Etcd,
     session: SessionId,
     clients: Vec<ClientId>,
-    told: BTreeMap<(usize, i64), Vec<WatchResponse>>,
+    received: BTreeMap<(usize, i64), Vec<WatchResponse>>,
 }
 
 impl World {
@@ -128,7 +128,7 @@ impl World {
         let session = opened[0].2.expect("the first opens the session");
         assert!(opened[1..].iter().all(|(.., begun)| begun.is_none()), "the others share it");
         let clients = opened.into_iter().map(|(id, ..)| id).collect();
-        let mut world = World { hub, etcd: Etcd::default(), session, clients, told: BTreeMap::new() };
+        let mut world = World { hub, etcd: Etcd::default(), session, clients, received: BTreeMap::new() };
         world.connect();
         world
     }
@@ -158,7 +158,7 @@ impl World {
     fn take(&mut self, client: usize) {
         while let Next::Reply(reply) = self.hub.take(self.clients[client]) {
             let reply = WatchResponse::decode(reply).expect("a reply");
-            self.told.entry((client, reply.watch_id)).or_default().push(reply);
+            self.received.entry((client, reply.watch_id)).or_default().push(reply);
         }
     }
 
@@ -178,7 +178,7 @@ impl World {
     }
 
     fn events(&self, client: usize, watcher: i64) -> Vec<(u8, bool, i64)> {
-        let replies = self.told.get(&(client, watcher)).into_iter().flatten();
+        let replies = self.received.get(&(client, watcher)).into_iter().flatten();
         let plain = |event: &Event| {
             let pair = event.kv.as_ref().expect("a pair");
             (pair.key[0], event.r#type != i32::from(EventType::Put), pair.mod_revision)
@@ -235,7 +235,7 @@ fn ids_progress_and_cancels_are_etcds() {
     world.create(0, chosen.clone());
     world.create(0, chosen);
     world.settle();
-    let refused = &world.told[&(0, -1)][0];
+    let refused = &world.received[&(0, -1)][0];
     assert!(refused.created && refused.canceled);
     assert_eq!(refused.cancel_reason, "mvcc: duplicate watch ID provided on the WatchStream");
     let ask = |request| WatchRequest { request_union: Some(request) };
@@ -243,14 +243,14 @@ fn ids_progress_and_cancels_are_etcds() {
     world.etcd.writes.push((1, false));
     world.hub.ask(client, ask(RequestUnion::ProgressRequest(WatchProgressRequest {})));
     world.settle();
-    assert_eq!(world.told[&(0, -1)][1].header.map(|header| header.revision), Some(2));
+    assert_eq!(world.received[&(0, -1)][1].header.map(|header| header.revision), Some(2));
     assert_eq!(world.events(0, 7), [(1, false, 2)], "told before the progress");
     // A progress notification that was not requested.
     let id = *world.etcd.watches.keys().next().expect("a watch");
     let header = world.etcd.header();
     world.etcd.replies.push_back(WatchResponse { header, watch_id: id, ..Default::default() });
     world.settle();
-    let last = |world: &World| world.told[&(0, 7)].last().cloned().expect("a reply");
+    let last = |world: &World| world.received[&(0, 7)].last().cloned().expect("a reply");
     assert!(last(&world).events.is_empty() && !last(&world).canceled);
     world.hub.ask(client, ask(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 })));
     world.settle();
@@ -272,9 +272,9 @@ fn refusals_and_compactions_are_reported() {
         world.etcd.replies.push_back(compacted);
     }
     world.settle();
-    let last = world.told[&(0, 0)].last().expect("a reply");
+    let last = world.received[&(0, 0)].last().expect("a reply");
     assert_eq!((last.canceled, last.compact_revision), (true, 5));
-    assert_eq!(world.told[&(1, 0)].len(), 1, "it begins after what is compacted, and goes on");
+    assert_eq!(world.received[&(1, 0)].len(), 1, "it begins after what is compacted, and goes on");
     assert_eq!(world.etcd.watches.len(), 1);
     // The expired token is detected when the stream breaks.
     world.connect();
@@ -293,7 +293,7 @@ fn refusals_and_compactions_are_reported() {
     world.hub.receive(world.session, refused.encode_to_vec().into()).expect("a reply");
     world.take(0);
     assert_eq!(
-        world.told[&(0, -1)].last(),
+        world.received[&(0, -1)].last(),
         Some(&WatchResponse { header: Some(Default::default()), ..refused })
     );
 }
@@ -313,9 +313,9 @@ fn progress_waits_for_a_watch_that_is_created_again() {
     world.etcd.replies.push_front(canceled);
     world.receive(2);
     world.take(0);
-    assert_eq!(world.told.get(&(0, -1)), None, "the answer is not about the new one");
+    assert_eq!(world.received.get(&(0, -1)), None, "the answer is not about the new one");
     world.settle();
-    assert_eq!(world.told[&(0, -1)].len(), 1);
+    assert_eq!(world.received[&(0, -1)].len(), 1);
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn the_queue_of_a_client_that_does_not_read_is_bounded() {
     while let Next::Reply(reply) = world.hub.take(world.clients[1]) {
         waiting += 1;
         let reply = WatchResponse::decode(reply).expect("a reply");
-        world.told.entry((1, reply.watch_id)).or_default().push(reply);
+        world.received.entry((1, reply.watch_id)).or_default().push(reply);
     }
     assert!(waiting <= 5, "{waiting} replies of 1 MiB waited");
     world.settle();
@@ -372,7 +372,7 @@ enum Step {
     Write(Write),
     Create { client: usize, key: u8, end: u8, back: i64, no_puts: bool, prev_kv: bool },
     Read,
-    Send { count: usize, turn: usize },
+    Send { count: usize, choice: usize },
     Receive(usize),
     Take(usize),
     Break,
@@ -385,7 +385,7 @@ fn step() -> impl Strategy<Value = Step> {
             |(client, key, end, back, no_puts, prev_kv)| Step::Create { client, key, end, back, no_puts, prev_kv }
         ),
         4 => Just(Step::Read),
-        6 => (1..4_usize, 0..8_usize).prop_map(|(count, turn)| Step::Send { count, turn }),
+        6 => (1..4_usize, 0..8_usize).prop_map(|(count, choice)| Step::Send { count, choice }),
         6 => (1..5_usize).prop_map(Step::Receive),
         2 => (0..3_usize).prop_map(Step::Take),
         1 => Just(Step::Break),
@@ -414,7 +414,7 @@ proptest! {
                     world.create(client, request);
                 }
                 Step::Read => world.etcd.read(),
-                Step::Send { count, turn } => drop(world.etcd.send_events(count, turn)),
+                Step::Send { count, choice } => drop(world.etcd.send_events(count, choice)),
                 Step::Receive(count) => world.receive(count),
                 Step::Take(client) => world.take(client),
                 Step::Break => world.connect(),
@@ -423,7 +423,7 @@ proptest! {
         world.settle();
         for (client, requests) in asked.iter().enumerate() {
             for (id, request) in requests.iter().enumerate() {
-                let replies = &world.told[&(client, id as i64)];
+                let replies = &world.received[&(client, id as i64)];
                 prop_assert_eq!(replies.iter().filter(|reply| reply.created).count(), 1);
                 prop_assert!(replies[0].created, "the first says that it exists");
                 let start = match request.start_revision {

@@ -52,7 +52,7 @@ impl Watching {
     /// revision. The grouping of events into responses, and the order between watchers, depend on thread timing and are
     /// ignored.
     pub(super) async fn collect(&mut self) -> Vec<String> {
-        let mut told: Vec<(i64, String)> = Vec::new();
+        let mut received: Vec<(i64, String)> = Vec::new();
         for _ in 0..ROUNDS_MAX {
             self.markers += 1;
             let watch_id = self.markers;
@@ -79,14 +79,14 @@ impl Watching {
                 if response.watch_id != watch_id && !is_progress {
                     let id = response.watch_id;
                     if response.events.is_empty() {
-                        told.push((id, format!("{response:?}")));
+                        received.push((id, format!("{response:?}")));
                     }
-                    told.extend(response.events.iter().map(|event| (id, format!("{id} {event:?}"))));
+                    received.extend(response.events.iter().map(|event| (id, format!("{id} {event:?}"))));
                 }
             }
             if up_to_date {
-                told.sort_by_key(|(watch_id, _)| *watch_id);
-                return told.into_iter().map(|(_, told)| told).collect();
+                received.sort_by_key(|(watch_id, _)| *watch_id);
+                return received.into_iter().map(|(_, received)| received).collect();
             }
         }
         panic!("watchers have not caught up");
