@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+/// Only a thread that waits for a disk can delay a pause for long.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Leads the process group of all children, and kills that group when its input ends, which is when this process
 /// exits. The kernel's parent-death signal would come as soon as the starting thread exits, but tests share servers.
@@ -25,12 +28,28 @@ pub fn end_with_parent(command: &mut Command) -> &mut Command {
     command.process_group(WATCHDOG.id().cast_signed())
 }
 
-/// Sends a signal.
+/// Sends a signal. After SIGSTOP, waits until the child is paused: the kernel gives the signal to one thread, and the
+/// others keep serving until that one is scheduled.
 ///
 /// # Errors
-/// Fails if the child has been waited for.
+/// Fails if the child has been waited for, or does not pause.
 pub fn signal(child: &Child, signal: Signal) -> io::Result<()> {
-    Ok(kill_process(Pid::from_child(child), signal)?)
+    let pid = Pid::from_child(child);
+    kill_process(pid, signal)?;
+    if signal == Signal::STOP {
+        wait_paused(pid)?;
+    }
+    Ok(())
+}
+
+fn wait_paused(pid: Pid) -> io::Result<()> {
+    // `NOWAIT` keeps the state, so that a second SIGSTOP finds it too.
+    let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    match crate::poll(PAUSE_TIMEOUT, || waitid(WaitId::Pid(pid), options).transpose()) {
+        Some(Ok(_)) => Ok(()),
+        Some(Err(error)) => Err(error.into()),
+        None => Err(io::Error::new(io::ErrorKind::TimedOut, "the process still runs after SIGSTOP")),
+    }
 }
 
 /// Waits until the child has exited. If it still runs after `timeout`, kills it and returns `None`.
@@ -96,6 +115,22 @@ mod tests {
         let (sender, ended) = mpsc::channel();
         thread::spawn(move || sender.send(io::copy(&mut output, &mut io::sink())));
         ended.recv_timeout(TIMEOUT).expect("the child ends").unwrap();
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_child_is_paused_when_the_signal_returns() {
+        let mut child = sleeper();
+        let path = format!("/proc/{}/status", child.id());
+        let is_paused = || std::fs::read_to_string(&path).unwrap().contains("\nState:\tT");
+        for _ in 0..100 {
+            signal(&child, Signal::STOP).unwrap();
+            assert!(is_paused());
+            signal(&child, Signal::STOP).unwrap();
+            signal(&child, Signal::CONT).unwrap();
+            assert!(!is_paused());
+        }
+        kill(&mut child);
     }
 
     #[test]

@@ -114,7 +114,7 @@ impl Process {
     /// See [`child::signal`].
     ///
     /// # Errors
-    /// Fails if the process has been waited for.
+    /// Fails if the process has been waited for, or does not pause.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         child::signal(&self.child, signal)
     }
