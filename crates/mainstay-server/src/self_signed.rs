@@ -125,7 +125,8 @@ mod tests {
     #[test]
     fn a_certificate_is_created_once_and_reused() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (data, fixtures) = (dir.path().join("data"), dir.path().join("data/fixtures/client"));
+        let data = dir.path().join("data");
+        let fixtures = dir.path().join("data/fixtures/client");
         let one = url("https://127.0.0.1:2379");
         let two = url("https://a.example:2379");
         let mut tls = Tls { auto: true, ..Tls::default() };

@@ -18,7 +18,8 @@ fn put(client: &Client, key: &str) {
 }
 
 fn count(client: &Client) -> i64 {
-    let (key, range_end) = ("key-".into(), "key.".into());
+    let key = "key-".into();
+    let range_end = "key.".into();
     let all = RangeRequest { key, range_end, serializable: true, count_only: true, ..Default::default() };
     client.call(all).map_or(-1, |reply| reply.count)
 }

@@ -59,7 +59,8 @@ impl RuntimeConfig {
         }
         let later = Release::current().later_resources();
         catalog.change(|resource| {
-            let (version, plural) = (resource.api_version(), resource.plural.clone());
+            let version = resource.api_version();
+            let plural = resource.plural.clone();
             resource
                 .subresources
                 .retain(|part| !later.contains(&(&version, &format!("{plural}/{}", part.name))));
@@ -67,7 +68,8 @@ impl RuntimeConfig {
         for group in &mut catalog.groups {
             for version in &mut group.versions {
                 version.resources.retain(|resource| {
-                    let (version, plural) = (resource.api_version(), &resource.plural);
+                    let version = resource.api_version();
+                    let plural = &resource.plural;
                     let is_off =
                         keys(&version, plural).iter().find_map(|key| self.0.get(key)) == Some(&false);
                     !is_off && !later.contains(&(&version, plural))

@@ -171,7 +171,8 @@ fn position(index: i64, list: &[Value]) -> Result<usize, Misfit> {
 }
 
 fn slice(list: &[Value], start: Option<i64>, end: Option<i64>, stride: Option<i64>) -> Found<'_> {
-    let (start, end) = (start.unwrap_or(0), end.unwrap_or(list.len() as i64));
+    let start = start.unwrap_or(0);
+    let end = end.unwrap_or(list.len() as i64);
     if from_start(start, list) == from_start(end, list) {
         return Ok(Vec::new());
     }

@@ -108,7 +108,8 @@ impl<'a> Found<'a> {
             for service in &file.service {
                 for method in &service.method {
                     let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-                    let (request, reply) = (method.input_type(), method.output_type());
+                    let request = method.input_type();
+                    let reply = method.output_type();
                     methods.push((path, self.message(request), self.message(reply)));
                 }
             }

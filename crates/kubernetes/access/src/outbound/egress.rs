@@ -153,7 +153,8 @@ fn tcp_proxy(tcp: &Value) -> Result<Route, String> {
         return Ok(Route::ConnectTcp { proxy, tls: None, login: None });
     }
     check_fields(files, &["caBundle", "clientCert", "clientKey", "tlsServerName"])?;
-    let (certificate, key) = (text(files, "clientCert"), text(files, "clientKey"));
+    let certificate = text(files, "clientCert");
+    let key = text(files, "clientKey");
     if certificate.is_empty() || key.is_empty() {
         return Err("tlsConfig needs clientCert and clientKey".into());
     }

@@ -255,7 +255,8 @@ fn an_interrupted_exchange_is_explained() {
         "",
         "it is replaced with the member"
     );
-    let (log, old_log) = (dir.path().join("log"), dir.path().join("log.lost-1"));
+    let log = dir.path().join("log");
+    let old_log = dir.path().join("log.lost-1");
     fs::rename(usual, &log).unwrap();
     let old = Survivor::read(&m1, Some(&log), None).unwrap();
     // The path does not end with the name of the directory.

@@ -44,7 +44,8 @@ fn take(port: &Port, step: Step) -> Result<(), Error> {
             run(port, port.txn(Caller::default(), txn)).map(drop)
         }
         Step::Delete => {
-            let (key, range_end) = (Bytes::from("key-05"), Bytes::from("key-15"));
+            let key = Bytes::from("key-05");
+            let range_end = Bytes::from("key-15");
             let request = DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() };
             run(port, port.delete_range(Caller::default(), request)).map(drop)
         }

@@ -72,7 +72,8 @@ async fn a_grace_period_can_only_become_shorter() {
 
 #[tokio::test]
 async fn a_namespace_stays_until_it_is_finalized() {
-    let (api, path) = (Api::start().await, "/api/v1/namespaces/a");
+    let api = Api::start().await;
+    let path = "/api/v1/namespaces/a";
     api.ok("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "a"}})).await;
     for (name, label) in [("x", "1"), ("y", "2")] {
         api.ok(
