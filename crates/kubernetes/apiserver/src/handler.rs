@@ -4,6 +4,7 @@ mod access;
 mod app;
 mod browsers;
 mod charges;
+mod long_queries;
 mod pages;
 mod passed_on;
 mod reply;
@@ -140,6 +141,9 @@ async fn answer(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<Re
 /// Serves a request, and records it in the metrics and the audit log.
 async fn recorded(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<RequestBody>) -> Answer {
     let (mut parts, body) = request.into_parts();
+    if let Err(status) = long_queries::wait(&api.engine, thread, &parts).await {
+        return Reply::refusal(&status).into();
+    }
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
     let begin = |audit| Record::begin(audit, &parts, &peer.remote, &target.narrowed(&query));

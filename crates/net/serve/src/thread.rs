@@ -46,9 +46,10 @@ const TASK_BYTES: usize = 2 << 10;
 /// Maximum number of bytes in one read from a connection.
 const READ_MAX: usize = 64 << 10;
 
-/// Number of TLS handshakes, and of streams, that begin between two polls of the sockets.
+/// Number of TLS handshakes, of streams, and of requests with long queries, that begin between two polls of the sockets.
 const HANDSHAKES_PER_POLL: usize = 8;
 const STREAMS_PER_POLL: usize = 4;
+const LONG_QUERIES_PER_POLL: usize = 1;
 
 /// State shared by all threads of a server.
 pub(crate) struct Common {
@@ -81,6 +82,7 @@ pub struct Thread {
 pub(crate) struct Scheduler {
     handshakes: Pacer,
     streams: Pacer,
+    long_queries: Pacer,
     /// Started by the first request that needs it.
     relay: OnceCell<Relay>,
 }
@@ -90,6 +92,7 @@ impl Default for Scheduler {
         Scheduler {
             handshakes: Pacer::new(HANDSHAKES_PER_POLL),
             streams: Pacer::new(STREAMS_PER_POLL),
+            long_queries: Pacer::new(LONG_QUERIES_PER_POLL),
             relay: OnceCell::new(),
         }
     }
@@ -184,6 +187,11 @@ impl Thread {
     /// Waits until a stream that is costly to open, such as a watch, may begin.
     pub async fn stream_permit(&self) {
         self.scheduler.streams.wait_apart().await;
+    }
+
+    /// Waits until a long query may be parsed. These have their own queue, because callers need no login to fill it.
+    pub async fn long_query_permit(&self) {
+        self.scheduler.long_queries.wait_apart().await;
     }
 
     /// Runs a request that other threads wake, so that it does not starve while this thread is busy with its sockets.

@@ -44,6 +44,9 @@ var stalls = []stall{
 	{"watches with long selectors", "h2", 4, func(c net.Conn, _ *rand.Rand) {
 		openStreams(c, 150, "GET", pods+"?watch=1&labelSelector="+strings.Repeat("a,", 30_000)+"a", editor)
 	}},
+	{"long selectors of one name, without a login", "h2", 10, func(c net.Conn, _ *rand.Rand) {
+		openStreams(c, 150, "GET", podWithLabels(30_000), anonymous)
+	}},
 	{"bodies that do not end", "http/1.1", 400, func(c net.Conn, random *rand.Rand) {
 		const head = "POST %s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n"
 		// Flow control does not limit administrators.
@@ -73,9 +76,8 @@ func preface(c net.Conn) *http2.Framer {
 	return frames
 }
 
-// openStreams sends requests, and waits for the headers of their replies.
-func openStreams(c net.Conn, count int, method, path, user string) {
-	frames := preface(c)
+// encodeHead returns the header block of a request.
+func encodeHead(method, path, user string) []byte {
 	var block bytes.Buffer
 	encoder := hpack.NewEncoder(&block)
 	fields := [][2]string{{":method", method}, {":scheme", "https"}, {":path", path}}
@@ -86,15 +88,26 @@ func openStreams(c net.Conn, count int, method, path, user string) {
 		// A sensitive field is not indexed, so the block can be sent again.
 		_ = encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1], Sensitive: true})
 	}
+	return block.Bytes()
+}
+
+// writeHead sends a request without a body.
+func writeHead(frames *http2.Framer, stream uint32, block []byte) error {
 	const frameMax = 16_384
+	first := min(len(block), frameMax)
+	err := frames.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: block[:first], EndStream: true, EndHeaders: first == len(block)})
+	for rest := block[first:]; len(rest) > 0 && err == nil; rest = rest[min(len(rest), frameMax):] {
+		err = frames.WriteContinuation(stream, len(rest) <= frameMax, rest[:min(len(rest), frameMax)])
+	}
+	return err
+}
+
+// openStreams sends requests, and waits for the headers of their replies.
+func openStreams(c net.Conn, count int, method, path, user string) {
+	frames := preface(c)
+	block := encodeHead(method, path, user)
 	for stream := uint32(1); stream < uint32(2*count); stream += 2 {
-		rest := block.Bytes()
-		first := min(len(rest), frameMax)
-		err := frames.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: rest[:first], EndStream: true, EndHeaders: first == len(rest)})
-		for rest = rest[first:]; len(rest) > 0 && err == nil; rest = rest[min(len(rest), frameMax):] {
-			err = frames.WriteContinuation(stream, len(rest) <= frameMax, rest[:min(len(rest), frameMax)])
-		}
-		if err != nil {
+		if writeHead(frames, stream, block) != nil {
 			return
 		}
 	}

@@ -26,13 +26,21 @@ const RELAY_BYTES: usize = 256 << 10;
 /// Heads and replies up to this size are never refused on their own. The limit on connections and streams covers them.
 pub(super) const SMALL_BYTES: usize = 32 << 10;
 
-/// The memory of an open request with these headers. Their texts are parsed and copied a few times.
+/// The memory of an open request with these headers.
 pub(super) fn head_bytes(parts: &Parts) -> usize {
-    let target = parts.uri.path_and_query().map_or("", |target| target.as_str());
     // An escape can be a comma.
-    let terms = target.bytes().filter(|byte| matches!(byte, b'&' | b',' | b'%')).count();
+    let terms = target_of(parts).bytes().filter(|byte| matches!(byte, b'&' | b',' | b'%')).count();
+    unparsed_head_bytes(parts) + terms * PART_BYTES
+}
+
+/// The part of [`head_bytes`] that does not depend on what the query says. The texts are copied a few times.
+pub(super) fn unparsed_head_bytes(parts: &Parts) -> usize {
     let headers: usize = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    REQUEST_BYTES + (terms + parts.headers.len()) * PART_BYTES + 3 * (target.len() + headers)
+    REQUEST_BYTES + parts.headers.len() * PART_BYTES + 3 * (target_of(parts).len() + headers)
+}
+
+fn target_of(parts: &Parts) -> &str {
+    parts.uri.path_and_query().map_or("", |target| target.as_str())
 }
 
 /// The length that the client has announced for its body.
