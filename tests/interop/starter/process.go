@@ -31,7 +31,8 @@ type Options struct {
 	// Log is the file to which standard output and standard error are appended. If it is empty, they
 	// stay as the command has them.
 	Log string
-	// Prepare runs before the start, on the thread from which the process inherits its seccomp filter.
+	// Prepare runs before the start, on the thread from which the process inherits its seccomp filter. That thread ends
+	// with the process, so a program that uses Prepare must not set Pdeathsig for other children itself.
 	Prepare func() error
 	// OnExit runs when the process has exited, before any caller learns of that.
 	OnExit func(*Process)
@@ -82,11 +83,14 @@ func Start(cmd *exec.Cmd, opts Options) (*Process, error) {
 // supervise starts the process and waits for it on one thread, because the kernel sends Pdeathsig when the
 // starting thread ends.
 func (p *Process) supervise(opts Options, started chan<- error) {
-	// The thread is never unlocked, so that no other goroutine gets what Prepare has done to it.
 	runtime.LockOSThread()
 	var err error
 	if opts.Prepare != nil {
+		// The thread stays locked, so that no other goroutine gets what Prepare has done to it.
 		err = opts.Prepare()
+	} else {
+		// Go ends a thread that stays locked, which would kill what other goroutines have started on it before.
+		defer runtime.UnlockOSThread()
 	}
 	if err == nil {
 		err = p.Cmd.Start()

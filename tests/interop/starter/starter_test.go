@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -121,5 +122,29 @@ func TestReadingsAgreeWithTheKernel(t *testing.T) {
 	}
 	if _, err := CPUTime(p.Pid()); err == nil {
 		t.Error("a process that has ended has a clock")
+	}
+}
+
+// Tests also start processes with Pdeathsig themselves, on threads that Start may take later.
+func TestTheEndOfAProcessKillsNoOther(t *testing.T) {
+	var others []*exec.Cmd
+	for range 20 {
+		other := exec.Command("sleep", "600")
+		other.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		if err := other.Start(); err != nil {
+			t.Fatal(err)
+		}
+		others = append(others, other)
+		p, err := Start(exec.Command("true"), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-p.exited
+	}
+	for _, other := range others {
+		_ = other.Process.Signal(syscall.SIGTERM)
+		if err := other.Wait(); fmt.Sprint(err) != "signal: terminated" {
+			t.Fatalf("another process has ended early: %v", err)
+		}
 	}
 }
