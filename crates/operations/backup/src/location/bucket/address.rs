@@ -63,7 +63,8 @@ impl Endpoint {
     pub(super) fn parse(url: &str) -> Result<Endpoint, String> {
         let parsed = || {
             // `object_store` expects both URL parsers to accept the URL.
-            let (uri, _) = (url.parse::<Uri>().ok()?, reqwest::Url::parse(url).ok()?);
+            reqwest::Url::parse(url).ok()?;
+            let uri = url.parse::<Uri>().ok()?;
             let (scheme, usual) = match uri.scheme_str()? {
                 "http" => ("http", 80),
                 "https" => ("https", 443),
