@@ -31,13 +31,14 @@ fn dial(to: &TestMember, from: &TestMember, kind: &str) -> TcpStream {
 #[test]
 fn a_member_that_does_not_read_takes_only_the_memory_of_a_queue() {
     let mut a = TestMember::start(0xa);
-    let b = TestMember::start(0xb);
+    // The tests of this process share their metrics, and count failures for the usual IDs too.
+    let b = TestMember::start(0x1a2e);
     let (socket, nowhere) = super::listener::bind();
     a.transport.set_peers(vec![PeerAddress { id: b.id, urls: vec![format!("http://{nowhere}")] }]);
     let lazy = dial(&a, &b, "msgapp");
     let peer = a.transport.shared().peer(b.id.0).unwrap();
     let queue = peer.queue(Stream::MsgApp);
-    let failures = telemetry::metrics().network_peer_sent_failures_total.with(&["b"]);
+    let failures = telemetry::metrics().network_peer_sent_failures_total.with(&[&b.id.to_string()]);
     let before = failures.value();
     let message = append(&a, &b, 1, &[1 << 20]);
     let mut sent = 0;
