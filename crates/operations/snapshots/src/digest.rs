@@ -3,7 +3,7 @@
 use std::{io, path::Path, sync::Arc};
 
 use golang::{byte_list, path_error};
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use vfs::{File, OpenMode};
 
 use crate::{
@@ -87,7 +87,7 @@ impl SnapshotFile {
         progress: &mut Progress,
         mut each: impl FnMut(&[u8], u64) -> io::Result<()>,
     ) -> io::Result<[u8; 32]> {
-        let mut hash = Sha256::new();
+        let mut hash = Context::new(&SHA256);
         let mut piece = vec![0; PIECE];
         let mut at = 0;
         while at < self.db_len {
@@ -98,7 +98,9 @@ impl SnapshotFile {
             at += wanted as u64;
             progress.moved_to(at);
         }
-        Ok(hash.finalize().into())
+        let mut digest = [0; 32];
+        digest.copy_from_slice(hash.finish().as_ref());
+        Ok(digest)
     }
 
     /// Computes the digest of the database, without comparing it with the digest stored in the file.

@@ -5,7 +5,7 @@ use std::{pin::pin, time::Instant};
 
 use bytes::Bytes;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::{call::Call, errors::Reason, port::SnapshotImage};
 use serve::exchange::End;
@@ -26,7 +26,7 @@ pub(super) async fn snapshot(call: &mut Call) -> Result<(), End> {
     let _duration = Duration { began: Instant::now() };
     let version = image.version().to_owned();
     let mut left = image.len();
-    let mut reader = Reader { image, offset: 0, digest: Sha256::new() };
+    let mut reader = Reader { image, offset: 0, digest: Context::new(&SHA256) };
     while left > 0 {
         let wanted = usize::try_from(left).unwrap_or(BLOCK).min(BLOCK);
         let task = tokio::task::spawn_blocking(move || reader.read(wanted));
@@ -45,7 +45,7 @@ pub(super) async fn snapshot(call: &mut Call) -> Result<(), End> {
             call.send(&piece).await?;
         }
     }
-    let blob = Bytes::copy_from_slice(&reader.digest.finalize());
+    let blob = Bytes::copy_from_slice(reader.digest.finish().as_ref());
     call.send(&SnapshotResponse { remaining_bytes: 0, blob, version, header: None }).await
 }
 
@@ -64,7 +64,8 @@ impl Drop for Duration {
 struct Reader {
     image: SnapshotImage,
     offset: u64,
-    digest: Sha256,
+    /// On processors without instructions for SHA, `ring` is much faster than `sha2`.
+    digest: Context,
 }
 
 impl Reader {
