@@ -1,6 +1,12 @@
 //! Measures how long puts wait while a large database is compacted and backed up.
 
-use std::{path::Path, process::Command, thread, time::Instant};
+use std::{
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, ensure};
 
@@ -18,6 +24,8 @@ const STORED_BYTES: u64 = 12 << 10;
 /// Puts per second beside each job.
 const RATE: u64 = 500;
 const CALM_SECS: u64 = 10;
+/// The pause between two syncs that measure the disk beside a job.
+const PROBE_PAUSE: Duration = Duration::from_millis(10);
 
 /// Fills a database to this size, and prints a row for each job.
 ///
@@ -42,12 +50,14 @@ pub(crate) fn run(server: &str, bytes: u64) -> Result<()> {
         db.len() as f64 / 1e9,
         millis(disk::worst_sync(scratch.path())?)
     );
-    println!("| beside | seconds | p99 of a put, ms | longest, ms |\n|---|---|---|---|");
+    println!(
+        "| beside | seconds | p99 of a put, ms | longest, ms | longest sync of another file, ms |\n|---|---|---|---|---|"
+    );
     let program = server.split(' ').next().context("no program")?;
-    beside(&cluster, "nothing", || Ok(()))?;
+    beside(&cluster, scratch.path(), "nothing", || Ok(()))?;
     let target = &cluster.targets[0];
-    beside(&cluster, "a compaction", || load::blocking(maintenance::compact(target)))?;
-    beside(&cluster, "a full backup", || {
+    beside(&cluster, scratch.path(), "a compaction", || load::blocking(maintenance::compact(target)))?;
+    beside(&cluster, scratch.path(), "a full backup", || {
         back_up(program, &cluster.addresses[0], &scratch.path().join("backup"))
     })?;
     cluster.stop()
@@ -60,18 +70,34 @@ fn back_up(program: &str, endpoint: &str, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Sends puts until a job has ended, and prints their latencies.
-fn beside(cluster: &Cluster, name: &str, job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+/// Sends puts until a job has ended, and prints their latencies, and that of the disk below `dir` in the same time.
+fn beside(cluster: &Cluster, dir: &Path, name: &str, job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
     let puts =
         Load { rate: Some(RATE as f64), requests: RATE * CALM_SECS, connections: 10, ..Load::new(Kind::Put) };
+    let has_ended = AtomicBool::new(false);
     thread::scope(|scope| {
+        let probing = scope.spawn(|| {
+            let mut worst = Duration::ZERO;
+            disk::probe(dir, PROBE_PAUSE, |_, took| {
+                worst = worst.max(took);
+                !has_ended.load(Ordering::Relaxed)
+            })?;
+            anyhow::Ok(worst)
+        });
         let running = scope.spawn(|| {
             let begun = Instant::now();
             job().map(|()| begun.elapsed().as_secs_f64())
         });
-        let outcome = load::blocking(load::drive_while(&cluster.targets, puts, &|| !running.is_finished()))?;
+        let outcome = load::blocking(load::drive_while(&cluster.targets, puts, &|| !running.is_finished()));
+        has_ended.store(true, Ordering::Relaxed);
+        let outcome = outcome?;
         let seconds = running.join().ok().context("the job has panicked")??;
-        println!("| {name} | {seconds:.0} | {:.1} | {:.1} |", millis(outcome.p99), millis(outcome.worst));
+        let disk = millis(probing.join().ok().context("the probe has panicked")??);
+        println!(
+            "| {name} | {seconds:.0} | {:.1} | {:.1} | {disk:.1} |",
+            millis(outcome.p99),
+            millis(outcome.worst)
+        );
         Ok(())
     })
 }
