@@ -119,6 +119,8 @@ struct Received {
     parts: Parts,
     query: Query,
     target: Target,
+    /// The target with its selectors, as authorization and audit see it.
+    narrowed: Target,
     body: RequestBody,
 }
 
@@ -146,7 +148,8 @@ async fn recorded(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<
     }
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
-    let begin = |audit| Record::begin(audit, &parts, &peer.remote, &target.narrowed(&query));
+    let narrowed = target.narrowed(&query);
+    let begin = |audit| Record::begin(audit, &parts, &peer.remote, &narrowed);
     let record = match api.engine.access.audit.as_ref().map(begin).transpose() {
         Ok(record) => record,
         Err(status) => return Reply::refusal(&status).into(),
@@ -157,8 +160,8 @@ async fn recorded(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<
     parts.headers.extend(id.clone().map(|id| (AUDIT_ID, id)));
     let mut notes = Notes::default();
     let may_have_effect = target.is_resource && !matches!(target.verb, Verb::Get | Verb::List);
-    let served =
-        serve(api, thread, peer, Received { parts, query, target, body }, record.as_ref(), &mut notes).await;
+    let received = Received { parts, query, target, narrowed, body };
+    let served = serve(api, thread, peer, received, record.as_ref(), &mut notes).await;
     let size = served.as_ref().ok().map(|answer| answer.response.size_hint().lower());
     let served = match notes.open.take() {
         Some(open) => served.and_then(|answer| open.keep_for(answer, may_have_effect)),
@@ -195,10 +198,9 @@ async fn serve(
     record: Option<&Record>,
     Notes { class, measured, open }: &mut Notes,
 ) -> Result<Answer> {
-    let Received { mut parts, query, target, body } = received;
+    let Received { mut parts, query, target, narrowed, body } = received;
     let engine = &api.engine;
     let begun = Instant::now();
-    let narrowed = target.narrowed(&query);
     // Authentication can wait for a webhook. Until it ends, all long heads share the account without a name.
     let head_bytes = charges::head_bytes(&parts);
     let is_long = head_bytes > charges::SMALL_BYTES;
