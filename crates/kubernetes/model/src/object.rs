@@ -75,6 +75,8 @@ pub fn remove(object: &mut Value, path: &str) -> Option<Value> {
 /// Copies the value at a path from another object. If `from` has no such value, removes it from `to`.
 pub fn copy(from: &Value, to: &mut Value, path: &str) {
     match at(from, path) {
+        // Comparing is cheaper than copying, and few writes try to change what they may not.
+        Some(value) if at(to, path) == Some(value) => {}
         Some(value) => set(to, path, value.clone()),
         None => drop(remove(to, path)),
     }

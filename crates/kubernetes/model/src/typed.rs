@@ -65,28 +65,42 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn structure(&mut self, id: TypeId, map: Map) -> Result<Map, String> {
+    fn structure(&mut self, id: TypeId, mut map: Map) -> Result<Map, String> {
         let ty = TYPES.get(id);
         let too_many = || format!("the object has more than {STRUCTURES_MAX} parts");
         self.left = self.left.checked_sub(1).ok_or_else(too_many)?;
-        let mut result = ty.zero.clone();
-        result.reserve(map.len());
-        for (name, value) in map {
-            match ty.flat.get(name.as_str()) {
-                None if self.unknown.len() < UNKNOWN_MAX => self.unknown.push(path_of(&self.path, &name)),
-                Some(field) if !value.is_null() => {
-                    let mut value = self.within(Step::Field(id, field.name), &field.kind, value)?;
-                    if value.is_null() && field.keeps_zero_time(id) {
-                        value = time_text(Moment::ZERO, field.kind == Kind::MicroTime);
-                    }
-                    if !field.is_left_out(&value) || field.keeps_empty(id) {
-                        result.insert(name, value);
-                    }
-                }
-                _ => {}
+        let mut outcome = Ok(true);
+        map.retain(|name, value| {
+            if outcome.is_ok() {
+                outcome = self.member(id, name, value);
             }
+            outcome == Ok(true)
+        });
+        outcome?;
+        for (name, zero) in &ty.zero {
+            map.get_or_insert_with(name.clone(), || zero.clone());
         }
-        Ok(result)
+        Ok(map)
+    }
+
+    /// Converts a member of a structure in place. Returns whether the structure keeps it.
+    fn member(&mut self, id: TypeId, name: &str, value: &mut Value) -> Result<bool, String> {
+        let Some(field) = TYPES.get(id).flat.get(name) else {
+            if self.unknown.len() < UNKNOWN_MAX {
+                self.unknown.push(path_of(&self.path, name));
+            }
+            return Ok(false);
+        };
+        match (&field.kind, &*value) {
+            (_, Value::Null) => return Ok(false),
+            // Most members are strings, which need no conversion.
+            (Kind::Text, Value::String(_)) => {}
+            (kind, _) => *value = self.within(Step::Field(id, field.name), kind, value.take())?,
+        }
+        if value.is_null() && field.keeps_zero_time(id) {
+            *value = time_text(Moment::ZERO, field.kind == Kind::MicroTime);
+        }
+        Ok(!field.is_left_out(value) || field.keeps_empty(id))
     }
 
     fn within(&mut self, step: Step, kind: &Kind, value: Value) -> Result<Value, String> {
@@ -110,7 +124,7 @@ impl Reader<'_> {
                 .collect(),
             (Kind::Map(element), Value::Object(mut map)) => {
                 for (name, value) in &mut map {
-                    *value = self.within(Step::Key(name.to_string()), element, value.take())?;
+                    *value = self.within(Step::Key(name.clone()), element, value.take())?;
                 }
                 Ok(Value::Object(map))
             }

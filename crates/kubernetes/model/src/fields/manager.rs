@@ -268,6 +268,9 @@ impl FieldManager<'_> {
 
     /// Takes ownership away from the previous owners of the fields that an apply changes or removes.
     async fn take_applied(&self, old: &Value, new: &Value, owners: &mut Owners, force: bool) -> Result<()> {
+        if owners.is_empty() {
+            return Ok(());
+        }
         let differences = self.differences(old, new, owners).await?;
         let inherited =
             (self.name == KUBECTL && !force).then(|| last_applied::unchanged_fields(self.node, old));

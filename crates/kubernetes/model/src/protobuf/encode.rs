@@ -22,6 +22,9 @@ pub fn encode(id: TypeId, object: &Value) -> Vec<u8> {
 
 /// Like [`encode`], as if the object had no resource version. Copies only its metadata.
 pub fn encode_without_version(id: TypeId, object: &Value) -> Vec<u8> {
+    if object["metadata"].get("resourceVersion").is_none() && object.is_object() {
+        return encode(id, object);
+    }
     let mut metadata = object["metadata"].clone();
     metadata.as_object_mut().and_then(|metadata| metadata.remove("resourceVersion"));
     let mut out = Vec::with_capacity(2048);

@@ -11,7 +11,7 @@ pub(super) enum Step {
     /// A field, with the type that has it.
     Field(TypeId, &'static str),
     Index(usize),
-    Key(String),
+    Key(kube_json::Key),
 }
 
 /// The path of a field, such as `spec.containers[0].name`.
