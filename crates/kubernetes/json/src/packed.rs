@@ -193,13 +193,18 @@ impl Writer {
         self.text.push(b'{');
         let mut previous = None;
         for (name, below) in members(part) {
-            if previous >= Some(name) || name.bytes().any(|byte| byte < 0x20) {
+            if previous >= Some(name) {
                 return None;
             }
             if previous.is_some() {
                 self.text.push(b',');
             }
+            let start = self.text.len();
             write_string(name, &mut self.text);
+            let has_escapes = self.text.len() - start > name.len() + "\"\"".len();
+            if has_escapes && name.bytes().any(|byte| byte < 0x20) {
+                return None;
+            }
             self.text.push(b':');
             self.object(below, members, level + 1)?;
             self.size.count += 1;

@@ -52,15 +52,38 @@ impl Value {
 
 /// Appends a text as a JSON string.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
-    // Without an early exit, the compiler checks many bytes at once.
-    let needs_escapes = text.bytes().fold(false, |found, byte| found | matches!(byte, b'"' | b'\\' | ..0x20));
-    if needs_escapes {
+    if needs_escapes(text) {
         return write_by_library(text, out);
     }
     out.reserve(text.len() + 2);
     out.push(b'"');
     out.extend_from_slice(text.as_bytes());
     out.push(b'"');
+}
+
+/// From this length on, the compiler's code checks many bytes at once. Below it, a table is faster.
+const VECTOR_BYTES: usize = 32;
+
+const fn is_escaped(byte: u8) -> bool {
+    matches!(byte, b'"' | b'\\' | ..0x20)
+}
+
+static IS_ESCAPED: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < table.len() {
+        table[byte] = is_escaped(byte as u8);
+        byte += 1;
+    }
+    table
+};
+
+fn needs_escapes(text: &str) -> bool {
+    if text.len() < VECTOR_BYTES {
+        return text.bytes().any(|byte| IS_ESCAPED[usize::from(byte)]);
+    }
+    // An early exit would keep the compiler from using vectors.
+    text.bytes().fold(false, |found, byte| found | is_escaped(byte))
 }
 
 fn write_by_library(scalar: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {

@@ -198,15 +198,16 @@ impl Found<'_> {
     fn reason(&self, user: &User) -> String {
         let Binding { namespace, name, role, .. } = self.binding;
         let binding = match namespace.as_str() {
-            "" => format!("ClusterRoleBinding {}", quote(name)),
-            _ => format!("RoleBinding \"{name}/{namespace}\""),
+            "" => ["ClusterRoleBinding ", &quote(name)].concat(),
+            _ => ["RoleBinding \"", name, "/", namespace, "\""].concat(),
         };
         let subject = match (self.group, account_of(&user.name)) {
-            (Some(group), _) => format!("Group {}", quote(group)),
-            (None, Some((namespace, name))) => format!("ServiceAccount \"{name}/{namespace}\""),
-            (None, None) => format!("User {}", quote(&user.name)),
+            (Some(group), _) => ["Group ", &quote(group)].concat(),
+            (None, Some((namespace, name))) => ["ServiceAccount \"", name, "/", namespace, "\""].concat(),
+            (None, None) => ["User ", &quote(&user.name)].concat(),
         };
-        format!("RBAC: allowed by {binding} of {role} to {subject}")
+        // Every request builds this text, and `format!` would grow it several times.
+        ["RBAC: allowed by ", &binding, " of ", &role.to_string(), " to ", &subject].concat()
     }
 }
 

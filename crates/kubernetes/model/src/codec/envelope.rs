@@ -19,6 +19,7 @@ pub(super) const MAGIC: &[u8] = b"k8s\0";
 /// Wraps a protobuf message in the envelope that names its kind and version (`runtime.Unknown`).
 pub(super) fn envelope(kind: &str, version: &str, message: &[u8]) -> Vec<u8> {
     let mut out = envelope_head(kind, version);
+    out.reserve_exact(PREFIX_BYTES_MAX + message.len() + ENVELOPE_TAIL.len());
     put_varint(&mut out, message.len() as u64);
     out.extend_from_slice(message);
     out.extend_from_slice(ENVELOPE_TAIL);
@@ -27,15 +28,19 @@ pub(super) fn envelope(kind: &str, version: &str, message: &[u8]) -> Vec<u8> {
 
 /// The part of an envelope before the length of the message.
 pub fn envelope_head(kind: &str, version: &str) -> Vec<u8> {
-    let mut meta = Vec::new();
+    let mut meta = Vec::with_capacity(version.len() + kind.len() + 2 * PREFIX_BYTES_MAX);
     put_bytes(&mut meta, 1, version.as_bytes());
     put_bytes(&mut meta, 2, kind.as_bytes());
-    let mut out = MAGIC.to_vec();
+    let mut out = Vec::with_capacity(MAGIC.len() + meta.len() + 2 * PREFIX_BYTES_MAX);
+    out.extend_from_slice(MAGIC);
     put_bytes(&mut out, 1, &meta);
     // The tag of the second field, which is length-delimited.
     out.push(0x12);
     out
 }
+
+/// The tag and the length before a field of an envelope.
+const PREFIX_BYTES_MAX: usize = 6;
 
 /// The part of an envelope after the message: two empty strings that describe its encoding.
 pub const ENVELOPE_TAIL: &[u8] = b"\x1a\0\x22\0";

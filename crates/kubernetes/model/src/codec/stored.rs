@@ -140,7 +140,7 @@ pub fn put_json(resource: &Resource, id: TypeId, raw: Raw<'_>, named: bool, out:
         && let Ok(Some(message)) = current(resource, &plain)
     {
         let begin = if named {
-            format!("\"kind\":\"{}\",\"apiVersion\":\"{}\"", resource.kind, resource.api_version())
+            [r#""kind":""#, &resource.kind, r#"","apiVersion":""#, &resource.api_version(), "\""].concat()
         } else {
             String::new()
         };

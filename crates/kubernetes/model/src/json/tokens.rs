@@ -50,7 +50,9 @@ impl<'t> Iterator for Tokens<'t> {
 /// Whether objects and lists are nested more deeply than this.
 pub(super) fn is_deeper(text: &[u8], levels: usize) -> bool {
     let mut depth = 0_usize;
-    text.len() > levels
+    // Counting is much faster than splitting, and settles it for most texts.
+    let brackets = text.iter().filter(|byte| matches!(byte, b'{' | b'[')).count();
+    brackets > levels
         && Tokens(text).any(|token| {
             match token {
                 Token::BeginObject | Token::BeginList => depth += 1,

@@ -101,6 +101,9 @@ pub(super) fn nested(out: &mut Vec<u8>, number: u32, write: impl FnOnce(&mut Vec
     let length = out.len() - start;
     if length < 0x80 {
         out[start - 1] = length as u8;
+    } else if length < 0x80 << 7 {
+        out[start - 1] = length as u8 | 0x80;
+        out.insert(start, (length >> 7) as u8);
     } else {
         let mut bytes = Vec::new();
         put_varint(&mut bytes, length as u64);

@@ -114,7 +114,11 @@ impl<'a> Check<'_, 'a> {
             min.is_some_and(|min| amount < i128::from(min) * ONE)
                 || max.is_some_and(|max| amount > i128::from(max) * ONE)
         };
-        if self.amount().is_some_and(is_outside) { self.that(false, detail()) } else { self }
+        if self.applies() && self.amount().is_some_and(is_outside) {
+            self.that(false, detail())
+        } else {
+            self
+        }
     }
 
     pub(crate) fn not_negative(self) -> Self {

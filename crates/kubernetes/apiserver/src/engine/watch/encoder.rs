@@ -133,7 +133,11 @@ impl Encoder {
                 let message = codec::message(resource, *id, raw)?;
                 return codec::write_message_event(resource, kind, &message).map(Bytes::from);
             }
-            let mut event = format!("{{\"type\":{kind:?},\"object\":").into_bytes();
+            // JSON takes about half as much again as protobuf.
+            let mut event = Vec::with_capacity(raw.bytes.len() / 2 * 3);
+            for part in [r#"{"type":""#, kind, r#"","object":"#] {
+                event.extend_from_slice(part.as_bytes());
+            }
             codec::put_whole_json(resource, raw, &mut event)?;
             event.extend_from_slice(b"}\n");
             return Ok(event.into());
