@@ -33,9 +33,25 @@ var advice = regexp.MustCompile(`(--lineage \S+ --revision \d+) restores`)
 // report is what a command says about a backup.
 type report struct {
 	Verdict  string
+	Headline string
 	Revision int64
 	Until    time.Time
 	Ranges   []offered
+}
+
+// completeUntil returns the time up to which the backup has both keys and users. Only full backups have users, so
+// their time stays behind if the newest one is damaged.
+func (r report) completeUntil(t *testing.T) time.Time {
+	t.Helper()
+	_, text, lacksUsers := strings.Cut(r.Headline, "changes to user accounts since ")
+	if !lacksUsers {
+		return r.Until
+	}
+	since, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return since
 }
 
 // offered is a range of revisions that can be restored.
@@ -164,7 +180,7 @@ func (b *bench) try(t *testing.T, seed int) string {
 func agree(t *testing.T, name, who string, said, right report) {
 	t.Helper()
 	// The backup can become late between two queries.
-	isLate := (said.Verdict == "late" || right.Verdict == "late") && time.Since(right.Until) > lateAfter
+	isLate := (said.Verdict == "late" || right.Verdict == "late") && time.Since(right.completeUntil(t)) > lateAfter
 	if said.Revision != right.Revision || said.Verdict != right.Verdict && !isLate {
 		t.Fatalf("%s: %s says %+v, and verify %+v", name, who, said, right)
 	}
