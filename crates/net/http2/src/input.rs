@@ -5,9 +5,9 @@ use crate::{
     frame::{self, Code, HEAD_LEN, Head},
 };
 
-/// DATA frames that are shorter than this, and do not end their request, count as control frames. Legitimate messages
-/// of streaming calls can be that short too, but their cost is offset by the reply frames sent.
-const DATA_SHORT: usize = 32;
+/// DATA frames that are shorter than this, and do not end their request, count as control frames. It is the length of
+/// an empty gRPC message: a client may fill its whole window with renewals of leases before it gets a reply.
+const DATA_SHORT: usize = 5;
 /// Cost of a SETTINGS frame. It may affect all streams, and well-behaved clients send only a few.
 const SETTINGS_COST: u64 = 16;
 
@@ -154,9 +154,9 @@ mod tests {
             input.feed(&frame(kind, flags, &vec![0; len]), |_, _| Ok(())).unwrap();
             input.counts.idle - before
         };
-        assert_eq!([cost(frame::HEADERS, frame::END_HEADERS, 9), cost(frame::DATA, 0, 32)], [0, 0]);
+        assert_eq!([cost(frame::HEADERS, frame::END_HEADERS, 9), cost(frame::DATA, 0, 5)], [0, 0]);
         assert_eq!(
-            [cost(frame::DATA, frame::END_STREAM, 0), cost(frame::DATA, 0, 31), cost(frame::DATA, 0, 0)],
+            [cost(frame::DATA, frame::END_STREAM, 0), cost(frame::DATA, 0, 4), cost(frame::DATA, 0, 0)],
             [0, 1, 1]
         );
         assert_eq!([cost(frame::SETTINGS, 0, 6), cost(frame::SETTINGS, frame::ACK, 0)], [SETTINGS_COST, 1]);

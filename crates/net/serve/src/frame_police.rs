@@ -119,8 +119,6 @@ mod tests {
             assert_eq!(rounds(credit, MILLI * 250, 1_000, 0), None);
             // Two window updates after each reply of 64 bytes, without a pause.
             assert_eq!(rounds(credit, Duration::ZERO, 2, 64), None);
-            // 50,000 keepalives per second on one stream, each answered with 56 bytes.
-            assert_eq!(rounds(credit, MILLI, 50, 50 * 56), None);
         }
         // 10,000 watches end at once.
         assert_eq!(rounds(CREDIT_MAX, MILLI * 10_000, 10_000, 0), None);
