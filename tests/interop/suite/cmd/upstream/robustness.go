@@ -66,9 +66,11 @@ var edits = []edit{
 	{"scenarios/scenarios.go", "WithGoFailEnabled(true)", "WithGoFailEnabled(false)"},
 	// This fault cuts only the connections to a member, and waits for the member to fall behind. A
 	// follower falls behind only if its leader's window fills before it reconnects. Our window is
-	// too large for that, so the edit picks the leader.
+	// too large for that, so the edit picks the leader. That is only cut off once the others have
+	// their streams from it. If etcd dials before the leader listens, the proxy leaves it waiting
+	// for its timeout of five seconds, and no call shows when that has passed.
 	{"failpoint/network.go", "return nil, Blackhole(",
-		"if tb.waitTillSnapshot { member = clus.Procs[clus.WaitLeader(t)] }; return nil, Blackhole("},
+		"if tb.waitTillSnapshot { time.Sleep(6 * time.Second); member = clus.Procs[clus.WaitLeader(t)] }; return nil, Blackhole("},
 	// Each founding member writes the first configuration changes itself. Their id is 0: etcd 3.6
 	// encodes it, but etcd 3.7 and Mainstay omit it.
 	{"report/wal.go", "bytes.Equal(e1.GetData(), e2.GetData())",
