@@ -2,6 +2,7 @@
 //! results.
 
 use std::{
+    cell::RefCell,
     future::{Future, poll_fn},
     io,
     pin::Pin,
@@ -121,12 +122,13 @@ impl From<Gone> for io::Error {
 pub struct RequestBody(Source);
 
 enum Source {
-    Http1(Incoming),
+    /// Shared with the connection, which discards what the application does not read.
+    Http1(Rc<RefCell<Incoming>>),
     Http2(http2::Body),
 }
 
 impl RequestBody {
-    pub(crate) fn http1(body: Incoming) -> RequestBody {
+    pub(crate) fn http1(body: Rc<RefCell<Incoming>>) -> RequestBody {
         RequestBody(Source::Http1(body))
     }
 
@@ -145,7 +147,7 @@ impl RequestBody {
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Gone>> {
         match &mut self.0 {
             Source::Http1(body) => loop {
-                match ready!(Pin::new(&mut *body).poll_frame(cx)) {
+                match ready!(Pin::new(&mut *body.borrow_mut()).poll_frame(cx)) {
                     // Trailers are ignored.
                     Some(Ok(frame)) => match frame.into_data() {
                         Ok(data) => return Poll::Ready(Ok(Some(data))),
@@ -177,12 +179,12 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(&self.0, Source::Http1(body) if body.is_end_stream())
+        matches!(&self.0, Source::Http1(body) if body.borrow().is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
-            Source::Http1(body) => body.size_hint(),
+            Source::Http1(body) => body.borrow().size_hint(),
             Source::Http2(_) => SizeHint::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! Serves HTTP/1.1 connections, with hyper.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     convert::Infallible,
     future::poll_fn,
     io,
@@ -12,7 +12,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{Request, Response};
+use http::{Request, Response, header::EXPECT};
+use http_body_util::BodyExt;
 use hyper::{
     body::{Body, Frame, Incoming, SizeHint},
     server::conn::http1,
@@ -39,6 +40,9 @@ use crate::{
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limits for discarding the rest of a body that was answered early. Beyond them, the connection is closed.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+const DISCARD_BYTES_MAX: usize = 16 << 20;
 /// The smallest limit for hyper's buffer, which must hold all headers of a request.
 const BUFFER_BYTES_MIN: usize = 64 << 10;
 /// Hyper enlarges its buffer whenever a read fills it, and keeps it for the life of the connection. Reads are cut to
@@ -124,7 +128,17 @@ async fn respond<A: App>(
     upgrade: &Cell<Option<Upgrade>>,
     reader_timeout: Duration,
 ) -> Response<Streamed> {
-    let answer = app.answer(peer, request.map(RequestBody::http1)).await;
+    let (head, body) = request.into_parts();
+    // Such a client sends no body after a refusal, so its next request would be discarded instead.
+    let waits_for_permission = head.headers.contains_key(EXPECT);
+    let body = Rc::new(RefCell::new(body));
+    let answer = app.answer(peer, Request::from_parts(head, RequestBody::http1(Rc::clone(&body)))).await;
+    if let Some(rest) = Rc::into_inner(body).map(RefCell::into_inner)
+        && !rest.is_end_stream()
+        && !waits_for_permission
+    {
+        tokio::task::spawn_local(timeout(DISCARD_TIMEOUT, discard(rest, serving.0.begin())));
+    }
     if matches!(answer.upgrade, Some(Upgrade::Direct(_))) {
         serving.0.direct_head.set(DirectHead::Buffered);
     }
@@ -135,6 +149,17 @@ async fn respond<A: App>(
     }
     let hurry = answer.in_time.then(|| serving.hurry(reader_timeout));
     answer.response.map(|body| Box::pin(AnswerBody { body, _serving: serving, _hurry: hurry }) as Streamed)
+}
+
+/// Reads the rest of a request while its answer is sent. Otherwise hyper would close the socket, the kernel would reset the
+/// connection, and a client that is still sending would get an error instead of the answer.
+async fn discard(mut body: Incoming, _serving: ActiveRequest) {
+    let mut bytes = 0;
+    while bytes <= DISCARD_BYTES_MAX
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        bytes += frame.data_ref().map_or(0, Bytes::len);
+    }
 }
 
 /// A body that is produced while it is sent. The client may still be sending its request, so the request

@@ -70,6 +70,28 @@ async fn plain_pages() {
     assert!(head.contains("content-length: 5"));
 }
 
+#[tokio::test]
+async fn a_client_that_is_still_sending_gets_its_refusal_and_keeps_its_connection() {
+    let harness = Harness::start(config());
+    let body = "x".repeat(3 << 20);
+    let requests = format!(
+        "POST /version HTTP/1.1\r\nhost: h\r\ncontent-length: {}\r\n\r\n{body}\
+         GET /metrics HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n",
+        body.len()
+    );
+    let (status, _, rest) = ask(harness.port(0), &requests).await;
+    assert!(status == 405 && rest.ends_with("up 1\n"), "{status}: {rest}");
+}
+
+#[tokio::test]
+async fn a_refused_body_that_does_not_come_ends_the_connection() {
+    let harness = Harness::start(config());
+    for expect in ["", "expect: 100-continue\r\n"] {
+        let request = format!("POST /version HTTP/1.1\r\nhost: h\r\n{expect}content-length: 9\r\n\r\n");
+        assert_eq!(ask(harness.port(0), &request).await.0, 405);
+    }
+}
+
 /// Scripts search the output of `curl -i` for these names.
 #[tokio::test]
 async fn names_of_headers_are_written_as_in_go() {
