@@ -11,6 +11,15 @@ use anyhow::{Result, ensure};
 
 use super::{Guidance, PROFILE, TRAINING, arch::Arch, printed};
 
+/// Moves the blocks that the profile shows as cold out of their functions, and orders the rest by use. A request runs
+/// much code once, so its cost depends on how many pages and cache lines that code occupies. Only the last crate needs
+/// these flags, because all machine code is generated when it is linked.
+const HOT_CODE_TOGETHER: [&str; 3] = [
+    "-Clink-arg=-Wl,-z,keep-text-section-prefix",
+    "-Cllvm-args=-enable-split-machine-functions",
+    "-Cllvm-args=-enable-ext-tsp-block-placement",
+];
+
 /// The installed tools for an architecture.
 pub(crate) struct Toolchain {
     pub(crate) arch: Arch,
@@ -63,11 +72,15 @@ impl Toolchain {
             // is limited by arm64.ld.
             Arch::Arm64 => "-Crelocation-model=static".to_owned(),
         });
+        let mut layout: &[&str] = &[];
         match guidance {
             Guidance::Record => flags.push("-Cprofile-generate".to_owned()),
             // The recorded counts do not apply to another target or Cargo profile, where symbol names differ.
             Guidance::Use if self.arch != Arch::Amd64 || profile != PROFILE => {}
-            Guidance::Use => flags.push(format!("-Cprofile-use={}", root.join(TRAINING).display())),
+            Guidance::Use => {
+                flags.push(format!("-Cprofile-use={}", root.join(TRAINING).display()));
+                layout = &HOT_CODE_TOGETHER;
+            }
         }
         let mut cargo = crate::cargo();
         if let Some(compiler) = &self.cross_compiler {
@@ -81,6 +94,7 @@ impl Toolchain {
             // Cargo already checked the Rust version when it built xtask, unless the caller disabled that check.
             .args(["--ignore-rust-version", "--bin", "mainstay", "--"])
             .args(self.link_arguments(root)?.iter().map(|argument| format!("-Clink-arg={argument}")))
+            .args(layout)
             .env("MAINSTAY_KUBE_DESCRIPTIONS", crate::kube_tables::write_descriptions(root)?)
             .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
             .current_dir(root)
