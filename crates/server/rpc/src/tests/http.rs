@@ -92,6 +92,26 @@ async fn a_refused_body_that_does_not_come_ends_the_connection() {
     }
 }
 
+#[tokio::test]
+async fn a_refused_body_is_not_read_without_end() {
+    let harness = Harness::start(config());
+    // A client that has asked for permission to send gets none, so nothing that follows is taken for its body.
+    for (expect, mebibytes) in [("", 17), ("expect: 100-continue\r\n", 1)] {
+        let body = "x".repeat(mebibytes << 20);
+        let requests = format!(
+            "POST /version HTTP/1.1\r\nhost: h\r\n{expect}content-length: {}\r\n\r\n{body}\
+             GET /metrics HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n",
+            body.len()
+        );
+        let mut stream = TcpStream::connect(("127.0.0.1", harness.port(0))).await.unwrap();
+        let mut answers = Vec::new();
+        // Either call may see the reset.
+        let _ = soon(stream.write_all(requests.as_bytes())).await;
+        let _ = soon(stream.read_to_end(&mut answers)).await;
+        assert!(!answers.ends_with(b"up 1\n"), "the connection has survived {mebibytes} MiB");
+    }
+}
+
 /// Scripts search the output of `curl -i` for these names.
 #[tokio::test]
 async fn names_of_headers_are_written_as_in_go() {
