@@ -179,8 +179,9 @@ func (b *bench) try(t *testing.T, seed int) string {
 
 func agree(t *testing.T, name, who string, said, right report) {
 	t.Helper()
-	// The backup can become late between two queries.
-	isLate := (said.Verdict == "late" || right.Verdict == "late") && time.Since(right.completeUntil(t)) > lateAfter
+	// The backup can become late before `verify`, which is asked last. That verdict hides the better ones.
+	wasBetter := slices.Contains([]string{"current", "drill-failed", "unreadable", "damaged"}, said.Verdict)
+	isLate := wasBetter && right.Verdict == "late" && time.Since(right.completeUntil(t)) > lateAfter
 	if said.Revision != right.Revision || said.Verdict != right.Verdict && !isLate {
 		t.Fatalf("%s: %s says %+v, and verify %+v", name, who, said, right)
 	}
