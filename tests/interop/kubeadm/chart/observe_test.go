@@ -77,7 +77,9 @@ func (r *release) startBucket() string {
 	const key, secret, address = "the-key", "the-secret", node.Address + ":9000"
 	dir := r.t.TempDir()
 	must(r.t, os.Mkdir(dir+"/backups", 0o755))
-	r.Serve([]string{"S3_KEY=" + key, "S3_SECRET=" + secret}, node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
+	server := r.Serve([]string{"S3_KEY=" + key, "S3_SECRET=" + secret}, node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
+	// The next release needs the port for its own bucket.
+	r.t.Cleanup(server.Kill)
 	r.addSecret("bucket", map[string]string{"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": "http://" + address})
 	return dir
 }
