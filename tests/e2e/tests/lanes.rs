@@ -1,4 +1,4 @@
-//! Checks which lanes `.ci/run` leaves out. It runs in a repository of its own, whose lanes only note that they ran.
+//! Checks what `.ci/run` and `.ci/long` leave out, in a repository whose lanes only note that they ran.
 #![cfg(target_os = "linux")]
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
@@ -108,6 +108,43 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
     assert_eq!(repository.run(&["--all"]).others, OTHERS);
     assert_eq!(repository.run(&["page"]).others, ["page"]);
     assert!(!repository.run(&["no-such-lane"]).passed);
+}
+
+#[test]
+fn a_long_step_is_discarded_only_by_its_own_inputs() {
+    const STEPS: [&str; 4] = ["conformance", "kubeadm", "suites", "year"];
+    let repository = Repository::new();
+    for script in STEPS.map(|step| format!(".ci/steps/{step}")) {
+        repository.write(&script, &fs::read_to_string(e2e::root().join(&script)).unwrap());
+    }
+    let hashes = || {
+        let script = r#"source .ci/inputs; for step; do hash_inputs "$step"; done"#;
+        let output = repository.command("bash").args(["-ec", script, "-"]).args(STEPS).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let changes: [(&str, &[&str]); 9] = [
+        ("crates/core/mvcc/src/lib.rs", &STEPS),
+        ("tests/interop/suite/harness/binary.go", &STEPS),
+        (".ci/long", &STEPS),
+        ("packaging/mainstay.profdata", &["conformance", "kubeadm", "suites"]),
+        ("tests/interop/kubeadm/chart/new_test.go", &["kubeadm"]),
+        ("tests/interop/suite/gateway/new_test.go", &["suites"]),
+        ("docs/install.md", &["kubeadm", "suites", "year"]),
+        ("docs/performance.md", &[]),
+        (".ci/steps/year", &["year"]),
+    ];
+    let mut before = hashes();
+    for (path, steps) in changes {
+        repository.write(path, "changed");
+        let after = hashes();
+        let discarded = (0..STEPS.len()).filter(|&index| before[index] != after[index]);
+        assert_eq!(
+            discarded.map(|index| STEPS[index]).collect::<Vec<_>>(),
+            steps,
+            "after a change of {path}"
+        );
+        before = after;
+    }
 }
 
 #[test]
