@@ -34,6 +34,23 @@ fn schema() -> Value {
 }
 
 #[test]
+fn in_a_default_the_format_replaces_the_check_of_the_type() {
+    for (kind, format, value, is_valid) in [
+        ("object", "ipv4", json!("10.0.0.1"), true),
+        ("object", "ipv4", json!("web"), false),
+        ("boolean", "unknown", json!(["web"]), true),
+        ("object", "unknown", json!(1), false),
+        ("integer", "ipv4", json!("10.0.0.1"), false),
+        ("object", "", json!("web"), false),
+    ] {
+        let schema = Schema::new(json!({"type": kind, "format": format})).unwrap();
+        let causes = schema.0.of_default(View::of(&schema.1), &value, false, &mut 1000);
+        assert_eq!(causes.is_empty(), is_valid, "{kind} {format} {value}");
+        assert_ne!(schema.check(&value, None).len(), 0, "an object must have the type");
+    }
+}
+
+#[test]
 fn invalid_values_are_reported_as_in_kubernetes() {
     let schema = Schema::new(schema()).unwrap();
     let check = |spec: Value| {

@@ -49,7 +49,7 @@ impl<'a> Check<'a> {
     }
 
     /// In a default, the elements of sets and the keys of lists need not be unique, and `type` takes precedence over
-    /// `x-kubernetes-int-or-string`.
+    /// `x-kubernetes-int-or-string`. A format applies even if it does not belong to the type.
     pub(super) fn of_default(self) -> Check<'a> {
         Check { is_default: true, ..self }
     }
@@ -146,14 +146,15 @@ impl<'a> Check<'a> {
             Value::Array(_) => ("array", ""),
             Value::Object(_) => ("object", ""),
         };
-        let format = schema.format().opt().filter(|format| formats::is_known(schema.r#type().get(), format));
+        let applies = |format: &&str| self.is_default || formats::is_known(schema.r#type().get(), format);
+        let format = schema.format().opt().filter(applies);
         let fits = wanted.is_empty()
             || wanted.split(',').any(|wanted| match (wanted, found) {
                 (_, "null") => schema.nullable().get(),
                 ("number", "integer") => true,
                 ("integer", "number") => is_whole(value),
                 // Kubernetes leaves the check to the format, which ignores lists.
-                ("string", "array") => format.is_some(),
+                ("string" | "array" | "object" | "boolean", "string" | "array") if format.is_some() => true,
                 _ => wanted == found,
             });
         match format {
@@ -280,7 +281,7 @@ impl<'a> Check<'a> {
         } else if let Some(pattern) = schema.pattern().opt().filter(differs) {
             self.refuse(path, &shown(), &format!("should match '{pattern}'"));
         }
-        let is_checked = schema.r#type().is_any(&["", "string"]);
+        let is_checked = self.is_default || schema.r#type().is_any(&["", "string"]);
         if let Some(format) =
             schema.format().opt().filter(|format| is_checked && !formats::fits(format, text))
         {
