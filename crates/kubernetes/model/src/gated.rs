@@ -50,8 +50,10 @@ impl Closed {
         let is_closed = |gate: &&str| release.has_gate_off(gate) || release.cannot_honour(gate);
         let gated = gated_fields()
             .filter_map(|row| Some((row.get(0), row.get(1), row.list(2).into_iter().find(is_closed)?)));
-        // 1.34 keeps this field in spite of its gate.
-        let gated = gated.filter(|(_, name, _)| release.minor() > 34 || *name != "distinctAttribute");
+        // 1.34 keeps these fields of a claim in spite of their gates.
+        let gated = gated.filter(|(_, name, _)| {
+            release.minor() > 34 || !matches!(*name, "distinctAttribute" | "tolerations")
+        });
         let later = release.later_fields().into_iter().map(|(owner, name)| (owner, name, name));
         let mut closed =
             Closed { release: release.clone(), gates: BTreeMap::new(), holders: BTreeSet::new() };
@@ -154,6 +156,17 @@ mod tests {
         assert_eq!(written(&old, &spec, Some(&json!({}))).0, json!({"hostname": "a"}));
         assert_eq!(written(&old, &spec, Some(&json!({"hostnameOverride": "c"}))).0, spec);
         assert_eq!(written(&Release::of("1.35").unwrap(), &spec, None).0, spec);
+    }
+
+    #[test]
+    fn the_tolerations_of_a_claim_follow_their_gate_only_after_1_34() {
+        let id = TYPES.of_kind("resource.k8s.io", "v1", "ResourceClaim").unwrap();
+        let sent = json!({"spec": {"devices": {"requests": [{"exactly": {"tolerations": [{"key": "a"}]}}]}}});
+        for (release, is_kept) in [("1.34", true), ("1.35", false), ("1.36", true)] {
+            let mut claim = sent.clone();
+            Closed::of(&Release::of(release).unwrap()).drop_fields(id, &mut claim, None);
+            assert_eq!(claim == sent, is_kept, "{release}");
+        }
     }
 
     #[test]

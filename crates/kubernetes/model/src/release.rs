@@ -20,6 +20,7 @@ const RULE_GATES: &[&str] = &[
     "HPAGeneration",
     "HPAScaleToZero",
     "ImageVolume",
+    "InPlacePodLevelResourcesVerticalScaling",
     "MaxUnavailableStatefulSet",
     "MutablePodResourcesForSuspendedJobs",
     "MutableSchedulingDirectivesForSuspendedJobs",

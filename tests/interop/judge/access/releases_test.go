@@ -83,10 +83,17 @@ func TestAnOlderReleaseLacksWhatCameLater(t *testing.T) {
 		template := func(spec object) step {
 			return post(core("default", "podtemplates"), named("p", object{"template": object{"spec": spec}})).dry()
 		}
+		pods := core("default", "pods")
+		limit := func(cpu string) object { return object{"resources": object{"limits": object{"cpu": cpu}}} }
+		s.send("account", post(core("default", "serviceaccounts"), named("default", nil)))
+		if created := s.send("pod", post(pods, named("p", object{"spec": merged(podSpec(), limit("1"))}))); !allows(created.verdict) {
+			t.Fatal(flag, created.response)
+		}
 		for what, has := range map[string]bool{
 			"resource": allows(s.send("resource", get(admissionPath+"mutatingadmissionpolicies")).verdict),
 			"field":    at(s.send("field", template(spec)).response, "template.spec.hostnameOverride") != nil,
 			"rule":     allows(s.send("rule", post(core("default", "services"), named("1st", object{"spec": object{"ports": list{object{"port": 80}}}})).dry()).verdict),
+			"resize":   allows(s.send("resize", patch(pods+"/p/resize", object{"spec": limit("2")})).verdict),
 			"version":  s.send("version", get("/version")).response["emulationMinor"] == "37",
 		} {
 			if has != isNew {

@@ -12,6 +12,8 @@ use crate::{
     prelude::*,
 };
 
+const POD_LEVEL_GATE: &str = "InPlacePodLevelResourcesVerticalScaling";
+
 pub(crate) struct Resize;
 
 impl Subresource for Resize {
@@ -35,7 +37,7 @@ impl Subresource for Resize {
         spec.copy_from(old);
         take_resources(spec.containers(), sent.containers());
         take_resources(spec.init_containers(), sent.init_containers());
-        if sent.resources().is_set() {
+        if sent.resources().is_set() && release::is_on(POD_LEVEL_GATE) {
             spec.resources().copy_from(sent.resources());
         }
         pod_resources::complete(spec);
@@ -49,6 +51,13 @@ impl Subresource for Resize {
             return e.firm(|e| e.forbidden(Path::new(WHOLE), format!("{what} pods cannot be resized")));
         }
         super::validate(pod, cx, e);
+        let pod_level = before.resources();
+        if !release::is_on(POD_LEVEL_GATE) && pod_level.requests().len() + pod_level.limits().len() > 0 {
+            let why = format!(
+                "resize of pods with pod-level resources is forbidden when {POD_LEVEL_GATE}Enabled feature gate is disabled"
+            );
+            return e.firm(|e| e.forbidden(Path::new(WHOLE), why));
+        }
         // A pod stored by an earlier release may have a different QoS class than its spec implies.
         if quality(spec) != quality(before) {
             e.invalid_value(spec, quality(before), "Pod QOS Class may not change as a result of resizing");
