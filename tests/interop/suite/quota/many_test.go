@@ -26,6 +26,7 @@ const (
 	leases      = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 	podsPath    = "/api/v1/namespaces/default/pods"
 	period      = 30 * time.Second
+	failover    = time.Second
 )
 
 // outcome is a write that has ended.
@@ -34,6 +35,8 @@ type outcome struct {
 	took  time.Duration
 	err   error
 }
+
+func byDuration(a, b outcome) int { return int(a.took - b.took) }
 
 // TestManyControlPlanes runs PLANES of our API servers on one store, as docs/control-planes.md describes. It needs an
 // optimised binary and an idle machine.
@@ -66,7 +69,7 @@ func TestManyControlPlanes(t *testing.T) {
 		plane.watchAsNodes()
 	}
 	report := func(phase string, outcomes []outcome) {
-		slices.SortFunc(outcomes, func(a, b outcome) int { return int(a.took - b.took) })
+		slices.SortFunc(outcomes, byDuration)
 		median, p99, size := outcomes[len(outcomes)/2].took, outcomes[len(outcomes)*99/100].took, proportionalSize(t, members)
 		t.Logf("%s: %d writes, median %s, p99 %s, longest %s; %d MiB", phase, len(outcomes), median, p99, outcomes[len(outcomes)-1].took, size>>20)
 		if p99 > 100*time.Millisecond || size > 3<<30 {
@@ -101,7 +104,15 @@ func TestManyControlPlanes(t *testing.T) {
 	})
 	members = members[1:]
 	t.Log("writes that failed, and had begun before the leader was dead:", expectSuccess(during, killed))
-	report("with the leader's kill", during)
+	// All API servers connect again at once. Their handshakes delay about 1 % of the writes, so the p99 would be chance.
+	longest := slices.MaxFunc(during, byDuration).took
+	t.Log("the longest write around the leader's kill:", longest)
+	if longest > failover {
+		t.Errorf("a write took more than %s", failover)
+	}
+	report("before and after the failover", slices.DeleteFunc(during, func(one outcome) bool {
+		return one.begun.After(killed) && one.begun.Before(killed.Add(failover))
+	}))
 }
 
 // startStore starts three members, and returns their URLs with commas.
