@@ -2,6 +2,7 @@ package chart
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"mainstay.dev/tests/interop/kubeadm/node"
+	"mainstay.dev/tests/interop/starter"
 )
 
 // awaitBackup stops the writes, and waits until the backup has them.
@@ -77,9 +79,9 @@ func (r *release) startBucket() string {
 	const key, secret, address = "the-key", "the-secret", node.Address + ":9000"
 	dir := r.t.TempDir()
 	must(r.t, os.Mkdir(dir+"/backups", 0o755))
-	server := r.Serve([]string{"S3_KEY=" + key, "S3_SECRET=" + secret}, node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
-	// The next release needs the port for its own bucket.
-	r.t.Cleanup(server.Kill)
+	server := r.Command(context.Background(), node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
+	server.Env = append(server.Env, "S3_KEY="+key, "S3_SECRET="+secret)
+	starter.Run(r.t, server)
 	r.addSecret("bucket", map[string]string{"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": "http://" + address})
 	return dir
 }

@@ -86,18 +86,17 @@ func (n *Node) Apply(objects string) {
 }
 
 // Serve starts a program that runs until the namespaces end. Its log is shown if the test fails.
-func (n *Node) Serve(env []string, program string, args ...string) *starter.Process {
+func (n *Node) Serve(env []string, program string, args ...string) {
 	n.t.Helper()
-	return n.serve(filepath.Base(program), env, program, args...)
+	n.serve(filepath.Base(program), env, program, args...)
 }
 
-func (n *Node) serve(name string, env []string, program string, args ...string) *starter.Process {
+func (n *Node) serve(name string, env []string, program string, args ...string) {
 	n.t.Helper()
 	cmd := n.Command(context.Background(), program, args...)
 	cmd.Env = append(cmd.Env, env...)
-	process, err := starter.Start(cmd, starter.Options{Log: "/var/log/" + name + ".log"})
+	_, err := starter.Start(cmd, starter.Options{Log: "/var/log/" + name + ".log"})
 	must(n.t, err)
-	return process
 }
 
 // Await repeats a check until it succeeds.
