@@ -96,7 +96,9 @@ async fn a_refused_body_that_does_not_come_ends_the_connection() {
 async fn a_refused_body_is_not_read_without_end() {
     let harness = Harness::start(config());
     // A client that has asked for permission to send gets none, so nothing that follows is taken for its body.
-    for (expect, mebibytes) in [("", 17), ("expect: 100-continue\r\n", 1)] {
+    for (expect, mebibytes, survives) in
+        [("", 1, true), ("", 17, false), ("expect: 100-continue\r\n", 1, false)]
+    {
         let body = "x".repeat(mebibytes << 20);
         let requests = format!(
             "POST /version HTTP/1.1\r\nhost: h\r\n{expect}content-length: {}\r\n\r\n{body}\
@@ -108,7 +110,7 @@ async fn a_refused_body_is_not_read_without_end() {
         // Either call may see the reset.
         let _ = soon(stream.write_all(requests.as_bytes())).await;
         let _ = soon(stream.read_to_end(&mut answers)).await;
-        assert!(!answers.ends_with(b"up 1\n"), "the connection has survived {mebibytes} MiB");
+        assert_eq!(answers.ends_with(b"up 1\n"), survives, "{expect}{mebibytes} MiB");
     }
 }
 
