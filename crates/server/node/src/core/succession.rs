@@ -53,8 +53,10 @@ pub(super) struct Succession {
 #[derive(Debug)]
 struct Vacancy {
     lost: MemberId,
-    /// Fixed when the leader is lost, so that the order does not change during the turns.
+    /// Fixed when the leader is lost, and dropped at this member's second turn. Members can disagree on the ranks, as just
+    /// after a restart. Two that each claim the first turn would split the votes again and again.
     ranks: Ranks,
+    has_had_turn: bool,
     /// The turns only apply to the election that follows this term. Once that election has begun, another campaign
     /// would disturb it.
     term: u64,
@@ -142,6 +144,10 @@ impl Succession {
         {
             return;
         }
+        if vacancy.has_had_turn {
+            vacancy.ranks = Ranks::default();
+        }
+        vacancy.has_had_turn = true;
         vacancy.postpone(contact);
         if may_lead && contact.cluster.voters().any(|voter| voter.id == local.member_id) {
             // If raft's store fails, the next call to raft returns the error too.
@@ -161,7 +167,8 @@ impl Succession {
         raft.stand_back();
         let until = local.now + local.config.election_timeout() * TIMEOUTS_MAX;
         let ranks = Ranks::of_successors(lost, contact);
-        let mut vacancy = Vacancy { lost, ranks, term: raft.current_term(), campaign_at: None, until };
+        let mut vacancy =
+            Vacancy { lost, ranks, has_had_turn: false, term: raft.current_term(), campaign_at: None, until };
         vacancy.campaign_at = Some(local.now + vacancy.delay(contact, None));
         self.vacancy = Some(vacancy);
         for (at, request) in std::mem::take(&mut self.early) {

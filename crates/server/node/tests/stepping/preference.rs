@@ -141,6 +141,31 @@ impl Trio {
         })
     }
 
+    /// Runs the member's next turn, in which `other` asks for pre-votes and votes at the same moment. Returns whether the
+    /// member has gone on to ask for votes.
+    fn insists_against_rival(&mut self) -> bool {
+        let handle = self.world.member.handle();
+        let mut asked = Vec::new();
+        for _ in 0..100 {
+            self.world.settle_with(&mut |message| {
+                if message.to != self.other
+                    || !matches!(message.kind, MessageKind::PreVote | MessageKind::Vote)
+                {
+                    return None;
+                }
+                asked.push(message.kind);
+                let crossing = Message { from: message.to, to: message.from, ..message.clone() };
+                handle.peer_input(PeerInput::Messages(vec![crossing]));
+                answer(message).filter(|_| message.kind == MessageKind::PreVote)
+            });
+            if !asked.is_empty() {
+                return asked.contains(&MessageKind::Vote);
+            }
+            self.world.wait(5);
+        }
+        panic!("the member takes no turn");
+    }
+
     /// The receiver of the next hand-over, which ignores it, and the whole seconds until then.
     fn hand_over(&mut self, seconds_max: u64) -> Option<(u64, u64)> {
         self.until(MessageKind::TimeoutNow, 100, seconds_max * 1000, 0)
@@ -159,6 +184,18 @@ fn the_better_follower_has_the_first_turn_whatever_its_id() {
             assert_eq!(waited, delay, "priority {priority}, {distance} ms");
             assert!(trio.world.leads(), "the worse member wins if the better one does not campaign");
         }
+    }
+}
+
+#[test]
+fn rivals_that_disagree_on_their_ranks_follow_their_ids_in_the_second_turn() {
+    for (old, priority) in [(0, -1), (0, 1), (1, -1), (1, 1)] {
+        let mut trio = Trio::new(old, 30);
+        trio.rank(trio.other, priority, 30);
+        let has_first_id = trio.world.own().wrapping_sub(trio.old) < trio.other.wrapping_sub(trio.old);
+        trio.world.member.handle().peer_input(PeerInput::Refused(MemberId(trio.old)));
+        assert_eq!(trio.insists_against_rival(), priority < 0, "the first turn is by rank");
+        assert_eq!(trio.insists_against_rival(), has_first_id, "the rival has priority {priority}");
     }
 }
 
