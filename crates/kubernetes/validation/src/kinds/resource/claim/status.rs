@@ -109,7 +109,9 @@ fn allocation(allocation: AllocationResult<'_>, requests: &RequestNames<'_>, e: 
         e.check(result.device()).format(Format::DnsLabel);
         names::configured_driver(result.driver(), e);
         names::allocated_pool(result.pool(), e);
-        result.tolerations().iter().for_each(|one| parts::toleration(one, e));
+        if release::is_at_least(35) {
+            result.tolerations().iter().for_each(|one| parts::toleration(one, e));
+        }
         parts::binding_conditions(result.binding_conditions(), result.binding_failure_conditions(), e);
         names::share(result.share_id(), e);
     }
