@@ -132,7 +132,7 @@ impl Machine {
     }
 
     fn is_rotating(&self) -> bool {
-        self.life.is_some() && cipher::keys_of(&*self.opened).is_some_and(|keys| keys.rotating_to().is_some())
+        cipher::keys_of(&*self.opened).is_some_and(|keys| keys.rotating_to().is_some())
     }
 }
 
@@ -340,9 +340,9 @@ fn has_one_key(
     used.extend(blocks.into_iter().zip(0_u64..).filter_map(|(key, block)| Some((key?, Some(block)))));
     match used.into_iter().find(|(key, _)| *key != current) {
         Some((old, block)) => {
-            let machine_index =
+            let location =
                 block.map_or("the log".to_owned(), |block| format!("block {block} of the database"));
-            Err(format!("{machine_index} still has data key {old}, not {current}").into())
+            Err(format!("{location} still has data key {old}, not {current}").into())
         }
         None => Ok(current),
     }

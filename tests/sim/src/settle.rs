@@ -85,13 +85,13 @@ impl World {
         format!("{figures:?}, owed {owed:?}, alarms {:?}", self.history.model.alarms.now())
     }
 
-    /// Whether all members run, agree on a leader, and have applied all entries, and no call is waiting.
+    /// Whether all members run and are not stopping, agree on a leader, and have applied all entries, and no call is waiting.
     fn agrees(&self) -> bool {
         let mut leaders = std::collections::BTreeSet::new();
         let committed = self.raft.committed();
         let mut staying = self.machines.iter().filter(|machine| !machine.leaving && !machine.broken);
         let whole = staying.all(|machine| {
-            let Some(life) = &machine.life else { return false };
+            let Some(life) = machine.life.as_ref().filter(|_| !machine.stops) else { return false };
             let Some(figures) = life.stepped.figures() else { return false };
             leaders.insert(figures.leader);
             figures.leader != 0 && figures.applied == committed && life.calls.is_empty()

@@ -157,3 +157,9 @@ fn a_repeated_nonce_is_detected() {
         run_with(1, options, Duration::from_secs(20), false).expect_err("it goes unnoticed").to_string();
     assert!(found.contains("a nonce was used twice"), "{found}");
 }
+
+#[test]
+fn the_last_checks_wait_for_a_member_that_is_still_stopping() {
+    let report = passed(1_798_891_674_004_401, Duration::from_secs(6));
+    assert!(report.counters.contains_key("rotation finished"));
+}
