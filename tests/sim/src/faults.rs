@@ -59,8 +59,8 @@ impl World {
             FaultKind::Kill => self.kill(machine_index),
             FaultKind::Stop => {
                 let machine = &mut self.machines[machine_index];
-                machine.stops = true;
                 if let Some(life) = &machine.life {
+                    machine.stops = true;
                     life.stepped.stop();
                 }
                 self.touch(machine_index);

@@ -163,3 +163,8 @@ fn the_last_checks_wait_for_a_member_that_is_still_stopping() {
     let report = passed(1_798_891_674_004_401, Duration::from_secs(6));
     assert!(report.counters.contains_key("rotation finished"));
 }
+
+#[test]
+fn a_stop_of_a_member_that_is_down_does_not_apply_to_its_next_start() {
+    passed(1_798_894_397_000_635, Duration::from_secs(6));
+}
