@@ -31,7 +31,8 @@ struct Run {
 impl Repository {
     fn new() -> Repository {
         let repository = Repository { dir: TempDir::new().unwrap() };
-        for script in [".ci/run", ".ci/common", ".ci/inputs"] {
+        // These two steps have the names of lanes.
+        for script in [".ci/run", ".ci/common", ".ci/inputs", ".ci/steps/past", ".ci/steps/simulator"] {
             repository.write(script, &fs::read_to_string(e2e::root().join(script)).unwrap());
         }
         for lane in ALWAYS.iter().chain(&OTHERS) {
