@@ -2,7 +2,9 @@ package sites
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +29,49 @@ func (s *site) leads(member int) {
 	s.t.Fatalf("m%d does not become the leader", member)
 }
 
+// knownDistances counts the members that this one knows to be near their quorum, and far from it.
+func knownDistances(member int) (near, far int) {
+	client := http.Client{Timeout: limit}
+	reply, err := client.Get("http://" + host(member) + ":2379/mainstay/placement")
+	if err != nil {
+		return 0, 0
+	}
+	defer reply.Body.Close()
+	var report struct {
+		Members map[string]struct {
+			Millis *float64 `json:"quorum_round_trip_ms"`
+		}
+	}
+	if json.NewDecoder(reply.Body).Decode(&report) != nil {
+		return 0, 0
+	}
+	for _, one := range report.Members {
+		switch {
+		case one.Millis == nil:
+		case *one.Millis <= 10:
+			near++
+		default:
+			far++
+		}
+	}
+	return near, far
+}
+
+// awaitDistances waits until all members know all round trips. Until a restarted member has measured
+// its own, it ranks like the far one.
+func (s *site) awaitDistances() {
+	s.t.Helper()
+	ctx := harness.Context(s.t, limit)
+	for member := range s.Members {
+		for near, far := knownDistances(member); near != 2 || far != 1; near, far = knownDistances(member) {
+			if ctx.Err() != nil {
+				s.t.Fatalf("m%d knows of %d near members and %d far ones", member, near, far)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
 // TestNearMemberLeads ends the leader again and again. No member has a flag.
 func TestNearMemberLeads(t *testing.T) {
 	if !inside(t) {
@@ -45,6 +90,7 @@ func TestNearMemberLeads(t *testing.T) {
 		var took []time.Duration
 		for range rounds(2, 20) {
 			s.expect(0, fmt.Sprintf("member ok-to-stop m%d --wait", leader))
+			s.awaitDistances()
 			begun := time.Now()
 			var stopping sync.WaitGroup
 			if old := s.Members[leader]; fault == "kill" {
