@@ -31,8 +31,7 @@ struct Run {
 impl Repository {
     fn new() -> Repository {
         let repository = Repository { dir: TempDir::new().unwrap() };
-        // These two steps have the names of lanes.
-        for script in [".ci/run", ".ci/common", ".ci/inputs", ".ci/steps/past", ".ci/steps/simulator"] {
+        for script in [".ci/run", ".ci/common", ".ci/inputs"] {
             repository.write(script, &fs::read_to_string(e2e::root().join(script)).unwrap());
         }
         for lane in ALWAYS.iter().chain(&OTHERS) {
@@ -113,25 +112,29 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
 
 #[test]
 fn a_long_step_is_discarded_only_by_its_own_inputs() {
-    const STEPS: [&str; 4] = ["conformance", "kubeadm", "suites", "year"];
+    const STEPS: [&str; 6] = ["backups", "kubeadm", "past", "upstream", "versions", "year"];
     let repository = Repository::new();
     for script in STEPS.map(|step| format!(".ci/steps/{step}")) {
         repository.write(&script, &fs::read_to_string(e2e::root().join(&script)).unwrap());
     }
     let hashes = || {
-        let script = r#"source .ci/inputs; for step; do hash_inputs "$step"; done"#;
+        let script = r#"source .ci/inputs; for step; do hash_inputs step "$step"; done"#;
         let output = repository.command("bash").args(["-ec", script, "-"]).args(STEPS).output().unwrap();
         String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect::<Vec<_>>()
     };
-    let changes: [(&str, &[&str]); 9] = [
+    let changes: [(&str, &[&str]); 13] = [
         ("crates/core/mvcc/src/lib.rs", &STEPS),
         ("tests/interop/suite/harness/binary.go", &STEPS),
         (".ci/long", &STEPS),
-        ("packaging/mainstay.profdata", &["conformance", "kubeadm", "suites"]),
+        ("packaging/mainstay.profdata", &["backups", "kubeadm", "past", "upstream", "versions"]),
         ("tests/interop/kubeadm/chart/new_test.go", &["kubeadm"]),
-        ("tests/interop/suite/gateway/new_test.go", &["suites"]),
-        ("docs/install.md", &["kubeadm", "suites", "year"]),
+        ("tests/interop/suite/backup/new_test.go", &["backups"]),
+        ("crates/operations/backup/tests/new.rs", &["backups"]),
+        ("tests/interop/judge/main.go", &["versions"]),
+        ("tests/interop/upstream-exceptions.tsv", &["upstream"]),
+        ("docs/install.md", &["backups", "kubeadm", "year"]),
         ("docs/performance.md", &[]),
+        (".ci/lanes/past", &[]),
         (".ci/steps/year", &["year"]),
     ];
     let mut before = hashes();
