@@ -6,7 +6,7 @@
 //! entry stops matching when the password changes.
 
 use std::{
-    collections::{HashSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
@@ -149,7 +149,8 @@ struct Verified {
 
 #[derive(Default)]
 struct Marks {
-    known: HashSet<Mark>,
+    /// A hash table would still grow when the cache is full, because removed entries keep their slots.
+    known: BTreeSet<Mark>,
     /// Oldest first.
     order: VecDeque<Mark>,
 }
@@ -183,12 +184,13 @@ impl Verified {
         if !marks.known.insert(mark) {
             return;
         }
-        marks.order.push_back(mark);
-        if marks.order.len() > VERIFIED_MAX
+        // First, because one entry above the maximum would double the queue's capacity.
+        if marks.order.len() == VERIFIED_MAX
             && let Some(oldest) = marks.order.pop_front()
         {
             marks.known.remove(&oldest);
         }
+        marks.order.push_back(mark);
     }
 
     fn marks(&self) -> MutexGuard<'_, Marks> {
@@ -246,6 +248,7 @@ mod tests {
         }
         let marks = verified.marks();
         assert_eq!((marks.known.len(), marks.order.len()), (VERIFIED_MAX, VERIFIED_MAX));
+        assert!(marks.order.capacity() < 2 * VERIFIED_MAX);
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ func succeeded[T any](value T, err error) T {
 }
 
 // TestMemorySettles has SETTLING_ROUNDS times 200 users come and go, each with a connection, logins, leases and a watch.
-// The member's own memory in the last quarter must be that of the second.
+// The member's own memory in the last quarter must be that of the second. Its cache of passwords grows until round 82.
 func TestMemorySettles(t *testing.T) {
 	rounds, err := strconv.Atoi(os.Getenv("SETTLING_ROUNDS"))
 	if err != nil {
