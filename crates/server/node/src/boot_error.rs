@@ -63,7 +63,7 @@ pub enum BootError {
         /// Whether that cluster has a member at this member's peer URLs.
         is_listed: bool,
     },
-    /// The flags describe a new cluster, and [`Config::may_found`] is not set.
+    /// The flags describe a new cluster, and [`crate::Config::may_found`] is not set.
     #[error("the other members of --initial-cluster have not confirmed that the cluster is new")]
     Unconfirmed,
     /// The directory belongs to a member that was removed.
