@@ -144,7 +144,7 @@ impl Auth {
 /// A request whose required permissions are known.
 ///
 /// For client requests, permissions are checked before the request is executed or proposed ([`crate::METHODS`] shows
-/// which methods need any). For an [`Operation`], they are checked when the entry is applied. The two checks
+/// which methods need any). For an `Operation`, they are checked when the entry is applied. The two checks
 /// intentionally differ for entries that the server itself proposes without credentials (contract/semantics.md 7.9):
 /// compactions, alarms and versions.
 pub trait Guarded {
