@@ -58,6 +58,11 @@ pub fn is_at_least(minor: u32) -> bool {
     Release::current().emulated >= minor
 }
 
+/// Like [`is_at_least`], for a rule that Kubernetes also applies while it emulates an older release.
+pub fn binary_is_at_least(minor: u32) -> bool {
+    Release::current().minor >= minor
+}
+
 /// The versions from which the tables come, in ascending order.
 fn versions() -> impl Iterator<Item = &'static str> {
     tables::OLDER_RELEASES.lines().chain(tables::RELEASE.lines())

@@ -105,3 +105,37 @@ func TestAnOlderReleaseLacksWhatCameLater(t *testing.T) {
 		s.Stop()
 	}
 }
+
+func TestEmulationKeepsTheChecksThatAnOlderReleaseLacks(t *testing.T) {
+	b := newBench(t)
+	schema := object{"type": "object", "properties": object{"size": object{"type": "integer", "format": "int32", "default": 1 << 31}}}
+	definition := named("things.example.com", object{"spec": object{
+		"group": "example.com", "scope": "Cluster", "names": object{"plural": "things", "kind": "Thing"},
+		"versions": list{object{"name": "v1", "served": true, "storage": true, "schema": object{"openAPIV3Schema": schema}}},
+	}})
+	constraint := object{"matchAttribute": "example.com/a", "distinctAttribute": "no domain"}
+	claim := named("c", object{"spec": object{"devices": object{"constraints": list{constraint}}}})
+	pods := core("default", "pods")
+	requests := map[string]step{
+		"number":    post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition),
+		"binding":   post(pods+"/p/binding", named("p", object{"target": object{"name": "No Node"}})),
+		"attribute": post("/apis/resource.k8s.io/v1/namespaces/default/resourceclaims", claim),
+	}
+	for flag, refused := range map[string][]string{
+		"--kubernetes-version=1.34": {},
+		"--kubernetes-version=1.36": {"number"},
+		"--kubernetes-version=1.37": {"number", "binding", "attribute"},
+		// The attribute is dropped, because its gate is off.
+		"--emulated-version=1.35": {"number", "binding"},
+	} {
+		s := must(b.start(t, false, tokenFile(), nil, flag))
+		s.send("account", post(core("default", "serviceaccounts"), named("default", nil)))
+		s.send("pod", post(pods, named("p", object{"spec": podSpec()})))
+		for what, request := range requests {
+			if reply := s.send(what, request.dry()); allows(reply.verdict) == slices.Contains(refused, what) {
+				t.Errorf("%s: %s: %v", flag, what, reply.response)
+			}
+		}
+		s.Stop()
+	}
+}

@@ -338,6 +338,9 @@ impl<'a> Check<'a> {
 
     /// Checks that a number fits the type and the format of the schema.
     fn in_range(&mut self, schema: Schema<'_>, what: &str, number: f64, is_int64: bool, path: &str) -> bool {
+        if !release::binary_is_at_least(36) {
+            return true;
+        }
         let kind = if schema.x_kubernetes_int_or_string().get() { "" } else { schema.r#type().get() };
         let is_int64 = is_int64 || (number.fract() == 0.0 && number.abs() < i64::MAX as f64);
         let format = schema.format().opt().filter(|format| formats::is_known(kind, format));

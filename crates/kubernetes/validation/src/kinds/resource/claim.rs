@@ -98,9 +98,12 @@ fn devices(claim: DeviceClaim<'_>, e: &mut Errors) {
     let known = RequestNames::of(claim);
     for constraint in bounded(claim.constraints(), ENTRIES_MAX, e) {
         known.check_all(constraint.requests(), e);
-        let attributes = [constraint.match_attribute(), constraint.distinct_attribute()];
-        attributes.into_iter().for_each(|name| names::attribute_with_domain(name, e));
-        if !attributes.iter().any(|name| name.is_set()) {
+        let (matching, distinct) = (constraint.match_attribute(), constraint.distinct_attribute());
+        names::attribute_with_domain(matching, e);
+        if !matching.is_set() || release::binary_is_at_least(37) {
+            names::attribute_with_domain(distinct, e);
+        }
+        if !matching.is_set() && !distinct.is_set() {
             let why = "exactly one of \"matchAttribute\" or \"distinctAttribute\" is required, but multiple fields are set";
             e.required(constraint, why);
         }

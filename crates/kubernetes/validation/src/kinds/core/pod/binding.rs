@@ -16,7 +16,10 @@ impl Strategy for Bindings {
         if !target.kind().is_any(&["", "Node"]) {
             e.unsupported(target.kind(), &["Node", "<empty>"]);
         }
-        e.check(target.name()).required().format(Format::DnsSubdomain);
+        let name = e.check(target.name()).required();
+        if release::binary_is_at_least(37) {
+            name.format(Format::DnsSubdomain);
+        }
     }
 
     fn validate_update(binding: Binding<'_>, _: Binding<'_>, cx: &Context<'_>, e: &mut Errors) {
