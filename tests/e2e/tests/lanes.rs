@@ -112,7 +112,8 @@ fn a_lane_runs_again_when_one_of_its_inputs_changes() {
 
 #[test]
 fn a_long_step_is_discarded_only_by_its_own_inputs() {
-    const STEPS: [&str; 6] = ["backups", "kubeadm", "past", "upstream", "versions", "year"];
+    const STEPS: [&str; 8] =
+        ["backups", "conformance", "kubeadm", "past", "suites", "upstream", "versions", "year"];
     let repository = Repository::new();
     for script in STEPS.map(|step| format!(".ci/steps/{step}")) {
         repository.write(&script, &fs::read_to_string(e2e::root().join(&script)).unwrap());
@@ -122,17 +123,21 @@ fn a_long_step_is_discarded_only_by_its_own_inputs() {
         let output = repository.command("bash").args(["-ec", script, "-"]).args(STEPS).output().unwrap();
         String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect::<Vec<_>>()
     };
-    let changes: [(&str, &[&str]); 13] = [
+    let changes: [(&str, &[&str]); 14] = [
         ("crates/core/mvcc/src/lib.rs", &STEPS),
         ("tests/interop/suite/harness/binary.go", &STEPS),
         (".ci/long", &STEPS),
-        ("packaging/mainstay.profdata", &["backups", "kubeadm", "past", "upstream", "versions"]),
+        (
+            "packaging/mainstay.profdata",
+            &["backups", "conformance", "kubeadm", "past", "suites", "upstream", "versions"],
+        ),
         ("tests/interop/kubeadm/chart/new_test.go", &["kubeadm"]),
+        ("tests/interop/suite/gateway/new_test.go", &["suites"]),
         ("tests/interop/suite/backup/new_test.go", &["backups"]),
         ("crates/operations/backup/tests/new.rs", &["backups"]),
         ("tests/interop/judge/main.go", &["versions"]),
         ("tests/interop/upstream-exceptions.tsv", &["upstream"]),
-        ("docs/install.md", &["backups", "kubeadm", "year"]),
+        ("docs/install.md", &["backups", "kubeadm", "suites", "year"]),
         ("docs/performance.md", &[]),
         (".ci/lanes/past", &[]),
         (".ci/steps/year", &["year"]),
