@@ -172,7 +172,7 @@ impl Store for Bucket {
         let opened = file.open().map_err(local)?;
         self.wait(|objects| async move { objects.upload(&name, opened).await })?;
         match os::removal::remove_in_steps(&file.path) {
-            // An upload can take hours, so another process may have removed the file as abandoned.
+            // An upload can take hours, so another program may have removed the file as abandoned.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         }

@@ -6,8 +6,11 @@ use std::{
     hash::{BuildHasher, RandomState},
     io,
     os::unix::fs::{DirBuilderExt, MetadataExt},
-    path::PathBuf,
-    sync::atomic::{AtomicU64, Ordering},
+    path::{Path, PathBuf},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use snapshots::LocalFile;
@@ -21,14 +24,21 @@ const SCRATCH: &str = "mainstay-backup-";
 pub(super) struct Scratch {
     path: PathBuf,
     drafts: AtomicU64,
+    /// The open directory, whose lock shows that this process is running. The age of its files cannot show that: a
+    /// check can take hours, and the clock can jump.
+    locked: Mutex<Option<fs::File>>,
 }
 
 impl Scratch {
     pub(super) fn new() -> Scratch {
+        Scratch::within(&std::env::temp_dir())
+    }
+
+    fn within(parent: &Path) -> Scratch {
         // The name is random, because other users can write to the temporary directory and could create a predictable
         // name first.
         let name = format!("{SCRATCH}{:016x}", RandomState::new().hash_one(0_u8));
-        Scratch { path: std::env::temp_dir().join(name), drafts: AtomicU64::new(0) }
+        Scratch { path: parent.join(name), drafts: AtomicU64::new(0), locked: Mutex::new(None) }
     }
 
     /// An unused file.
@@ -39,6 +49,12 @@ impl Scratch {
                 return Err(io::Error::new(error.kind(), reason));
             }
             _ => {}
+        }
+        // Locked each time, because the directory may be a new one. Without file locks, only the age protects it.
+        if let Ok(dir) = fs::File::open(&self.path)
+            && dir.try_lock_shared().is_ok()
+        {
+            *self.locked.lock().unwrap_or_else(PoisonError::into_inner) = Some(dir);
         }
         LocalFile::scratch(self.path.join(self.drafts.fetch_add(1, Ordering::Relaxed).to_string()))
     }
@@ -51,15 +67,19 @@ impl Drop for Scratch {
     }
 }
 
-/// Removes the files of killed processes.
+/// Removes the files of killed processes. New files are kept even without a lock, because release 0.1 takes none.
 pub(super) fn sweep() -> io::Result<()> {
-    for entry in fs::read_dir(std::env::temp_dir())?.flatten() {
+    sweep_within(&std::env::temp_dir())
+}
+
+fn sweep_within(parent: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(parent)?.flatten() {
         let path = entry.path();
         // Skips symbolic links, and directories that belong to other users.
         let is_ours = entry.file_name().to_string_lossy().starts_with(SCRATCH)
             && fs::symlink_metadata(&path)
                 .is_ok_and(|about| about.is_dir() && is_own(&about) && is_left(&about));
-        if !is_ours {
+        if !is_ours || is_locked(&path) {
             continue;
         }
         let files: Vec<PathBuf> = fs::read_dir(&path)?.flatten().map(|file| file.path()).collect();
@@ -69,6 +89,10 @@ pub(super) fn sweep() -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+fn is_locked(dir: &Path) -> bool {
+    fs::File::open(dir).is_ok_and(|dir| matches!(dir.try_lock(), Err(fs::TryLockError::WouldBlock)))
 }
 
 /// Whether the file belongs to the user that runs this process.
@@ -81,7 +105,43 @@ mod tests {
     use std::io::{Read, Write};
 
     use super::*;
-    use crate::location::Draft;
+    use crate::location::{Draft, LEFT};
+
+    fn make_old(file: &Path) {
+        let long_ago = std::time::SystemTime::now() - 2 * LEFT;
+        for path in file.ancestors().take(2) {
+            fs::File::open(path).unwrap().set_modified(long_ago).unwrap();
+        }
+    }
+
+    #[test]
+    fn old_files_are_kept_while_their_process_runs() {
+        let parent = tempfile::tempdir().unwrap();
+        let scratch = Scratch::within(parent.path());
+        // In the second round, another program has removed the directory.
+        for _ in 0..2 {
+            let draft = scratch.draft().unwrap();
+            draft.create().unwrap();
+            make_old(&draft.path);
+            sweep_within(parent.path()).unwrap();
+            assert!(draft.path.exists());
+            fs::remove_dir_all(&scratch.path).unwrap();
+        }
+    }
+
+    #[test]
+    fn files_without_a_lock_are_removed_when_they_are_old() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join(format!("{SCRATCH}1"));
+        let file = dir.join("0");
+        fs::create_dir(&dir).unwrap();
+        fs::write(&file, b"half").unwrap();
+        sweep_within(parent.path()).unwrap();
+        assert!(file.exists());
+        make_old(&file);
+        sweep_within(parent.path()).unwrap();
+        assert!(!dir.exists());
+    }
 
     #[test]
     fn no_draft_is_in_clear() {
