@@ -65,6 +65,28 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_read_is_not_damage() {
+        struct Failing;
+        impl Read for Failing {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                Err(io::ErrorKind::TimedOut.into())
+            }
+        }
+        let identities = [Identity::new().unwrap()];
+        let file = encrypt(b"text", &[identities[0].recipient()]);
+        for length in 0..file.len() {
+            let part = &file[..length];
+            let read = Reader::new(part.chain(Failing), &identities).and_then(io::read_to_string);
+            assert_eq!(read.unwrap_err().kind(), io::ErrorKind::TimedOut, "{length}");
+            assert_eq!(
+                decrypt(part, &identities).unwrap_err().kind(),
+                io::ErrorKind::InvalidData,
+                "{length}"
+            );
+        }
+    }
+
+    #[test]
     fn each_private_key_reads_what_was_written() {
         let one = Identity::new().unwrap();
         let other = Identity::new().unwrap();

@@ -64,7 +64,7 @@ pub(crate) fn check(
     let damaged =
         |what: String| Error::Damaged(format!("the snapshot that a member sent cannot be used: {what}"));
     let path = &snapshot.path;
-    let sha256 = digest(snapshot).map_err(damaged)?;
+    let sha256 = digest(snapshot, damaged)?;
     let db = database::open(snapshot, false)?;
     let extent = Extent::of(&db)?;
     let Extent { revision, compacted, .. } = extent;
@@ -100,10 +100,18 @@ pub(crate) fn check(
 /// Checks every page and row of a snapshot. Returns the SHA-256 of its database in hexadecimal.
 ///
 /// # Errors
-/// Describes the damage.
-fn digest(snapshot: &LocalFile) -> std::result::Result<String, String> {
-    let whole = snapshots::check_whole(snapshot).map_err(|failure| failure.text)?;
-    Ok(packing::hexadecimal(&whole.sha256))
+/// `File` if it cannot be read. Otherwise what `damaged` makes of a description of the damage.
+fn digest(snapshot: &LocalFile, damaged: impl FnOnce(String) -> Error) -> Result<String> {
+    // The check does not tell a failed read from damage, and a restore answers damage by proposing an older state. So
+    // it counts only if it is found twice, in a file that can be read.
+    match snapshots::check_whole(snapshot).or_else(|_| snapshots::check_whole(snapshot)) {
+        Ok(whole) => Ok(packing::hexadecimal(&whole.sha256)),
+        Err(failure) => {
+            let read = snapshot.open().and_then(|mut stream| io::copy(&mut stream, &mut io::sink()));
+            read.map_err(file(&snapshot.path))?;
+            Err(damaged(failure.text))
+        }
+    }
 }
 
 /// The auth revision in a database, and whether authentication is enabled.
@@ -166,7 +174,7 @@ pub(crate) fn fetch(target: &Target, full: &Full, to: &LocalFile) -> Result<()> 
 /// Checks every page and row of an unpacked full backup.
 fn check_inside(target: &Target, full: &Full, snapshot: &LocalFile) -> Result<()> {
     let damaged = |reason| target.damaged(&full.object(), reason);
-    digest(snapshot).map_err(damaged)?;
+    digest(snapshot, damaged)?;
     // Seals written by the first release do not contain the backup's name, so the revision is compared with the name.
     match Extent::of(&database::open(snapshot, false)?)?.revision {
         revision if revision == full.revision() => Ok(()),
@@ -221,5 +229,26 @@ pub(crate) fn verify(target: &Target, full: &Full, is_deep: bool) -> Result<()> 
         compare(target, full, &target.read(&name)?[..])
     } else {
         compare(target, full, target.open_object(&name)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_copy_is_not_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::open(dir.path().to_str().unwrap()).unwrap();
+        let object = "000001-c4668dca9780861d/full-0000000000000000023-1798921237786.db";
+        let Some(Name::Full(name, form)) = Name::parse(object) else { panic!("{object} is no full backup") };
+        let full = Full { name, form, seal: Seal::default() };
+        let copy = LocalFile::clear(dir.path().join("copy"));
+        assert!(matches!(check_inside(&target, &full, &copy), Err(Error::File { .. })));
+        assert!(matches!(check(&copy, |_| Ok(None)), Err(Error::File { .. })));
+
+        std::fs::write(&copy.path, [7; 4096 + 32]).unwrap();
+        assert!(matches!(check_inside(&target, &full, &copy), Err(Error::Object { .. })));
+        assert!(matches!(check(&copy, |_| Ok(None)), Err(Error::Damaged(_))));
     }
 }

@@ -101,7 +101,10 @@ impl<R: Read> Reader<R> {
         let mut input = BufReader::with_capacity(PIECE, input);
         let key = header::read(&mut input, identities)?;
         let mut salt = [0; 16];
-        input.read_exact(&mut salt).map_err(|_| damaged("it ends too early"))?;
+        input.read_exact(&mut salt).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => damaged("it ends too early"),
+            _ => error,
+        })?;
         Ok(Reader { input, pieces: Pieces::new(&key, &salt)?, piece: Vec::new(), at: 0, is_over: false })
     }
 
