@@ -68,6 +68,12 @@ await_member() { until mainstay health --timeout 2s --endpoints 10.0.0.$1 > /dev
 change() { sed -i "$2" $(settings $1); restart $1; await_member $1; }
 add_flag() { grep -q -- "$2" $(settings $1) || sed -i "/^MAINSTAY_ARGS/s|\"\$| $2\"|" $(settings $1); }
 wipe() { on $1 "systemctl stop mainstay; rm -rf var/lib/mainstay/data"; }
+# Unlike a real mount, these take two commands, between which a writer may create the directory.
+unmount_backups() { rm 10.0.0.$1/mnt/backups; mkdir -p 10.0.0.$1/mnt/backups; }
+mount_backups() {
+  local point=10.0.0.$1/mnt/backups
+  until [ -L $point ]; do mv $point $(mktemp -dp .); ln -sT "$PWD/backups" $point || [ -d $point ]; done
+}
 start_api() {
   if [ -f api.pid ]; then kill -9 $(cat api.pid); while grep -qs '^State:[^Z]*$' /proc/$(cat api.pid)/status; do sleep 0.05; done; fi
   mainstay apiserver --cert-dir api --token-auth-file tokens --etcd-compaction-interval 0 --etcd-cafile certs/ca.crt \

@@ -75,8 +75,8 @@ mainstay get shop/open`},
 	{name: "runaway-writer", script: churn + `churn 40`, afterwards: `mainstay del runaway --yes`},
 	{name: "limit", script: `mainstay quota set batch/ --keys 10; for i in $(seq 9); do mainstay put batch/$i x; done`},
 	{name: "limit-garbled", script: `mainstay put mainstay/quota/prefix/other/ much`},
-	{name: "mount-missing", script: `rm 10.0.0.$n/mnt/backups; mkdir 10.0.0.$n/mnt/backups`},
-	{name: "mount-gone", script: `for n in 1 2 3; do rm 10.0.0.$n/mnt/backups; mkdir 10.0.0.$n/mnt/backups; done`},
+	{name: "mount-missing", script: `unmount_backups $n`},
+	{name: "mount-gone", script: `for n in 1 2 3; do unmount_backups $n; done`},
 	// As after root has copied the files back.
 	{name: "backup-unreadable", script: `find backups -name 'full-*' -exec touch {} + -exec chmod 0 {} +`},
 	{name: "backup-deleted", script: `for file in $(cd backups; find . -type f -name 'full-*.db.age'); do

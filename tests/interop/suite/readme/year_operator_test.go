@@ -53,9 +53,7 @@ done`},
 	{"set the machine's clock", `for n in $members; do dd if=clock of=10.0.0.$n/clock conv=notrunc; done`},
 	{"put those files back, or prune with (--accept-loss)", `if [ -d trash ]; then cp -rn trash/. backups; rm -r trash
 else mainstay backup prune --to mnt/backups $1 --yes; fi`},
-	{"a mount may be missing|check that the location is mounted|read its log, or start a writer", `for n in 1 2 3; do
-  [ -L 10.0.0.$n/mnt/backups ] || { mv 10.0.0.$n/mnt/backups $(mktemp -dp .); ln -s "$PWD/backups" 10.0.0.$n/mnt/backups; }
-done
+	{"a mount may be missing|check that the location is mounted|read its log, or start a writer", `for n in 1 2 3; do mount_backups $n; done
 [ ! -d trash ] || { cp -rn trash/. backups; rm -r trash; }`},
 	{"as with chown -R", `chmod -R u+rwX backups`},
 	{"correct --backup-to", `for n in 1 2 3; do
