@@ -125,7 +125,7 @@ var rareMishaps = []mishap{
 mainstay bench put --requests 6000 --clients 20 --endpoints 10.0.0.1`},
 	{name: "slow-disk", finding: "disk-slow", script: `touch 10.0.0.$n/slow`},
 	{name: "far-leader", finding: "leader-far", script: `mainstay member lead db$n --for 1h; touch 10.0.0.$n/far`, afterwards: `rm 10.0.0.?/far`},
-	// A debug build ends at a panic.
-	{name: "bug", finding: "panic", script: `touch 10.0.0.$n/no-calendar`},
+	// A debug build ends at a panic, and so does any build that has this variable. The other processes keep it.
+	{name: "bug", finding: "panic", script: `unset MAINSTAY_TEST_PANIC_LOG; restart $n; await_member $n; touch 10.0.0.$n/no-calendar`},
 	{name: "hung-directory", finding: "checks-stalled", script: `touch 10.0.0.$n/hung`},
 }
