@@ -323,6 +323,8 @@ func TestJoin(t *testing.T) {
 			server, id := g.Join(g.ctx, kind[c.joining](), true)
 			g.learnerRefusesWrites(server)
 			g.promote(id)
+			// The leader answers before the new member has applied its promotion.
+			g.caughtUp(server.Client(t))
 			g.write(200)
 			g.agree()
 			// The new member must be able to lead.
