@@ -32,7 +32,8 @@ systemctl() {
   [ $1 != enable ] || return 0
   if [ -f pid ]; then
     { kill $(cat pid) && kill -CONT $(cat pid); } 2> /dev/null || :
-    while grep -qs '^State:[^Z]*$' /proc/$(cat pid)/status; do sleep 0.05; done
+    # The ports stay open until the last thread has ended.
+    while grep -qs '^State:[^Z]*$' /proc/$(cat pid)/task/*/status; do sleep 0.05; done
     rm pid
   fi
   [ $1 = restart ] || return 0

@@ -75,7 +75,7 @@ mount_backups() {
   until [ -L $point ]; do mv $point $(mktemp -dp .); ln -sT "$PWD/backups" $point || [ -d $point ]; done
 }
 start_api() {
-  if [ -f api.pid ]; then kill -9 $(cat api.pid); while grep -qs '^State:[^Z]*$' /proc/$(cat api.pid)/status; do sleep 0.05; done; fi
+  if [ -f api.pid ]; then kill -9 $(cat api.pid); while grep -qs '^State:[^Z]*$' /proc/$(cat api.pid)/task/*/status; do sleep 0.05; done; fi
   mainstay apiserver --cert-dir api --token-auth-file tokens --etcd-compaction-interval 0 --etcd-cafile certs/ca.crt \
     --etcd-certfile certs/kube.crt --etcd-keyfile certs/kube.key \
     --etcd-servers https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379 >> api.log 2>&1 < /dev/null &
