@@ -17,13 +17,14 @@ mod man;
 mod past;
 mod quota;
 mod recover;
+mod restore;
 mod tools;
 mod undo;
 
 use cmdline::{Command, Flag, Group, Program};
 
 use self::{
-    backup::{BACKUP, RESTORE},
+    backup::BACKUP,
     cert::CERT,
     cluster::{BENCH, COMPACT, DEBUG, DOCTOR, FLEET, HEALTH, MEMBER, STATUS, TOP},
     encryption::ENCRYPTION,
@@ -31,6 +32,7 @@ use self::{
     past::HISTORY,
     quota::{DU, QUOTA},
     recover::RECOVER,
+    restore::RESTORE,
     tools::{
         APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, MIGRATE,
         REPAIR, SERVER, VERSION,

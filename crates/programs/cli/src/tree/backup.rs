@@ -1,11 +1,11 @@
-//! Commands for backups and restores.
+//! Commands for backups.
 
 use cmdline::{Action, Command, Flag, Positional};
 
 use super::{BACKUPS, YES, encryption};
 use crate::{commands::backup, context::Run, flag};
 
-const WHERE: &str =
+pub(super) const WHERE: &str =
     "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
 const TO: Flag = flag::TO.help(WHERE).required();
 /// Read-only commands accept either `--from` or `--to`.
@@ -19,7 +19,8 @@ const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any momen
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
 const ENCRYPT_TO: Flag = flag::ENCRYPT_TO
     .help("encrypt the backup to these public keys (age1...) or key files, separated by commas");
-const KEY_FILE: Flag = flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
+pub(super) const KEY_FILE: Flag =
+    flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
 
 pub(super) static BACKUP: Command<Run> = Command {
     name: "backup",
@@ -158,39 +159,5 @@ static PRUNE: Command<Run> = Command {
     ],
     positional: Positional::Never,
     action: run!(backup::prune),
-    ..Command::NEW
-};
-
-pub(super) static RESTORE: Command<Run> = Command {
-    name: "restore",
-    short: "Make a data directory from a backup: the newest state, or an earlier one",
-    long: "Make the data directory of a new cluster from a backup: the newest state, or the state at a time or a revision. Run it \
-           once for each member; the first run prints the command for the others. With --certs-dir, the member gets the \
-           name and the https:// peer URL that a server with that directory has.",
-    example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
-    group: BACKUPS,
-    flags: &[
-        flag::FROM.help(WHERE).required(),
-        INSTANCE_CREDENTIALS,
-        flag::DATA_DIR.help("the directory to create; it must be empty or not exist").required(),
-        KEY_FILE,
-        flag::AT.help("the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
-        flag::REVISION.help("the state at a revision"),
-        flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
-        flag::SIDE.help("which history to restore, if a lineage holds two; without it, the error lists them"),
-        flag::KEEP_REVISIONS.help("continue at the restored revision; watchers and caches then do not notice the restore"),
-        flag::PLAN.help("the plan that the first member's restore printed, to restore the same state; \"new\" starts a separate cluster"),
-        flag::NAME.help("name of the member").default("default"),
-        flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
-        flag::INITIAL_CLUSTER.help("all members of the new cluster: NAME=PEER_URL,...").default("default=http://localhost:2380"),
-        flag::INITIAL_CLUSTER_TOKEN.help("token of the new cluster; a unique one by default"),
-        flag::INITIAL_ADVERTISE_PEER_URLS.help("peer URLs of this member, if they differ from --initial-cluster"),
-        Flag { help: "file with a key that encrypts the new data directory", ..encryption::KEY_FILE },
-        encryption::KEY_COMMAND,
-        encryption::KMS_SOCKET,
-        encryption::KEY_TIMEOUT,
-    ],
-    positional: Positional::Never,
-    action: run!(backup::restore),
     ..Command::NEW
 };

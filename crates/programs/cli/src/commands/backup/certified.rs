@@ -34,7 +34,7 @@ pub(super) fn membership(context: &Context) -> Done<Membership> {
     if flags.changed(flag::INITIAL_CLUSTER) {
         args.push(format!("--initial-cluster={cluster}"));
         if peer_urls.is_empty() {
-            peer_urls = super::peer_urls(cluster, name);
+            peer_urls = super::restore::peer_urls(cluster, name);
         }
     }
     if !peer_urls.is_empty() {

@@ -88,7 +88,7 @@ fn settings(context: &Context) -> Done<Undo> {
             .next("--revision N; `mainstay history KEY` shows the revisions of a key"));
     }
     if until == Until::Newest && matches!(source, Some(Source::Backup { .. })) && !flags.get(flag::RESUME) {
-        let from = super::quoted(super::location(context)?);
+        let from = crate::output::quoted(super::location(context)?);
         let next = format!(
             "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
         );

@@ -1,0 +1,121 @@
+//! `restore`: makes the data directory of a member from a backup.
+
+use backup::{Access, Restore};
+use cmdline::typed;
+use serde_json::json;
+use snapshots::NewMember;
+
+use super::{access, bytes, certified, past, side, span, target, until};
+use crate::{
+    commands::encryption,
+    context::Context,
+    fail::Done,
+    flag,
+    output::{self, quoted},
+    table::Row,
+};
+
+/// The peer URLs of a member in `--initial-cluster`.
+pub(super) fn peer_urls(cluster: &str, name: &str) -> String {
+    let urls = cluster.split(',').filter_map(|member| member.trim().split_once('='));
+    urls.filter(|(member, _)| *member == name).map(|(_, url)| url).collect::<Vec<_>>().join(",")
+}
+
+/// The command that restores the other members of a cluster to the same state.
+fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &str) -> String {
+    let key = if key_file.is_empty() { String::new() } else { format!(" --key-file {}", quoted(key_file)) };
+    let instance = if access.instance_credentials { " --instance-credentials" } else { "" };
+    let from = quoted(from);
+    let cluster = quoted(cluster);
+    format!(
+        "mainstay restore --from {from}{instance}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY"
+    )
+}
+
+pub(crate) async fn run(context: Context) -> Done {
+    let text = |name: typed::Text| context.flags.get(name).to_owned();
+    let certified::Membership { name, cluster, flags: certs_flag } = certified::membership(&context)?;
+    let given = text(flag::INITIAL_ADVERTISE_PEER_URLS);
+    let side = side(&context)?;
+    let restore = Restore {
+        target: target(&context)?.on_side(side),
+        until: until(&context)?,
+        lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
+        keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
+        plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
+        member: NewMember {
+            data_dir: text(flag::DATA_DIR),
+            wal_dir: text(flag::WAL_DIR),
+            advertise_peer_urls: if given.is_empty() { peer_urls(&cluster, &name) } else { given },
+            initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
+            name: name.clone(),
+            initial_cluster: cluster.clone(),
+            keys: None,
+        }
+        .encrypted(encryption::key(&context)?.as_ref())?,
+    };
+    let begun = std::time::Instant::now();
+    let restored = past::with_progress("restoring", |print| backup::restore(&restore, print))?;
+    let time = restored.time.map(|time| time.to_string());
+    let row = Row::new(
+        [
+            ("revision", json!(restored.plan.revision)),
+            ("time", json!(time)),
+            ("keys", json!(restored.keys)),
+            ("next_revision", json!(restored.begins + 1)),
+            ("safe_until", json!(restored.until.map(|time| time.to_string()))),
+            ("compared", json!(restored.compared.map(|hash| hash.revision))),
+            ("plan", json!(restored.plan_id)),
+        ],
+        vec![restored.plan.revision.to_string()],
+    );
+    let at = time.map(|time| format!(", the newest at {time}")).unwrap_or_default();
+    let took = span(begun.elapsed());
+    let keys = output::count(bytes(restored.keys), "key");
+    let mut plain = format!("revision {}{at}: {keys} in {took}\n", restored.plan.revision);
+    if let Some(until) = restored.until.filter(|_| restored.time.is_none()) {
+        plain.push_str(&format!("it has every write until {until}\n"));
+    }
+    plain.push_str(&format!(
+        "start it:  mainstay server --name {} --data-dir {}{certs_flag}{} ...\n",
+        quoted(&name),
+        quoted(&restore.member.data_dir),
+        encryption::key_flags(&context)
+    ));
+    if let Some(plan) = &restored.plan_id {
+        let command = for_others(&text(flag::FROM), access(&context), &text(flag::KEY_FILE), plan, &cluster);
+        plain.push_str(
+            "restore the other members with exactly this --plan: without it they form separate clusters\n",
+        );
+        let side = side.map(|side| format!(" --side {side}")).unwrap_or_default();
+        plain.push_str(&format!(
+            "the others: {command}{side}{certs_flag}{}\n",
+            encryption::key_flags(&context)
+        ));
+    }
+    output::one(context.format, row, plain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_has_the_urls_of_the_cluster() {
+        let cluster = "a=http://x:1,b=http://y:1, a=http://x:2";
+        assert_eq!(peer_urls(cluster, "a"), "http://x:1,http://x:2");
+        assert_eq!(peer_urls(cluster, "c"), "");
+    }
+
+    #[test]
+    fn the_other_members_are_restored_with_the_same_key() {
+        let cluster = "a=http://x:1,b=http://y:1";
+        assert_eq!(
+            for_others("/backups", Access::default(), "my key.txt", "p-1", cluster),
+            "mainstay restore --from /backups --key-file 'my key.txt' --plan p-1 \
+             --initial-cluster a=http://x:1,b=http://y:1 --name NAME --data-dir DIRECTORY"
+        );
+        let command = for_others("s3://b", Access { instance_credentials: true }, "", "p-1", cluster);
+        assert!(command.contains("s3://b --instance-credentials --plan"), "{command}");
+    }
+}
