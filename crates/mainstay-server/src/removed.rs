@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use config::certs_dir::REMOVED_PREFIX;
+use keyspace::Own;
 use node::{Caller, Port};
 use prost::Message;
 use proto::etcdserverpb as pb;
@@ -36,8 +36,8 @@ pub(crate) async fn follow(removed: RemovedMembers, questions: peer::Questions, 
 /// The names that have a key. Those of present members are left out, so no key can cut a member off.
 async fn read(port: &Port) -> anyhow::Result<BTreeSet<String>> {
     let request = pb::RangeRequest {
-        key: REMOVED_PREFIX.into(),
-        range_end: format!("{}0", REMOVED_PREFIX.trim_end_matches('/')).into(),
+        key: Own::Removal.prefix().into(),
+        range_end: Own::Removal.end().into(),
         keys_only: true,
         serializable: true,
         ..pb::RangeRequest::default()
@@ -50,7 +50,7 @@ async fn read(port: &Port) -> anyhow::Result<BTreeSet<String>> {
     let rows = pb::RangeResponse::decode(&encoded[..])?.kvs;
     let mut names: BTreeSet<String> = rows
         .iter()
-        .map(|row| String::from_utf8_lossy(&row.key[REMOVED_PREFIX.len()..]).into_owned())
+        .map(|row| String::from_utf8_lossy(&row.key[Own::Removal.prefix().len()..]).into_owned())
         .collect();
     let list = port.member_list(Caller::internal(), pb::MemberListRequest { linearizable: false }).await?;
     for member in list.members {

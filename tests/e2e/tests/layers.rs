@@ -17,6 +17,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "usertext",
             "golang",
             "units",
+            "keyspace",
             "os",
             "vfs",
             "telemetry",
@@ -81,10 +82,11 @@ const FORBIDDEN: [(&str, &str); 15] = [
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
-const DETERMINISTIC: [&str; 15] = [
+const DETERMINISTIC: [&str; 16] = [
     "types",
     "golang",
     "units",
+    "keyspace",
     "http2",
     "proto",
     "wal",

@@ -9,6 +9,7 @@ use std::{
 
 use auth::{Auth, Right};
 use bytes::Bytes;
+use keyspace::{NeedsRoot, OWN_PREFIX, Own};
 use mvcc::{Change, ChangeKind, Store};
 use types::{KeyRange, LeaseId, Moment};
 
@@ -28,7 +29,7 @@ const ROW_EXTRA_BYTES: u64 = 80;
 /// An entry with more changes than this is not followed change by change, which would delay other requests.
 const CHANGES_MAX: usize = 10_000;
 /// Root's keys for limits, backups and Kubernetes' compactions. A full prefix needs them to recover.
-const EXEMPT_PREFIXES: [&[u8]; 2] = [b"mainstay/", b"compact_rev_key"];
+const EXEMPT_PREFIXES: [&[u8]; 2] = [OWN_PREFIX.as_bytes(), b"compact_rev_key"];
 
 /// A request, and the state that it meets.
 #[derive(Clone, Copy)]
@@ -62,20 +63,33 @@ impl Request<'_> {
         !self.auth.is_enabled() || self.auth.grants(self.user, Right::Write).contains(key) || self.is_root()
     }
 
-    /// Whether a put or a deletion would change limits, although the user may not.
+    /// Whether a put or a deletion would change Mainstay's own state, although the user may not.
     fn is_forbidden(&self, write: Write<'_>) -> bool {
         match write {
             Write::Put(Put { key, .. }) | Write::Delete { key, end: [] } => {
-                key.starts_with(RULES_PREFIX) && !self.is_root()
+                Own::of(key).is_some_and(|own| own.rules().needs_root != NeedsRoot::No) && !self.is_root()
             }
-            // Without limits in it, a wide range can be deleted as in etcd.
             Write::Delete { key, end } => {
                 let range = KeyRange::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(end));
-                let rules = intersection(&range, &prefix_range(RULES_PREFIX));
-                rules.is_some_and(|rules| !self.is_root() && self.store.usage(&rules).keys > 0)
+                intersection(&range, &prefix_range(OWN_PREFIX.as_bytes())).is_some()
+                    && !self.is_root()
+                    && Own::ALL.into_iter().any(|own| self.takes_protected(&range, own))
             }
             Write::Txn(_) | Write::LeaseGrant | Write::Other => false,
         }
+    }
+
+    /// Whether deleting `range` would take keys of this kind that only root may delete. Without such keys in it, a range
+    /// can be deleted as in etcd.
+    fn takes_protected(&self, range: &KeyRange, own: Own) -> bool {
+        let is_protected = match own.rules().needs_root {
+            NeedsRoot::No => false,
+            NeedsRoot::WhenNamed => Own::of(&range.key) == Some(own),
+            NeedsRoot::Always => true,
+        };
+        is_protected
+            && intersection(range, &prefix_range(own.prefix().as_bytes()))
+                .is_some_and(|taken| self.store.usage(&taken).keys > 0)
     }
 
     /// The exact demand of a put, which needs a search in the index.

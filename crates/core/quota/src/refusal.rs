@@ -10,7 +10,7 @@ use crate::{
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// It would change limits, and its user lacks the role root.
+    /// It would change limits or other state of Mainstay's own, and its user lacks the role root.
     NotRoot,
     /// It would exceed a limit.
     Exceeded(Box<Exceeded>),

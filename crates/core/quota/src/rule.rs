@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::name::Name;
 
 /// The prefix of the keys that hold limits.
-pub const RULES_PREFIX: &[u8] = b"mainstay/quota/";
+pub const RULES_PREFIX: &[u8] = keyspace::Own::Limit.prefix().as_bytes();
 
 /// How a limit applies to its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

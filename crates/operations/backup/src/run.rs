@@ -184,7 +184,7 @@ async fn keep(
 
 /// The name of the lock for writers of a target.
 fn lock_name(target: &Target) -> String {
-    format!("mainstay/backup/{}", target.id())
+    format!("{}{}", keyspace::Own::Backup.prefix(), target.id())
 }
 
 /// Writes the backup with or without the lock, depending on the state of the cluster.

@@ -11,9 +11,6 @@ use tls::der::{self, Names};
 
 use crate::values::Values;
 
-/// A key with this prefix and a name says that the member certificates with that name have lost their permissions.
-pub const REMOVED_PREFIX: &str = "mainstay/removed/";
-
 /// The organization in the subject of a member's certificate. With `--certs-dir`, only such certificates may connect to
 /// the peer ports, and they have the permissions of root.
 pub const MEMBERS: &str = "mainstay:members";

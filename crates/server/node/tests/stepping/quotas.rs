@@ -308,6 +308,18 @@ fn only_root_changes_limits_and_users_see_only_their_own() {
     assert_eq!(member.delete("mainstay/quota/each/t/", ""), Err(DENIED));
     assert_eq!(member.delete("\0", "\0"), Err(DENIED));
     assert_eq!(member.delete("mainstay/quota0", "n"), Ok(0));
+    member.log_in("root");
+    member
+        .txn(puts(&["mainstay/removed/db3", "mainstay/backup/a", "mainstay/backup/b"], 0), Vec::new())
+        .unwrap();
+    member.log_in("wide");
+    for key in ["mainstay/removed/db3", "mainstay/removed/db1", "mainstay/backup/a"] {
+        assert_eq!((member.put(key, 0).err(), member.delete(key, "")), (Some(DENIED), Err(DENIED)), "{key}");
+    }
+    assert_eq!(member.delete("mainstay/quota0", "n"), Err(DENIED), "it would take a mark");
+    assert_eq!(member.delete("mainstay/backup/", "mainstay/backup0"), Err(DENIED));
+    assert_eq!(member.delete("m", "mainstay/c"), Ok(2), "the backup's keys come back by themselves");
+    assert_eq!(member.put("mainstay/restart/hold", 0).err(), None);
 
     member.log_in("ann");
     assert_eq!(member.put("t/b/3", 1).err(), Some(DENIED), "and not the use of another's prefix");

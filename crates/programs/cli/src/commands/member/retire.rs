@@ -1,8 +1,8 @@
 //! Takes the permissions of root from the certificate of a member that is removed.
 
 use client::Client;
-use config::certs_dir::REMOVED_PREFIX;
 use doctor::Authorities;
+use keyspace::Own;
 use proto::etcdserverpb as pb;
 use routes::Route;
 
@@ -24,7 +24,7 @@ pub(super) async fn mark(client: &Client, member: &pb::Member, members: &[pb::Me
 }
 
 fn key(name: &str) -> String {
-    format!("{REMOVED_PREFIX}{name}")
+    format!("{}{name}", Own::Removal.prefix())
 }
 
 pub(super) fn advice(name: &str) -> String {
