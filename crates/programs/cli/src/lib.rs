@@ -3,6 +3,7 @@
 //! `tree` declares the commands, `commands` implements them, and `output` prints rows in the selected format.
 //! Exit codes: 0 success, 1 failure, 2 invalid command line, 3 unhealthy cluster.
 
+mod change;
 mod commands;
 mod context;
 mod fail;

@@ -153,4 +153,5 @@ const GLOBAL: &[Flag] = &[
         .values(Format::NAMES),
 ];
 
+const DRY_RUN: Flag = flag::DRY_RUN.help("show what would be done, and change nothing");
 const YES: Flag = flag::YES.help("do not ask").short('y');
