@@ -1,10 +1,10 @@
 //! Updates tables in documents, and summarises libFuzzer's output as table rows.
 
-use std::{fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context, Result};
 
-const BEGIN: &str = "<!-- fuzz: written by cargo xtask fuzz --write -->";
+const BEGIN: &str = "<!-- fuzz: written by cargo xtask fuzz -->";
 const END: &str = "<!-- end of fuzz -->";
 
 /// The results of one fuzzing target.
@@ -14,7 +14,7 @@ pub(crate) struct Figures {
     /// Number of code edges reached.
     edges: u64,
     /// Number of inputs in the corpus.
-    corpus: u64,
+    pub(crate) corpus: u64,
     /// The fault that was found, in one line.
     pub(crate) finding: Option<String>,
 }
@@ -48,19 +48,43 @@ fn after(line: &str, word: &str) -> Option<u64> {
 }
 
 pub(crate) fn row(name: &str, what: &str, figures: &Figures) -> String {
-    let finding = figures.finding.as_deref().unwrap_or("none");
+    // A bar would end the cell.
+    let finding = figures.finding.as_deref().unwrap_or("none").replace('|', "/");
     let Figures { executions, edges, corpus, .. } = figures;
     format!("| `{name}` | {what} | {executions} | {edges} | {corpus} | {finding} |")
 }
 
-/// Replaces the table in the page. Unless `whole`, the rows of other targets are kept.
-pub(crate) fn write(page: &Path, seconds: u32, rows: &[String], whole: bool) -> Result<()> {
-    let rows = if whole { rows.to_vec() } else { merged(&split_page(page, BEGIN, END)?.1, rows) };
+/// The executions of each target over all runs, by the table in the page.
+pub(crate) fn executions(page: &Path) -> Result<BTreeMap<String, u64>> {
+    let parse = |row: &str| {
+        let count = row.rsplit('|').nth(4)?.trim().parse().ok()?;
+        Some((target_of(row)?.to_owned(), count))
+    };
+    let table = split_page(page, BEGIN, END)?.1;
+    rows(&table).map(|row| parse(row).with_context(|| format!("this row has no executions: {row}"))).collect()
+}
+
+/// Replaces the row of a target in the page, or appends it.
+pub(crate) fn write(page: &Path, row: &str) -> Result<()> {
+    let table = split_page(page, BEGIN, END)?.1;
+    let mut rows: Vec<&str> = rows(&table).collect();
+    match rows.iter_mut().find(|known| target_of(known) == target_of(row)) {
+        Some(known) => *known = row,
+        None => rows.push(row),
+    }
     let table = format!(
-        "{seconds} seconds for each target.\n\n| target | decodes | executions | edges | corpus | findings open |\n|---|---|---|---|---|---|\n{}",
+        "| target | decodes | executions | edges | corpus | findings open |\n|---|---|---|---|---|---|\n{}",
         rows.join("\n")
     );
     replace(page, BEGIN, END, &table)
+}
+
+fn rows(table: &str) -> impl Iterator<Item = &str> {
+    table.lines().filter(|line| line.starts_with("| `"))
+}
+
+fn target_of(row: &str) -> Option<&str> {
+    row.split('`').nth(1)
 }
 
 /// Splits a page into the parts before, inside and after the marks of a table.
@@ -78,29 +102,24 @@ pub(crate) fn replace(page: &Path, begin: &str, end: &str, with: &str) -> Result
     Ok(())
 }
 
-/// Merges new rows into a table. They replace the rows of the same targets, and new targets are appended.
-fn merged(old: &str, new: &[String]) -> Vec<String> {
-    let target = |row: &str| row.split('`').nth(1).map(str::to_owned);
-    let mut rows: Vec<String> =
-        old.lines().filter(|line| line.starts_with("| `")).map(str::to_owned).collect();
-    for row in new {
-        match rows.iter_mut().find(|known| target(known) == target(row)) {
-            Some(known) => known.clone_from(row),
-            None => rows.push(row.clone()),
-        }
-    }
-    rows
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn rows_of_other_targets_stay() {
-        let old = "60 seconds\n| target | what |\n|---|---|\n| `a` | 1 |\n| `b` | 1 |\n";
-        let new = ["| `b` | 2 |".to_owned(), "| `c` | 2 |".to_owned()];
-        assert_eq!(merged(old, &new), ["| `a` | 1 |", "| `b` | 2 |", "| `c` | 2 |"]);
+    fn rows_of_other_targets_stay() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let page = dir.path().join("page");
+        fs::copy(crate::root()?.join("RELIABILITY.md"), &page)?;
+        let mut expected = executions(&page)?;
+        assert!(expected["grpc"] > 0);
+        for (name, count) in [("frames", 7), ("new", 8)] {
+            let figures = Figures { executions: count, finding: Some("a | b".into()), ..Figures::default() };
+            write(&page, &row(name, "something", &figures))?;
+            expected.insert(name.to_owned(), count);
+        }
+        assert_eq!(executions(&page)?, expected);
+        Ok(())
     }
 
     #[test]
