@@ -1,12 +1,14 @@
 //! Commands for developers:
 //!
-//! `cargo xtask fuzz [--seconds N] [--target NAME] [--write]`, `cargo xtask sim --seed N | --hours H |
-//! --minutes M`, `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
+//! `cargo xtask changed [BASE]`, `cargo xtask fuzz [--minutes M] [--seconds N] [--target NAME]`,
+//! `cargo xtask sim --seed N | --hours H | --minutes M`,
+//! `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
 //! `cargo xtask train`, `cargo xtask kube-tables [--check]`.
 //!
 //! For fuzzing, Cargo also calls this program in place of rustc: see [`instrument`].
 
 mod bench;
+mod changed;
 mod dist;
 mod fuzz;
 mod instructions;
@@ -24,15 +26,21 @@ use std::{
 
 use anyhow::{Context, Result};
 
-const USAGE: &str = "usage: cargo xtask sim --seed N | --hours H | --minutes M
+const USAGE: &str = "usage: cargo xtask changed [BASE]
+
+  lints, and tests the crates with uncommitted changes and their dependants. With a branch or commit, all changes since then count
+
+usage: cargo xtask sim --seed N | --hours H | --minutes M
 
   see docs/simulator.md
 
-usage: cargo xtask fuzz [--seconds N] [--target NAME] [--write]
+usage: cargo xtask fuzz [--minutes M] [--seconds N] [--target NAME]
 
-  --seconds N     how long each target runs; 60 if not given
+  gives each target one turn. Adds the figures to RELIABILITY.md, and the new inputs to tests/fuzz/corpus
+
+  --minutes M     instead, for this long, gives each turn to the target with the fewest executions
+  --seconds N     the length of a turn; 60 if not given
   --target NAME   only this one
-  --write         write the figures into RELIABILITY.md
 
 usage: cargo xtask instructions [--write]
 
@@ -75,6 +83,8 @@ fn main() -> ExitCode {
         return instrument::run(&args);
     }
     let result = match args.split_first() {
+        Some((command, [])) if command == "changed" => Some(changed::run("HEAD")),
+        Some((command, [base])) if command == "changed" && !base.starts_with('-') => Some(changed::run(base)),
         Some((command, rest)) if command == "fuzz" => fuzz::Options::parse(rest).map(fuzz::run),
         Some((command, rest)) if command == "sim" => Some(sim::run(rest)),
         Some((command, [])) if command == "train" => Some(train::run()),
