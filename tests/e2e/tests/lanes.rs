@@ -1,47 +1,64 @@
-//! Checks what `.ci/run` and `.ci/long` leave out, in a repository whose lanes only note that they ran.
+//! Checks `.ci/run` and `.ci/long`, in a repository whose lanes and steps only note that they ran.
 #![cfg(target_os = "linux")]
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 
 use tempfile::TempDir;
 
-const ALWAYS: [&str; 2] = ["lint", "rust"];
-const OTHERS: [&str; 7] = ["kubernetes", "operations", "page", "past", "simulator", "store", "tools"];
-/// A lane fails if the file `fail-LANE` exists beside the repository, and a process panics if `panic-LANE` does.
-const LANE: &str = r#"#!/bin/sh
+/// It fails if the file `fail-NAME` exists beside the repository, and a process panics if `panic-NAME` does.
+const STAND_IN: &str = r#"#!/bin/sh -e
 # A stand-in.
-lane="$(basename "$0")"
-echo "$lane" >>../ran
-[ ! -e "../panic-$lane" ] || echo "a panic" >>"$MAINSTAY_TEST_PANIC_LOG"
-[ ! -e "../fail-$lane" ]
+name="${step:-$(basename "$0")}"
+echo "$name" >>../ran
+[ ! -e "../panic-$name" ] || echo "a panic" >>"$MAINSTAY_TEST_PANIC_LOG"
+[ ! -e "../fail-$name" ] || false
+echo "has ended"
 "#;
+const RESULTS: &str = ".ci/results.tsv";
+
+/// The name and the tags of a step. If it has passed: on which day of January, and in how many minutes.
+type Step<'a> = (&'a str, &'a str, Option<(u32, u32)>);
 
 struct Repository {
     dir: TempDir,
 }
 
-/// What a call of `.ci/run` has done.
+/// What a call of a script has done.
+#[derive(Debug)]
 struct Run {
     passed: bool,
-    /// The lanes that ran, sorted, without those that always run.
-    others: Vec<String>,
-    table: String,
+    /// The lanes or steps that ran, in order.
+    ran: Vec<String>,
+    output: String,
 }
 
 impl Repository {
     fn new() -> Repository {
         let repository = Repository { dir: TempDir::new().unwrap() };
-        for script in [".ci/run", ".ci/common", ".ci/inputs"] {
+        for script in [".ci/run", ".ci/long", ".ci/common", ".ci/results"] {
             repository.write(script, &fs::read_to_string(e2e::root().join(script)).unwrap());
         }
-        for lane in ALWAYS.iter().chain(&OTHERS) {
-            assert!(e2e::root().join(".ci/lanes").join(lane).exists(), "there is no lane {lane}");
-            repository.write(&format!(".ci/lanes/{lane}"), LANE);
+        for lane in lanes() {
+            repository.write(&format!(".ci/lanes/{lane}"), STAND_IN);
         }
-        for folder in ["crates", "tests", "xtask"] {
-            repository.write(&format!("{folder}/lib.rs"), "");
+        for file in ["crates/lib.rs", "tests/compat/releases.tsv", "xtask/lib.rs"] {
+            repository.write(file, "");
         }
-        assert!(repository.command("git").args(["init", "--quiet"]).status().unwrap().success());
+        repository.git(&["init", "--quiet"]);
+        repository
+    }
+
+    fn with_steps(steps: &[Step<'_>]) -> Repository {
+        let repository = Repository::new();
+        let mut rows = vec!["step\tresult\tcommit\tseed\tdate\tseconds\n".to_owned()];
+        for (step, tags, pass) in steps {
+            repository.write(&format!(".ci/steps/{step}"), &format!("# tags: standalone {tags}\n{STAND_IN}"));
+            rows.extend(pass.map(|(day, minutes)| {
+                format!("{step}\tpassed\tunknown\t7\t2020-01-{day:02}T00:00:00Z\t{}\n", minutes * 60)
+            }));
+        }
+        repository.write(RESULTS, &rows.concat());
+        repository.commit();
         repository
     }
 
@@ -52,6 +69,10 @@ impl Repository {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     }
 
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.dir.path().join("repository").join(path)).unwrap()
+    }
+
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.dir.path().join("repository")).env_remove("GIT_DIR");
@@ -59,114 +80,158 @@ impl Repository {
         command
     }
 
-    fn run(&self, arguments: &[&str]) -> Run {
+    fn git(&self, arguments: &[&str]) {
+        let author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+        assert!(self.command("git").args(author).args(arguments).status().unwrap().success());
+    }
+
+    fn commit(&self) {
+        self.git(&["add", "."]);
+        self.git(&["commit", "--quiet", "--message=test"]);
+    }
+
+    fn run(&self, command: &str) -> Run {
         self.write("../ran", "");
-        let output = self.command("bash").arg(".ci/run").args(arguments).output().unwrap();
-        let ran = fs::read_to_string(self.dir.path().join("ran")).unwrap();
-        let (mut always, mut others): (Vec<String>, Vec<String>) =
-            ran.lines().map(str::to_owned).partition(|lane| ALWAYS.contains(&lane.as_str()));
-        always.sort();
-        if arguments.is_empty() {
-            assert_eq!(always, ALWAYS, "{output:?}");
+        let output = self.command("bash").args(command.split(' ')).output().unwrap();
+        Run {
+            passed: output.status.success(),
+            ran: self.read("../ran").lines().map(str::to_owned).collect(),
+            output: String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
         }
-        others.sort();
-        Run { passed: output.status.success(), others, table: String::from_utf8(output.stdout).unwrap() }
+    }
+
+    /// The result and the seed in the row of a step.
+    fn recorded(&self, step: &str) -> (String, String) {
+        let table = self.read(RESULTS);
+        let rows: Vec<&str> = table.lines().filter(|row| row.starts_with(&format!("{step}\t"))).collect();
+        assert_eq!(rows.len(), 1, "{table}");
+        let cells: Vec<&str> = rows[0].split('\t').collect();
+        (cells[1].to_owned(), cells[3].to_owned())
+    }
+}
+
+/// The names of the real lanes, sorted.
+fn lanes() -> Vec<String> {
+    let files = fs::read_dir(e2e::root().join(".ci/lanes")).unwrap();
+    let mut names: Vec<String> = files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn each_run_runs_every_lane() {
+    let repository = Repository::new();
+    for _ in 0..2 {
+        let mut run = repository.run(".ci/run");
+        run.ran.sort();
+        assert!(run.passed && run.ran == lanes(), "{run:?}");
+    }
+    assert_eq!(repository.run(".ci/run page").ran, ["page"]);
+    assert!(!repository.run(".ci/run no-such-lane").passed);
+}
+
+#[test]
+fn a_lane_that_has_failed_or_panicked_fails_the_run() {
+    for (cause, lane) in [("fail", "simulator"), ("fail", "page"), ("panic", "store")] {
+        let repository = Repository::new();
+        repository.write(&format!("../{cause}-{lane}"), "");
+        let run = repository.run(".ci/run");
+        assert!(!run.passed && run.output.contains(&format!("| {lane} | failed")), "{run:?}");
+        assert_eq!(run.ran.len(), lanes().len());
     }
 }
 
 #[test]
-fn a_lane_runs_again_when_one_of_its_inputs_changes() {
-    let repository = Repository::new();
-    assert_eq!(repository.run(&[]).others, OTHERS, "on a new machine");
-    let again = repository.run(&[]);
-    assert!(
-        again.passed && again.others.is_empty() && again.table.contains("| page | left out"),
-        "{}",
-        again.table
-    );
-    let changes: [(&str, &[&str]); 12] = [
-        ("crates/core/mvcc/src/lib.rs", &OTHERS),
-        ("crates/new/src/lib.rs", &OTHERS),
-        ("crates/kubernetes/validation/src/lib.rs", &["kubernetes", "past"]),
-        ("crates/operations/backup/src/lib.rs", &["operations", "page", "past", "simulator"]),
-        (
-            "tests/interop/suite/history/history_test.go",
-            &["kubernetes", "operations", "past", "store", "tools"],
-        ),
-        ("tests/interop/suite/harness/binary.go", &["kubernetes", "operations", "past", "store", "tools"]),
-        ("tests/interop/suite/backup/run_test.go", &["operations"]),
-        ("tests/ui/page.test.mjs", &["page"]),
-        ("tests/sim/src/main.rs", &["simulator"]),
-        ("docs/operate.md", &["operations", "tools"]),
-        ("crates/core/mvcc/tests/main.rs", &[]),
-        ("Cargo.lock", &OTHERS),
-    ];
-    for (path, lanes) in changes {
-        repository.write(path, "changed");
-        assert_eq!(repository.run(&[]).others, lanes, "after a change of {path}");
+fn the_time_goes_to_the_steps_whose_last_pass_is_oldest() {
+    let repository = Repository::with_steps(&[
+        ("added", "", None),
+        ("huge", "", Some((3, 90))),
+        ("measured", "measurement", Some((1, 1))),
+        ("newest", "", Some((4, 10))),
+        ("oldest", "", Some((2, 10))),
+    ]);
+    let run = repository.run(".ci/long --for 1h");
+    assert!(run.passed && run.ran == ["added", "oldest", "newest"], "{run:?}");
+    // No edit discards a pass, and a step that is longer than the budget runs when it is the oldest.
+    repository.write("crates/lib.rs", "changed");
+    assert!(repository.run(".ci/long --for 1h").output.contains("commit or remove your changes"));
+    repository.commit();
+    assert_eq!(repository.run(".ci/long --for 5m").ran[0], "huge");
+    assert_eq!(repository.run(".ci/long measured").ran, ["measured"]);
+    for wrong in ["", " --for", " --for 1", " --for 0h", " --all", " added no-such-step", " ../run"] {
+        let run = repository.run(&format!(".ci/long{wrong}"));
+        assert!(!run.passed && run.ran.is_empty(), "{wrong}: {run:?}");
     }
-    assert_eq!(repository.run(&["--all"]).others, OTHERS);
-    assert_eq!(repository.run(&["page"]).others, ["page"]);
-    assert!(!repository.run(&["no-such-lane"]).passed);
 }
 
 #[test]
-fn a_long_step_is_discarded_only_by_its_own_inputs() {
-    const STEPS: [&str; 8] =
-        ["backups", "conformance", "kubeadm", "past", "suites", "upstream", "versions", "year"];
-    let repository = Repository::new();
-    for script in STEPS.map(|step| format!(".ci/steps/{step}")) {
-        repository.write(&script, &fs::read_to_string(e2e::root().join(&script)).unwrap());
+fn a_step_that_has_failed_comes_first_and_keeps_its_seed() {
+    for cause in ["fail", "panic"] {
+        let repository = Repository::with_steps(&[("a", "", Some((1, 1))), ("b", "", Some((2, 1)))]);
+        let cause = format!("{cause}-b");
+        repository.write(&format!("../{cause}"), "");
+        assert!(!repository.run(".ci/long b").passed);
+        let (result, seed) = repository.recorded("b");
+        assert!(result == "failed" && seed != "7", "{result} {seed}");
+        repository.write(RESULTS, &repository.read(RESULTS).replace(&format!("\t{seed}\t"), "\t42\t"));
+
+        let run = repository.run(".ci/long --for 1h");
+        assert!(!run.passed && run.ran == ["b", "a"], "{run:?}");
+        fs::remove_file(repository.dir.path().join(cause)).unwrap();
+        assert!(repository.run(".ci/long b").passed);
+        assert_eq!(repository.recorded("b"), ("passed".to_owned(), "42".to_owned()));
+        assert!(repository.run(".ci/long b").passed);
+        assert_ne!(repository.recorded("b").1, "42");
     }
-    let hashes = || {
-        let script = r#"source .ci/inputs; for step; do hash_inputs step "$step"; done"#;
-        let output = repository.command("bash").args(["-ec", script, "-"]).args(STEPS).output().unwrap();
-        String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect::<Vec<_>>()
+}
+
+#[test]
+fn a_step_fails_with_any_of_its_parts_and_with_a_skipped_test() {
+    let repository = Repository::with_steps(&[]);
+    for (script, passes) in [
+        ("one() { true; }; together one one", true),
+        ("one() { true; }; other() { false; true; }; together other one", false),
+        ("tests echo '--- PASS: TestOne'", true),
+        (r"tests printf '%s\n' '--- PASS: TestOne' '--- SKIP: TestOther'", false),
+        ("tests echo 'test result: ok. 0 passed'", false),
+        ("tests sh -c 'echo --- PASS: TestOne; exit 1'", false),
+    ] {
+        repository.write(".ci/steps/step", &format!("# tags: standalone\n{script}\ntrue\n"));
+        repository.commit();
+        let run = repository.run(".ci/long step");
+        assert_eq!(run.passed, passes, "{script}: {run:?}");
+    }
+}
+
+#[test]
+fn a_release_needs_no_failed_step_and_the_tests_of_its_files_on_its_commit() {
+    let repository = Repository::with_steps(&[
+        ("added", "", None),
+        ("files", "release", Some((1, 1))),
+        ("measured", "measurement", None),
+        ("other", "", Some((1, 1))),
+    ]);
+    let assert_reasons = |expected: &[&str]| {
+        let run = repository.run(".ci/long --may-release");
+        let reasons: Vec<&str> =
+            run.output.lines().filter_map(|line| line.strip_prefix("No release: ")).collect();
+        assert!(run.ran.is_empty() && run.passed == expected.is_empty(), "{run:?}");
+        assert_eq!(reasons.len(), expected.len(), "{run:?}");
+        assert!(reasons.iter().zip(expected).all(|(reason, start)| reason.starts_with(start)), "{run:?}");
     };
-    let changes: [(&str, &[&str]); 14] = [
-        ("crates/core/mvcc/src/lib.rs", &STEPS),
-        ("tests/interop/suite/harness/binary.go", &STEPS),
-        (".ci/long", &STEPS),
-        (
-            "packaging/mainstay.profdata",
-            &["backups", "conformance", "kubeadm", "past", "suites", "upstream", "versions"],
-        ),
-        ("tests/interop/kubeadm/chart/new_test.go", &["kubeadm"]),
-        ("tests/interop/suite/gateway/new_test.go", &["suites"]),
-        ("tests/interop/suite/backup/new_test.go", &["backups"]),
-        ("crates/operations/backup/tests/new.rs", &["backups"]),
-        ("tests/interop/judge/main.go", &["versions"]),
-        ("tests/interop/upstream-exceptions.tsv", &["upstream"]),
-        ("docs/install.md", &["backups", "kubeadm", "suites", "year"]),
-        ("docs/performance.md", &[]),
-        (".ci/lanes/past", &[]),
-        (".ci/steps/year", &["year"]),
-    ];
-    let mut before = hashes();
-    for (path, steps) in changes {
-        repository.write(path, "changed");
-        let after = hashes();
-        let discarded = (0..STEPS.len()).filter(|&index| before[index] != after[index]);
-        assert_eq!(
-            discarded.map(|index| STEPS[index]).collect::<Vec<_>>(),
-            steps,
-            "after a change of {path}"
-        );
-        before = after;
-    }
-}
+    assert_reasons(&["added has never run", "files has not run on this commit"]);
+    assert_eq!(repository.run(".ci/long --release").ran, ["files"]);
+    repository.write("../fail-measured", "");
+    repository.run(".ci/long added measured");
+    assert_reasons(&[]);
+    // The commit of the results is the same program.
+    repository.commit();
+    assert_reasons(&[]);
 
-#[test]
-fn a_lane_that_has_failed_or_panicked_fails_the_run_and_is_not_left_out() {
-    let repository = Repository::new();
-    assert!(repository.run(&[]).passed);
-    for cause in ["../fail-simulator", "../panic-store"] {
-        repository.write(cause, "");
-    }
-    let failed = repository.run(&["--all"]);
-    assert!(!failed.passed && failed.table.contains("| store | failed"), "{}", failed.table);
-    assert!(repository.run(&["--list"]).table.contains("simulator   due"));
-    let again = repository.run(&[]);
-    assert!(!again.passed);
-    assert_eq!(again.others, ["simulator", "store"]);
+    repository.write("../fail-other", "");
+    repository.run(".ci/long other");
+    repository.write("crates/lib.rs", "changed");
+    assert_reasons(&["there are uncommitted changes", "other has failed"]);
+    repository.commit();
+    assert_reasons(&["other has failed", "files has not run on this commit"]);
 }
