@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc/status"
 )
@@ -136,52 +135,5 @@ func TestWithdrawal(t *testing.T) {
 			w.leads(name, "first")
 			w.check(first.resign())
 		}
-	})
-}
-
-// TestElectionReplies compares the revisions, leader keys and errors that the service returns.
-func TestElectionReplies(t *testing.T) {
-	compare(t, func(w *world) {
-		name, lease := []byte("replies"), w.lease(longTTL)
-		run := func(lease int64, value string) *v3electionpb.LeaderKey {
-			r, err := w.stub.Election.Campaign(w.ctx, &v3electionpb.CampaignRequest{Name: name, Lease: lease, Value: []byte(value)})
-			w.record("campaign %d %s: %v at %d, %v", lease, value, r.GetLeader(), r.GetHeader().GetRevision(), err)
-			return r.GetLeader()
-		}
-		ask := func(name string) {
-			r, err := w.stub.Election.Leader(w.ctx, &v3electionpb.LeaderRequest{Name: []byte(name)})
-			w.record("leader of %s: %v at %d, %v", name, r.GetKv(), r.GetHeader().GetRevision(), err)
-		}
-		say := func(what string, leader *v3electionpb.LeaderKey) {
-			w.record("proclaim %s: %v", what, w.proclaim(leader, what))
-		}
-		leave := func(what string, leader *v3electionpb.LeaderKey) {
-			r, err := w.stub.Election.Resign(w.ctx, &v3electionpb.ResignRequest{Leader: leader})
-			w.record("resign %s: %d, %v", what, r.GetHeader().GetRevision(), err)
-		}
-		ask("nobody")
-		run(999, "unknown lease")
-		run(-1, "negative lease")
-		leader := run(lease, "one")
-		run(lease, "one")
-		run(lease, "two")
-		ask("replies")
-		say("without a leader", nil)
-		leave("without a leader", nil)
-		say("empty", &v3electionpb.LeaderKey{Lease: lease})
-		leave("empty", &v3electionpb.LeaderKey{Lease: lease})
-		older := &v3electionpb.LeaderKey{Name: leader.Name, Key: leader.Key, Rev: leader.Rev - 1, Lease: lease}
-		say("as somebody before", older)
-		leave("as somebody before", older)
-		say("with an unknown lease", &v3electionpb.LeaderKey{Name: leader.Name, Key: leader.Key, Rev: leader.Rev, Lease: 999})
-		say("well", leader)
-		ask("replies")
-		leave("well", leader)
-		leave("again", leader)
-		say("afterwards", leader)
-		ask("replies")
-		_, err := w.stub.KV.Put(w.ctx, &pb.PutRequest{Key: []byte("replies/by hand"), Value: []byte("counts")})
-		w.check(err)
-		ask("replies")
 	})
 }

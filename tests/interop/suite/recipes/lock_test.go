@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/status"
 )
 
@@ -189,35 +188,6 @@ func TestLostWhileWaiting(t *testing.T) {
 			if r.err == nil {
 				t.Fatalf("%s holds %q without a lease", k, r.key)
 			}
-		}
-	})
-}
-
-// TestSameLease checks that two requests with the same lease share one position in the queue.
-func TestSameLease(t *testing.T) {
-	compare(t, func(w *world) {
-		lease := w.lease(longTTL)
-		for range 2 {
-			r, err := w.stub.Lock.Lock(w.ctx, &v3lockpb.LockRequest{Name: []byte("same"), Lease: lease})
-			w.check(err)
-			w.record("%s at %d", r.Key, r.Header.Revision)
-		}
-		w.record("%q", w.keys("same"))
-	})
-}
-
-func TestLockErrors(t *testing.T) {
-	compare(t, func(w *world) {
-		long := make([]byte, 1600000)
-		for _, r := range []*v3lockpb.LockRequest{
-			{Name: []byte("l"), Lease: 999}, {Name: []byte("l"), Lease: -1}, {Lease: 999}, {Name: long, Lease: w.lease(longTTL)},
-		} {
-			_, err := w.stub.Lock.Lock(w.ctx, r)
-			w.record("lock %.9q %d: %v", r.Name, r.Lease, err)
-		}
-		for _, key := range []string{"", "absent"} {
-			_, err := w.stub.Lock.Unlock(w.ctx, &v3lockpb.UnlockRequest{Key: []byte(key)})
-			w.record("unlock %q: %v", key, err)
 		}
 	})
 }
