@@ -1,7 +1,7 @@
 //! Fuzz targets: one function for each decoder of data from the network or the disk ([`TARGETS`]).
 //!
 //! A target must not panic, must not use more memory than its [`Target::memory`] allows, and must finish
-//! within [`check::CPU_MAX`]. `cargo test` runs each target with its seeds and a few thousand mutations of
+//! within [`check::CPU_MAX`]. `cargo test` runs each target with its seeds and a few hundred mutations of
 //! them (`tests/smoke.rs`). `cargo xtask fuzz` runs each under libFuzzer, which is guided by code coverage.
 //! RELIABILITY.md has the figures.
 //!

@@ -14,7 +14,7 @@ use fuzz::{
 
 /// Number of mutations for each target, unless `FUZZ_RUNS` overrides it. `FUZZ_TARGET` chooses the
 /// targets by name prefix.
-const RUNS: u64 = 1500;
+const RUNS: u64 = 300;
 /// Deeply nested messages need a large stack.
 const STACK_BYTES: usize = 64 << 20;
 

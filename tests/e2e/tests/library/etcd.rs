@@ -47,11 +47,13 @@ fn with_3_7() {
 }
 
 #[test]
+#[ignore = "repeats all tests of the libraries: .ci/long rust"]
 fn with_3_6() {
     again_with("etcd-3.6", &NO_CLUSTERS);
 }
 
 #[test]
+#[ignore = "repeats all tests of the libraries: .ci/long rust"]
 fn with_3_5() {
     again_with("etcd-3.5", &NO_CLUSTERS);
 }

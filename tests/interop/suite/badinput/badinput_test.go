@@ -182,7 +182,7 @@ func assertServes(t *testing.T, s *harness.Server) {
 
 // TestGarbage sends bytes that are not HTTP/2.
 func TestGarbage(t *testing.T) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		s := harness.Start(t, bin, harness.Options{})
 		rng := rand.New(rand.NewPCG(1, 2))
 		noise := make([]byte, 64<<10)

@@ -22,7 +22,7 @@ const limit = time.Minute
 
 // each runs a test with a connected client on both servers.
 func each(t *testing.T, test func(t *testing.T, ctx context.Context, s *harness.Server, c *clientv3.Client)) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		s := harness.Start(t, bin, harness.Options{})
 		test(t, harness.Context(t, limit), s, dial(t, s))
 	})

@@ -23,7 +23,7 @@ func TestKillTheLeader(t *testing.T) {
 		timeouts = append(timeouts, time.Second)
 	}
 	for _, timeout := range timeouts {
-		harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+		harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 			times := killLeaders(t, bin, timeout, *killsFlag)
 			p50, p95, slowest := quantile(times, 0.5), quantile(times, 0.95), quantile(times, 1)
 			t.Logf("%s, election timeout %s, %d kills: first acknowledged write after p50 %s, p95 %s, max %s", bin.Label, timeout, len(times), p50, p95, slowest)

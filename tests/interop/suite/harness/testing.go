@@ -95,3 +95,13 @@ func EachServer(t *testing.T, test func(t *testing.T, bin Binary)) {
 	t.Run("etcd", func(t *testing.T) { test(t, MustEtcd(t, "3.7")) })
 	t.Run("target", func(t *testing.T) { test(t, MustTarget(t)) })
 }
+
+// TargetAndReference is [EachServer] for a test in which the run with etcd uses nothing of ours, and
+// only shows that the test expects etcd's behaviour. -short leaves that run out.
+func TargetAndReference(t *testing.T, test func(t *testing.T, bin Binary)) {
+	t.Helper()
+	if !testing.Short() {
+		t.Run("etcd", func(t *testing.T) { test(t, MustEtcd(t, "3.7")) })
+	}
+	t.Run("target", func(t *testing.T) { test(t, MustTarget(t)) })
+}

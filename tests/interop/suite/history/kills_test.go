@@ -32,7 +32,7 @@ const (
 func TestKills(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+			harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 				t.Parallel()
 				kills(t, slices.Repeat([]harness.Binary{bin}, size))
 			})

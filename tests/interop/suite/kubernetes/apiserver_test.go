@@ -32,7 +32,7 @@ type apiserver struct {
 
 // each runs a test with upstream and with the server under test, each with a new store.
 func each(t *testing.T, test func(a *apiserver)) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		s := harness.Start(t, bin, harness.Options{Args: []string{
 			"--snapshot-count=10000",
 			"--feature-gates=InitialCorruptCheck=true",

@@ -141,7 +141,7 @@ func TestProgressWaitsForTheFuture(t *testing.T) {
 // TestNoLeader checks watches without a leader. Watches that require a leader must be cancelled after
 // about three election timeouts, and the others must continue.
 func TestNoLeader(t *testing.T) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		cluster := harness.StartCluster(t, nil, bin, bin, bin)
 		s := cluster.Members[0]
 		a := &apiserver{T: t, ctx: harness.Context(t, time.Minute), server: s, Client: s.Client(t)}

@@ -16,7 +16,7 @@ import (
 // TestKubeadmStart starts a member with the flags of kubeadm's static pod, and sends the same
 // probes as the kubelet.
 func TestKubeadmStart(t *testing.T) {
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		certs, err := harness.NewTLS(t.TempDir(), "kube-apiserver-etcd-client")
 		if err != nil {
 			t.Fatal(err)

@@ -33,7 +33,7 @@ const (
 // healthy, no alert may fire. When members or the leader are lost, the corresponding alerts must fire.
 func TestMixin(t *testing.T) {
 	queries := table(t)
-	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+	harness.TargetAndReference(t, func(t *testing.T, bin harness.Binary) {
 		t.Parallel()
 		c := harness.StartCluster(t, []string{needsExtensive}, bin, bin, bin)
 		ctx := harness.Context(t, limit)

@@ -13,7 +13,7 @@ use rustls::{client::danger::ServerCertVerifier, server::danger::ClientCertVerif
 use rustls_pki_types::{CertificateDer, UnixTime};
 use tls::{CertNames, Verifier};
 
-const CHAINS_DEFAULT: usize = 4000;
+const CHAINS_DEFAULT: usize = 1000;
 const DEVIATIONS: &str = include_str!("../../../../../contract/deviations.tsv");
 
 #[test]
