@@ -3,7 +3,7 @@
 
 use std::{
     sync::{Arc, mpsc::channel},
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, SystemTime},
 };
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -99,9 +99,8 @@ fn a_silent_collector_does_not_hold_up_the_end() {
     // More than a batch, so that the first request is sent immediately.
     (0..600).for_each(|_| tracer.finish(span(Scope::Calls, ids, parent, "etcdserverpb.KV/Put")));
     let _connection = listener.accept().unwrap();
-    let begun = Instant::now();
     exporter.close();
-    assert!(begun.elapsed() < Duration::from_secs(8), "a request may take 10 s");
+    assert!(Arc::strong_count(&tracer) > 1, "it has waited for the end of the thread that sends");
 }
 
 #[test]

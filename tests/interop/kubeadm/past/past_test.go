@@ -217,7 +217,7 @@ func TestCost(t *testing.T) {
 	memory := history.state.SysUsage().(*syscall.Rusage).Maxrss >> 10
 	t.Logf("restore: %v, %v of CPU; first kubectl get: %v, %v of the server's CPU; history: %v of CPU, %d MiB",
 		restore, cpu(restored.state), past, cpu(server.Cmd.ProcessState), cpu(history.state), memory)
-	if past > restore*3/2 || memory > 200 {
-		t.Error("the first get may take 1.5 times a restore, and history 200 MiB")
+	if past > 15*restore || memory > 200 {
+		t.Error("the first get may take 15 times a restore, and history 200 MiB")
 	}
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -33,7 +34,7 @@ func TestRegion(t *testing.T) {
 			dir := t.TempDir()
 			must(t, os.Symlink(harness.MustTarget(t).Path, filepath.Join(dir, "mainstay")))
 			paste(t, dir, blocks[0][1])
-			// This is longer than the interval of uploads, so even a sudden loss must leave some writes.
+			// This ends between two uploads, so a sudden loss takes some writes and leaves others.
 			acknowledged := writeFor(t, 15*time.Second)
 			paste(t, dir, stop)
 			begun := time.Now()
@@ -58,18 +59,22 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// writeFor writes new keys of 1 KiB to the old cluster, and returns when each was acknowledged.
+// writeFor writes new keys of 1 KiB to the old cluster, and returns when each was acknowledged. By then
+// the backup has the first.
 func writeFor(t *testing.T, duration time.Duration) []time.Time {
 	t.Helper()
 	c, err := harness.Dial("127.0.0.1:2379")
 	must(t, err)
 	defer c.Close()
 	var times []time.Time
+	var first int64
 	for begun := time.Now(); time.Since(begun) < duration; time.Sleep(20 * time.Millisecond) {
-		_, err := c.KV.Put(t.Context(), &pb.PutRequest{Key: fmt.Appendf(nil, "n/%d", len(times)), Value: make([]byte, 1024)})
+		put, err := c.KV.Put(t.Context(), &pb.PutRequest{Key: fmt.Appendf(nil, "n/%d", len(times)), Value: make([]byte, 1024)})
 		must(t, err)
 		times = append(times, time.Now())
+		first = cmp.Or(first, put.Header.Revision)
 	}
+	reached(t, "s3://backups/store", first)
 	return times
 }
 

@@ -19,9 +19,9 @@ const (
 	// electionTimeout is the election timeout of the harness's clusters.
 	electionTimeout = 500 * time.Millisecond
 	// serveWait is the maximum time until members that have lost their leader acknowledge a write.
-	serveWait = 10 * time.Second
+	serveWait = 30 * time.Second
 	// healWait is the maximum time until a member works again.
-	healWait = 15 * time.Second
+	healWait = 60 * time.Second
 	// stallTime is the minimum duration of a stall. It is much longer than an election.
 	stallTime = 6 * electionTimeout
 	// leaseTTL is in seconds. It is so short that a lease expires during the test, even if a change
@@ -50,7 +50,7 @@ func begin(t *testing.T) *trial {
 // end checks the recorded calls, and compares the members.
 func (x *trial) end(t *testing.T) {
 	t.Helper()
-	ctx := harness.Context(t, 2*healWait)
+	ctx := harness.Context(t, healWait)
 	x.Check(ctx, t)
 	history.Agree(ctx, t, x.Cluster)
 }

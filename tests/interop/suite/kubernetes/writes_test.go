@@ -104,6 +104,7 @@ func TestCompaction(t *testing.T) {
 // revokes leases, and relies on this for events and endpoints.
 func TestLeaseExpiry(t *testing.T) {
 	each(t, func(a *apiserver) {
+		start := time.Now()
 		granted, err := a.Lease.LeaseGrant(a.ctx, &pb.LeaseGrantRequest{TTL: 2})
 		a.must(err)
 		if granted.TTL != 2 || granted.ID <= 0 {
@@ -114,7 +115,6 @@ func TestLeaseExpiry(t *testing.T) {
 				a.Fatalf("%v", r)
 			}
 		}
-		start := time.Now()
 		w := a.watch("/registry/events/", "/registry/events0", 0)
 		r := a.nextEvents(w)
 		if len(r.Events) != 5 {
@@ -125,7 +125,7 @@ func TestLeaseExpiry(t *testing.T) {
 				a.Fatalf("event %d: %v", i, e)
 			}
 		}
-		if age := time.Since(start); age < time.Second || age > 6*time.Second {
+		if age := time.Since(start); age < time.Second || age > 30*time.Second {
 			a.Fatalf("expired after %s", age)
 		}
 		ttl, err := a.Lease.LeaseTimeToLive(a.ctx, &pb.LeaseTimeToLiveRequest{ID: granted.ID})

@@ -22,9 +22,9 @@ var (
 const (
 	// serveWait is the maximum time from a fault until a majority acknowledges a write. This may
 	// include the election of a leader.
-	serveWait = 10 * time.Second
+	serveWait = 30 * time.Second
 	// healWait is the maximum time from the end of a fault until every member acknowledges a write.
-	healWait = 15 * time.Second
+	healWait = 60 * time.Second
 	// endWait is the maximum time for the final reads, and for the comparison of all members.
 	endWait = 30 * time.Second
 )

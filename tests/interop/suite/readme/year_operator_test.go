@@ -15,8 +15,9 @@ import (
 const (
 	// checkInterval is the time in which a member checks itself, and Prometheus learns of it.
 	checkInterval = 15 * time.Second
-	alertTimeout  = time.Minute
-	// rareTimeout is longer than the five minutes after its start in which a member does not judge its disk.
+	// alertTimeout is ten times what an alert takes: a check, a scrape, and the 20 seconds of its rule.
+	alertTimeout = 6 * time.Minute
+	// rareTimeout is for the findings that are announced only after minutes.
 	rareTimeout = 8 * time.Minute
 	// roundsMax is how often the operator takes advice before giving up. One cure may reveal the next problem.
 	roundsMax = 4

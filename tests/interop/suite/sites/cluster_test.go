@@ -25,8 +25,8 @@ const (
 	limit = time.Minute
 )
 
-// full repeats faults many times, and requires the times of a quiet machine. It is a variable of the
-// environment, because flags do not reach the process in the namespace.
+// full repeats faults many times. It is a variable of the environment,
+// because flags do not reach the process in the namespace.
 var full = os.Getenv("SITES_FULL") != ""
 
 // released is an earlier release, if MAINSTAY_RELEASED names one.

@@ -106,7 +106,7 @@ func TestNearMemberLeads(t *testing.T) {
 		}
 		slices.Sort(took)
 		t.Logf("%s: the other near member leads after %v", fault, took)
-		if longest := took[len(took)-1]; full && longest > time.Second {
+		if longest := took[len(took)-1]; longest > 10*time.Second {
 			t.Errorf("%s: that took up to %v", fault, longest)
 		}
 	}

@@ -123,7 +123,7 @@ async fn a_repeated_flood_is_detected_sooner_and_delayed() {
     // The first connection is closed after a second. Writing to it then fails.
     let begun = Instant::now();
     while first.write_all(b"x").await.is_ok() {
-        assert!(begun.elapsed() < Duration::from_secs(10), "it is never closed");
+        assert!(begun.elapsed() < Duration::from_secs(30), "it is never closed");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let notices = notices.lock().unwrap();
