@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use mainstay_client::raw::Standing;
+use mainstay_client::raw::{Standing, lost_lease};
 use proto::{
     etcdserverpb::{self as pb, range_request},
     mvccpb::{self, event::EventType},
@@ -132,9 +132,12 @@ impl Observer {
             sort_target: range_request::SortTarget::Create.into(),
             ..Default::default()
         };
-        let reply = self.client.range(first).await?;
+        let mut reply = self.client.range(first.clone()).await?;
+        if !reply.kvs.iter().all(is_candidate) {
+            reply = self.client.range(pb::RangeRequest { limit: 0, ..first }).await?;
+        }
         let mut header = reply.header;
-        let mut kv = reply.kvs.into_iter().next();
+        let mut kv = reply.kvs.into_iter().find(is_candidate);
         if kv.is_none() {
             let mut watches = Watches::new(&self.client, false);
             let create = pb::WatchCreateRequest {
@@ -157,8 +160,8 @@ impl Observer {
                     .reply
                     .events
                     .into_iter()
-                    .find(|event| event.r#type() == EventType::Put)
-                    .and_then(|event| event.kv);
+                    .filter(|event| event.r#type() == EventType::Put)
+                    .find_map(|event| event.kv.filter(is_candidate));
             }
             if let (Some(header), Some(kv)) = (&mut header, &kv) {
                 header.revision = kv.mod_revision;
@@ -176,6 +179,11 @@ impl Observer {
         self.seen.push_back(one(header, Some(kv)));
         Ok(())
     }
+}
+
+/// A key that a tool has copied without its lease is none.
+fn is_candidate(kv: &mvccpb::KeyValue) -> bool {
+    lost_lease(&kv.key, kv.lease != 0).is_none()
 }
 
 fn one(header: Option<pb::ResponseHeader>, kv: Option<mvccpb::KeyValue>) -> pb::RangeResponse {

@@ -27,7 +27,7 @@ pub use crate::{
         together::{NO_WATCH, Reply, Together},
     },
     net::{BadEndpoint, Endpoint, Io, Requests, Silence, frame, host_of, with_usual_port, without_login},
-    recipes::Standing,
+    recipes::{Standing, lost_lease},
 };
 
 /// How to connect to a cluster, and the limits of calls.

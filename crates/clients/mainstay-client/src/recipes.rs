@@ -2,6 +2,7 @@
 //! `recipes`, so that programs in both languages can share them.
 
 mod barrier;
+mod copies;
 mod election;
 mod late;
 mod line;
@@ -10,6 +11,7 @@ mod queue;
 mod standing;
 
 pub use barrier::Barrier;
+pub use copies::lost_lease;
 pub use election::{Leader, Observer};
 pub use lock::Lock;
 pub use queue::Queue;

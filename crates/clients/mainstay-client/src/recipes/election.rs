@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    line::{Claim, Ticket},
+    line::{Claim, Ticket, lost_lease},
     lock::folder,
 };
 use crate::{Client, Compare, Entry, Error, Event, Key, Keys, Revision, Session, Value, Watch};
@@ -144,7 +144,7 @@ impl Observer {
                     Err(error) => return Err(error),
                 },
             }
-            let leader = self.candidates.values().next();
+            let leader = self.candidates.values().find(|entry| lost_lease(entry).is_none());
             let revision = leader.map_or(Revision(0), |entry| entry.mod_revision);
             if self.watch.is_some() && self.reported != Some(revision) {
                 self.reported = Some(revision);

@@ -3,9 +3,9 @@
 
 use tokio::{runtime::Handle, sync::OwnedMutexGuard, time::sleep};
 
-use super::late;
+use super::{copies, late};
 use crate::{
-    Client, Compare, Entry, Error, Event, Key, Keys, Listing, Op, Revision, Session, Value,
+    Client, Compare, Entry, Error, Event, Key, Keys, LeaseId, Listing, Op, Revision, Session, Value,
     call::Method,
     data::revision,
     decide::retry::{Class, Pause},
@@ -36,6 +36,8 @@ pub(crate) struct Ticket {
     what: &'static str,
     /// A revision at which the key was at the front of the queue; `None` if it has not reached the front.
     pub(super) front: Option<Revision>,
+    /// Whether the oldest key of the queue had no lease when ours joined.
+    is_behind_copy: bool,
     /// Whether another request that creates the key may still be executed.
     late: bool,
     /// The guard that gives this task exclusive use of the key, which all tasks of the session share. `None` for a key
@@ -98,6 +100,7 @@ impl Ticket {
             others,
             what,
             front: None,
+            is_behind_copy: false,
             late: false,
             local_lock,
             runtime: Handle::current(),
@@ -126,14 +129,21 @@ impl Ticket {
         } else {
             return Ok(None);
         }
-        let in_front = entries.next().is_none_or(|oldest| oldest.create_revision >= ticket.since);
-        ticket.front = in_front.then_some(done.revision);
+        let ahead = entries.next().filter(|oldest| oldest.create_revision < ticket.since);
+        ticket.front = ahead.is_none().then_some(done.revision);
+        ticket.is_behind_copy = ahead.is_some_and(|oldest| lost_lease(oldest).is_some());
         Ok(Some(ticket))
     }
 
-    /// Whether the key was at the front when it joined the queue.
-    pub(crate) fn is_first(&self) -> bool {
-        self.front.is_some()
+    /// Whether no owner was ahead of the key when it joined the queue.
+    ///
+    /// # Errors
+    /// As for any read.
+    pub(crate) async fn is_first(&self) -> Result<bool, Error> {
+        if !self.is_behind_copy {
+            return Ok(self.front.is_some());
+        }
+        Ok(owner_before(self.client(), &self.others, self.since).await?.0.is_none())
     }
 
     /// Waits until the key is at the front. Returns a revision at which it was at the front.
@@ -146,8 +156,14 @@ impl Ticket {
         }
         let client = self.client();
         let in_front = async {
-            while let (Some(other), at) = newest_before(client, &self.others, self.since).await? {
-                wait_for_end(client, &other, at).await?;
+            while let (Some(other), at) = owner_before(client, &self.others, self.since).await? {
+                match lost_lease(&other) {
+                    Some(lease) => tokio::select! {
+                        ended = wait_for_end(client, &other, at) => ended?,
+                        ended = copies::wait_until_abandoned(client, lease) => ended?,
+                    },
+                    None => wait_for_end(client, &other, at).await?,
+                }
             }
             client.range(&self.key).await
         };
@@ -263,17 +279,47 @@ impl Drop for Ticket {
     }
 }
 
-/// The newest of `keys` that was created before `before`, and the revision at which it was read.
-async fn newest_before(
+/// See [`copies::lost_lease`].
+pub(super) fn lost_lease(entry: &Entry) -> Option<LeaseId> {
+    copies::lost_lease(&entry.key, entry.lease.is_some())
+}
+
+/// The newest of `keys` that was created before `before` and is no abandoned copy, and the revision at which it was read.
+async fn owner_before(
     client: &Client,
     keys: &Keys,
     before: Revision,
 ) -> Result<(Option<Entry>, Revision), Error> {
+    let (newest, at) = newest_before(client, keys, before, 1).await?;
+    if newest.first().and_then(lost_lease).is_none() {
+        return Ok((newest.into_iter().next(), at));
+    }
+    let (all, at) = newest_before(client, keys, before, 0).await?;
+    for entry in all {
+        let is_abandoned = match lost_lease(&entry) {
+            Some(lease) => copies::is_abandoned(client, lease).await?,
+            None => false,
+        };
+        if !is_abandoned {
+            return Ok((Some(entry), at));
+        }
+    }
+    Ok((None, at))
+}
+
+/// Up to `limit` of `keys` that were created before `before`, the newest first, and the revision at which they were read.
+/// 0 means all.
+async fn newest_before(
+    client: &Client,
+    keys: &Keys,
+    before: Revision,
+    limit: i64,
+) -> Result<(Vec<Entry>, Revision), Error> {
     let (key, range_end) = keys.to_wire(&client.namespace);
     let request = wire::RangeRequest {
         key,
         range_end,
-        limit: 1,
+        limit,
         sort_order: 2,
         sort_target: 2,
         max_create_revision: before.0 - 1,
@@ -281,7 +327,7 @@ async fn newest_before(
     };
     let method = Method::new(crate::range::PATH, Class::Read);
     let reply: wire::RangeResponse = client.call(method, &request).await?;
-    let found = reply.kvs.into_iter().next().map(|kv| Entry::from_wire(kv, client.namespace.len()));
+    let found = reply.kvs.into_iter().map(|kv| Entry::from_wire(kv, client.namespace.len())).collect();
     Ok((found, revision(reply.header)))
 }
 

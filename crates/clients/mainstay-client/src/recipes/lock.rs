@@ -55,11 +55,11 @@ impl Session {
         let ticket = Ticket::take_with_guard(self, claim, Some(local_lock))
             .await?
             .ok_or(Error::Lost { what: LOCK })?;
-        if !ticket.is_first() {
+        if !ticket.is_first().await? {
             ticket.leave().await?;
             return Ok(None);
         }
-        Ok(Some(Lock(ticket)))
+        Lock::won(ticket).await.map(Some)
     }
 
     /// Waits for a shared lock: it can have any number of readers, but excludes [`Session::write_lock`].
