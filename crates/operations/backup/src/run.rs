@@ -3,6 +3,7 @@
 mod elections;
 mod feed;
 mod holder;
+mod lock;
 mod memory;
 mod monitor;
 mod owner;
@@ -18,7 +19,7 @@ use std::{path::Path, pin::Pin, sync::Arc, time::Duration};
 use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
 
-use self::{monitor::Monitor, rival::Role};
+use self::{lock::lock_name, monitor::Monitor, rival::Role};
 use crate::{
     Inspection, Time,
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
@@ -182,11 +183,6 @@ async fn keep(
     }
 }
 
-/// The name of the lock for writers of a target.
-fn lock_name(target: &Target) -> String {
-    format!("{}{}", keyspace::Own::Backup.prefix(), target.id())
-}
-
 /// Writes the backup with or without the lock, depending on the state of the cluster.
 async fn attempt(
     settings: &Settings,
@@ -238,13 +234,18 @@ async fn hold(
         monitor.forget_refusal();
         std::future::pending::<()>().await;
     };
+    let acquire = async {
+        // If this fails, so does the lock, with the error that matters.
+        let _ = lock::delete_copies(&source.client, &name).await;
+        Mutex::lock(&session, &name).await
+    };
     let ended = tokio::select! {
         () = stop.as_mut() => Ok(Held::Stopped),
         () = session.expired() => Ok(Held::CutOff),
         () = waits => Ok(Held::CutOff),
         () = holder::look_after(&source.client, &settings.target, &name, session.lease(), report) => Ok(Held::CutOff),
         never = elections::outlast(&source.client, &settings.target, &name, session.lease(), report) => match never {},
-        lock = Mutex::lock(&session, &name) => match lock {
+        lock = acquire => match lock {
             Ok(lock) => tokio::select! {
                 () = lock.lost() => Ok(Held::CutOff),
                 ended = writer::write(settings, source, Some(session.lease()), monitor, report, stop.as_mut()) => ended.map(|()| Held::Stopped),
@@ -283,7 +284,7 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
                 "the member may be behind this backup, so its older data would hide newer data ({reason}): use --to with another location"
             )));
         }
-        if source.has_keys(&lock_name(&settings.target)).await? {
+        if lock::is_held(&source.client, &settings.target).await? {
             return Err(Error::Missing(
                 "another process writes this backup, and has not yet stored the changes that precede this full backup: try again in a minute"
                     .to_owned(),

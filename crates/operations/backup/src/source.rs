@@ -78,15 +78,6 @@ impl Source {
         Ok(Now { time: now(), revision: header.revision, cluster: ClusterId(header.cluster_id) })
     }
 
-    /// Whether any key begins with `name/`.
-    pub(crate) async fn has_keys(&self, name: &str) -> Result<bool> {
-        let prefix = format!("{name}/").into_bytes();
-        let range_end = client::prefix_end(&prefix).into();
-        let request =
-            pb::RangeRequest { key: prefix.into(), range_end, count_only: true, ..Default::default() };
-        Ok(self.range(request).await?.count > 0)
-    }
-
     /// The value of a key; `None` if it does not exist.
     pub(crate) async fn value(&self, key: &str) -> Result<Option<Bytes>> {
         Ok(self.pair(key.as_bytes()).await?.map(|kv| kv.value))

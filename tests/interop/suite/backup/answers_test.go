@@ -110,7 +110,7 @@ func newBench(t *testing.T, key string, samples []*sample) *bench {
 	for _, s := range samples {
 		b.members[s] = t.TempDir()
 		member := harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: b.members[s], Args: s.args})
-		mainstay(t, "put", lock, "", "--endpoints", member.Addr)
+		mainstay(t, "put", lock, "", "--ttl=24h", "--endpoints", member.Addr)
 		member.Kill()
 	}
 	return b

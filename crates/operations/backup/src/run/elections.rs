@@ -6,7 +6,7 @@ use std::{convert::Infallible, time::Duration};
 use client::Client;
 use proto::etcdserverpb as pb;
 
-use super::blocking;
+use super::{blocking, lock::Queue};
 use crate::{Archive, Event, Report, Target, decide::rival, error::Result};
 
 /// Time between two looks at the queue. The member answers them from its own data.
@@ -27,7 +27,7 @@ pub(super) async fn outlast(
     let mut term = 0;
     let mut elections = 0;
     loop {
-        if let Ok(Queue { leases, term: newest_term }) = queue(client, name).await {
+        if let Ok(Queue { leases, term: newest_term, .. }) = Queue::read(client, name, true).await {
             let first = leases.first().copied();
             if first == Some(own) {
                 return std::future::pending().await;
@@ -47,32 +47,13 @@ pub(super) async fn outlast(
     }
 }
 
-struct Queue {
-    /// The holder's first.
-    leases: Vec<i64>,
-    term: u64,
-}
-
-async fn queue(client: &Client, name: &str) -> Result<Queue> {
-    let prefix = format!("{name}/").into_bytes();
-    let range_end = client::prefix_end(&prefix).into();
-    let request =
-        pb::RangeRequest { key: prefix.into(), range_end, serializable: true, ..Default::default() };
-    let mut reply = client.range(request).await?;
-    reply.kvs.sort_unstable_by_key(|pair| pair.create_revision);
-    let leases = reply.kvs.iter().map(|pair| pair.lease).collect();
-    Ok(Queue { leases, term: reply.header.unwrap_or_default().raft_term })
-}
-
 /// Revokes the leases unless a writer has recorded its progress lately. Returns whether it did.
 async fn relieve(client: &Client, target: &Target, leases: &[i64]) -> Result<bool> {
     let pace = target.pace();
     let target = target.clone();
     let archive = blocking(move || Archive::read(&target)).await?;
     let state = archive.catalogue.lineages.last().and_then(|history| history.state);
-    if leases.contains(&0)
-        || state.is_some_and(|state| rival::remaining_silence(&state, crate::clock(), pace) > 0)
-    {
+    if state.is_some_and(|state| rival::remaining_silence(&state, crate::clock(), pace) > 0) {
         return Ok(false);
     }
     // The holder goes last, so that the lock passes to this process at once.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use client::Client;
 use proto::etcdserverpb as pb;
 
-use super::blocking;
+use super::{blocking, lock::Queue};
 use crate::{
     Event, Report,
     decide::names::Name,
@@ -71,17 +71,8 @@ async fn relieve(client: &Client, target: &Target, name: &str, own: i64) -> Resu
         probed.remove(&name)
     })
     .await?;
-    let prefix = format!("{name}/").into_bytes();
-    let first = pb::RangeRequest {
-        range_end: client::prefix_end(&prefix).into(),
-        key: prefix.into(),
-        limit: 1,
-        sort_order: pb::range_request::SortOrder::Ascend.into(),
-        sort_target: pb::range_request::SortTarget::Create.into(),
-        ..Default::default()
-    };
-    let reply = client.range(first).await?;
-    let Some(lease) = reply.kvs.first().map(|kv| kv.lease).filter(|lease| ![0, own].contains(lease)) else {
+    let queue = Queue::read(client, name, false).await?;
+    let Some(lease) = queue.leases.first().copied().filter(|lease| *lease != own) else {
         return Ok(false);
     };
     client.lease_revoke(pb::LeaseRevokeRequest { id: lease }).await?;

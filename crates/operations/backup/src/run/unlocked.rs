@@ -10,7 +10,7 @@ use std::{
 use client::Session;
 use tokio::time::{sleep, timeout};
 
-use super::{Held, LOCK_SECS, Settings, blocking, lock_name, monitor::Monitor, resume, rival::Role, writer};
+use super::{Held, LOCK_SECS, Settings, blocking, lock, monitor::Monitor, resume, rival::Role, writer};
 use crate::{
     Event, Report, Target,
     decide::{delta::Builder, names::DeltaName},
@@ -114,7 +114,7 @@ impl Heartbeat {
             seen = other;
             // A writer that acquired the lock before the database filled up still holds it.
             let is_free = (seen.is_none() || missed >= BEATS_MISSED)
-                && !source.has_keys(&lock_name(&self.target)).await?;
+                && !lock::is_held(&source.client, &self.target).await?;
             if is_free {
                 self.beat(0).await?;
             } else if !std::mem::replace(&mut has_waited, true) {
