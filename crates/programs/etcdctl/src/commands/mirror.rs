@@ -4,6 +4,7 @@ use std::{cell::Cell, time::Duration};
 
 use client::{Client, Settings, Tls, Watches, prefix_end};
 use cmdline::{typed, words::to_bytes};
+use keyspace::{Class, Selection};
 use proto::{
     etcdserverpb::{self as pb, request_op::Request},
     mvccpb::{Event, event::EventType},
@@ -120,7 +121,7 @@ impl Mirror {
             if revision == 0 {
                 revision = reply.header.as_ref().map_or(0, |header| header.revision);
             }
-            for kv in &reply.kvs {
+            for kv in reply.kvs.iter().filter(|kv| self.is_copied(&kv.key)) {
                 let request = pb::PutRequest {
                     key: self.rename(&kv.key).into(),
                     value: kv.value.clone(),
@@ -139,7 +140,7 @@ impl Mirror {
         let mut operations = Vec::new();
         let mut last = 0;
         for event in events {
-            let Some(kv) = &event.kv else { continue };
+            let Some(kv) = event.kv.as_ref().filter(|kv| self.is_copied(&kv.key)) else { continue };
             let full = operations.len() >= self.operations_max;
             if !operations.is_empty() && (full || kv.mod_revision > last) {
                 write(to, std::mem::take(&mut operations)).await?;
@@ -157,6 +158,13 @@ impl Mirror {
             self.copied.set(self.copied.get() + 1);
         }
         if operations.is_empty() { Ok(()) } else { write(to, operations).await }
+    }
+
+    /// Whether a key may be written, or deleted, in the destination. Its lease does not count, because the event of a
+    /// deletion lacks it.
+    fn is_copied(&self, key: &[u8]) -> bool {
+        let selection = Selection { prefix: &self.to, with_leased: true };
+        Class::of(&self.rename(key), false).is_included(|rules| rules.mirror, selection)
     }
 
     fn rename(&self, key: &[u8]) -> Vec<u8> {
@@ -183,5 +191,21 @@ mod tests {
         let all = Mirror { prefix: Vec::new(), to: Vec::new(), operations_max: 1, copied: Cell::new(0) };
         assert_eq!(all.range(), (vec![0], vec![0]));
         assert_eq!(all.rename(b"x"), b"x");
+    }
+
+    #[test]
+    fn the_own_state_of_the_destination_is_left_alone() {
+        for (prefix, to, key, is_copied) in [
+            ("", "", "app/a", true),
+            ("", "", "mainstay/backup/0a/1", false),
+            ("", "", "mainstay/quota/prefix/a", false),
+            ("", "copy/", "mainstay/backup/0a/1", true),
+            ("copy/", "", "copy/mainstay/restart/hold", false),
+            ("mainstay/quota/", "mainstay/quota/", "mainstay/quota/prefix/a", true),
+        ] {
+            let mirror =
+                Mirror { prefix: prefix.into(), to: to.into(), operations_max: 1, copied: Cell::new(0) };
+            assert_eq!(mirror.is_copied(key.as_bytes()), is_copied, "{prefix} {to} {key}");
+        }
     }
 }
