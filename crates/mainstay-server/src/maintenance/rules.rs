@@ -40,11 +40,8 @@ impl Size {
         self.total.saturating_sub(self.in_use)
     }
 
-    /// Whether a tenth of the quota is left, and the largest request fits. With less, the alarm would be raised
-    /// again immediately.
     pub(super) fn has_room(self, request_bytes_max: u64) -> bool {
-        let needed = (self.quota / 10).max(request_bytes_max.min(self.quota / 2));
-        self.quota.saturating_sub(self.total) > needed
+        doctor::has_room(self.total, self.quota, request_bytes_max)
     }
 
     /// The minimum free space that is worth a defragmentation. The threshold is lower near the quota.

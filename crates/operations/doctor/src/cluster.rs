@@ -174,13 +174,20 @@ pub(crate) fn is_nearly_full(status: &pb::StatusResponse) -> bool {
     status.db_size_quota > 0 && status.db_size > status.db_size_quota / 10 * 8
 }
 
+/// Whether a database of `bytes` leaves a tenth of its quota, and room for the largest request. With less, the alarm
+/// NOSPACE would be raised again immediately.
+pub fn has_room(bytes: u64, quota: u64, request_bytes_max: u64) -> bool {
+    quota.saturating_sub(bytes) > (quota / 10).max(request_bytes_max.min(quota / 2))
+}
+
 fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
     for alarm in alarms {
         let (kind, why, next) = match alarm.alarm() {
             pb::AlarmType::Nospace => (
                 Kind::DatabaseFull,
                 "the database has reached its quota; writes are refused while the alarm lasts",
-                "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm"
+                "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm. If the keys themselves fill the \
+                 database, delete some first, or raise `--quota-backend-bytes`"
                     .to_owned(),
             ),
             _ => (

@@ -16,7 +16,7 @@ mod seen;
 mod start;
 
 pub use certificates::{Authorities, Holder, authority_id};
-pub use cluster::{of_backup, of_cluster, of_lag};
+pub use cluster::{has_room, of_backup, of_cluster, of_lag};
 pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
 pub use kind::{Kind, Urgency};

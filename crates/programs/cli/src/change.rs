@@ -97,6 +97,16 @@ impl Goal {
         self.left.push((what.into(), how_to_finish.into()));
     }
 
+    /// Notes the error at which the work has stopped, with its own remedy before `how_to_finish`.
+    pub(crate) fn stopped(&mut self, failed: Failed, how_to_finish: &str) {
+        let how = if failed.next.is_empty() {
+            how_to_finish.to_owned()
+        } else {
+            format!("{}; {how_to_finish}", failed.next)
+        };
+        self.left(failed.what, how);
+    }
+
     /// # Errors
     /// All that is left, and how to finish.
     pub(crate) fn reached(self) -> Done {

@@ -23,7 +23,7 @@ pub(crate) struct Failed {
     /// The problem and its reason; empty if they were already printed.
     pub(crate) what: String,
     /// The remedy; empty if there is none.
-    next: String,
+    pub(crate) next: String,
     /// Whether no member has answered in time, perhaps because the cluster has lost its quorum.
     pub(crate) unanswered: bool,
     /// Why a member has refused the request.
@@ -97,7 +97,10 @@ fn advice(text: &str) -> &'static str {
             "`mainstay etcdctl user get NAME` shows the roles of a user, `role get ROLE` what a role may do",
         ),
         ("invalid auth token", "log in again with --user NAME:PASSWORD"),
-        ("database space exceeded", "`mainstay compact` removes old revisions and frees their space"),
+        (
+            "database space exceeded",
+            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first",
+        ),
         ("request is too large", TOO_LARGE),
         ("message larger than max", TOO_LARGE),
         ("required revision has been compacted", "a newer --rev; older revisions are gone"),

@@ -10,6 +10,7 @@ mod fail;
 pub mod flag;
 mod kubernetes;
 mod kv;
+mod left_out;
 mod output;
 mod progress;
 mod table;

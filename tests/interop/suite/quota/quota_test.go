@@ -144,7 +144,7 @@ func TestBesideEtcd(t *testing.T) {
 	for round := range 3 {
 		limit := fmt.Sprintf("quota set t/ --each --keys %d --bytes %dkB", 3+round, 10+10*round)
 		eventually(t, "a leader", func() error { return put(t, cluster.Members[1].Client(t), "ready", 1) })
-		toolAt(t, cluster.Members[round]).expect(0, limit, "does not enforce limits")
+		toolAt(t, cluster.Members[round]).expect(1, limit, "not done", "does not enforce limits")
 		for i, member := range cluster.Members {
 			c := member.Client(t)
 			for n := range 30 {

@@ -1,13 +1,15 @@
-//! `compact`: removes old revisions, returns their space to the disk, and clears the NOSPACE alarm.
+//! `compact`: removes old revisions, returns their space to the disk, and clears the NOSPACE alarm once there is room.
 
 use std::time::Duration;
 
-use client::{Client, Reason};
+use client::{Client, Endpoint, Reason, Settings};
+use doctor::{Metrics, Seen, states};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
 
-use super::status::look;
+use super::status::{NOT_STARTED, members};
 use crate::{
+    change::{Goal, Plan},
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -21,21 +23,10 @@ const TRIES: usize = 20;
 /// Minimum free space in the file, in bytes, that is worth another defragmentation.
 const FREE_BYTES: i64 = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(500);
-
-/// Defragments a member until its file is at most twice as large as its data. Returns the size before and after.
-async fn defragment(member: &Client) -> Done<(i64, i64)> {
-    let before = member.status(pb::StatusRequest {}).await?.db_size;
-    let mut tries = 0;
-    loop {
-        member.defragment(pb::DefragmentRequest {}).await?;
-        tokio::time::sleep(PAUSE).await;
-        let now = member.status(pb::StatusRequest {}).await?;
-        tries += 1;
-        if now.db_size <= now.db_size_in_use.max(FREE_BYTES) * 2 || tries == TRIES {
-            return Ok((before, now.db_size));
-        }
-    }
-}
+/// The default of `--max-request-bytes`, which members do not report.
+const REQUEST_BYTES: u64 = 3 << 19;
+const MAKE_ROOM: &str = "delete keys (`mainstay du` shows what holds the space), or restart the members with a larger \
+                         --quota-backend-bytes; then `mainstay compact` again";
 
 pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
@@ -44,39 +35,165 @@ pub(crate) async fn run(context: Context) -> Done {
     let Some(revision) = now.checked_sub(keep).filter(|revision| keep >= 0 && *revision > 0) else {
         return Err(Failed::misused(format!("--keep must be from 0 to {}", now - 1)));
     };
-    let (seen, alarms) = look(&context).await?;
-    let plan = format!(
-        "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
-         an etcd member answers no requests while it is being defragmented",
-        output::count(seen.len() as i64, "member")
-    );
-    output::confirm(context.flags.get(flag::YES), &plan)?;
+    let mut seen = members(&client).await?;
+    seen.retain(|one| one.status.as_ref().err().is_none_or(|why| why != NOT_STARTED));
+    let Some(mut goal) = plan(revision, &seen).ask(&context, Some(&client)).await? else { return Ok(()) };
     // Compaction and defragmentation may take longer than the timeout of a request.
-    let client = context.connect_patiently().await?;
-    match client.compact(pb::CompactionRequest { revision, physical: true }).await {
+    let patient = context.connect_patiently().await?;
+    match patient.compact(pb::CompactionRequest { revision, physical: true }).await {
         Ok(_) => {}
         Err(error) if error.reason() == Some(Reason::Compacted) => {}
         Err(error) => return Err(error.into()),
     }
+    let alarms = no_space_alarms(&client).await?;
     let mut freed = 0;
-    for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let member = Client::open(&client.settings().only(&one.endpoint)).await?;
-        let (before, after) = defragment(&member).await?;
-        freed += before - after;
-        output::eprint_text(&format!("{}: {} before, {} now\n", one.title(), size(before), size(after)));
+    let mut have_room = true;
+    for one in &seen {
+        match shrink(client.settings(), one).await {
+            Ok(Shrunk { before, after, quota }) => {
+                freed += before - after;
+                have_room &= check_room(one, after, quota, !alarms.is_empty(), &mut goal);
+            }
+            Err(failed) if one.status.is_err() => goal.left(
+                format!(
+                    "{} was not defragmented, because it does not answer: {}. If its database is full, it stops all writes \
+                     when it returns",
+                    one.title(),
+                    failed.what
+                ),
+                "run `mainstay compact` again when all members are back",
+            ),
+            Err(failed) => {
+                have_room = false;
+                goal.left(
+                    format!("{} was not defragmented: {}", one.title(), failed.what),
+                    "`mainstay status`, then `mainstay compact` again, as root",
+                );
+            }
+        }
     }
-    for alarm in alarms.iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace) {
-        let action = AlarmAction::Deactivate.into();
-        client.alarm(pb::AlarmRequest { action, member_id: alarm.member_id, alarm: alarm.alarm }).await?;
-        output::eprint_text("cleared the alarm NOSPACE\n");
+    // Without the size of any member, nothing says that the alarm is out of date.
+    if have_room && states(&seen).next().is_some() {
+        clear(&client, &alarms).await?;
+    }
+    if !no_space_alarms(&client).await?.is_empty() {
+        let how = if have_room { "`mainstay status` names the member that has raised it" } else { "" };
+        goal.left("the alarm NOSPACE remains, so writes are still refused", how);
     }
     let row = Row::new(
         [("revision", json!(revision)), ("bytes_freed", json!(freed))],
         vec![revision.to_string(), freed.to_string()],
     );
-    output::one(
-        context.format,
-        row,
-        format!("compacted to revision {revision}, freed {}\n", size(freed.max(0))),
-    )
+    let plain = format!("compacted to revision {revision}, freed {}\n", size(freed.max(0)));
+    output::one(context.format, row, plain)?;
+    goal.reached()
+}
+
+fn plan(revision: i64, seen: &[Seen]) -> Plan {
+    let voters = states(seen).filter(|(one, _)| !one.learner).count();
+    let mut summary = format!(
+        "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
+         an etcd member answers no requests while it is being defragmented",
+        output::count(voters as i64, "member")
+    );
+    for one in seen.iter().filter(|one| one.status.is_err()) {
+        summary.push_str(&format!(";\n{} does not answer, and is left out", one.title()));
+    }
+    Plan::new(summary)
+}
+
+/// The size of a member's file, in bytes.
+struct Shrunk {
+    before: i64,
+    after: i64,
+    /// `None` if the member does not say; negative without a limit.
+    quota: Option<i64>,
+}
+
+/// Defragments a member, unless it is a learner, which refuses that.
+async fn shrink(settings: &Settings, one: &Seen) -> Done<Shrunk> {
+    let first = one.status.clone().map_err(Failed::new)?;
+    let settings = settings.only(&one.endpoint);
+    let quota =
+        if first.db_size_quota == 0 { quota_of_metrics(&settings).await } else { Some(first.db_size_quota) };
+    // It waits for a long defragmentation, but not for a member that has gone.
+    let member = Client::open(&Settings { request_timeout: None, ..settings }).await?;
+    let before = member.status(pb::StatusRequest {}).await?.db_size;
+    if one.learner {
+        output::eprint_text(&format!(
+            "{}: {}; a learner cannot be defragmented\n",
+            one.title(),
+            size(before)
+        ));
+        return Ok(Shrunk { before, after: before, quota });
+    }
+    let after = defragment(&member).await?;
+    output::eprint_text(&format!("{}: {} before, {} now\n", one.title(), size(before), size(after)));
+    Ok(Shrunk { before, after, quota })
+}
+
+/// Defragments a member until its file is at most twice as large as its data. Returns its size.
+async fn defragment(member: &Client) -> Done<i64> {
+    let mut tries = 0;
+    loop {
+        member.defragment(pb::DefragmentRequest {}).await?;
+        tokio::time::sleep(PAUSE).await;
+        let now = member.status(pb::StatusRequest {}).await?;
+        tries += 1;
+        if now.db_size <= now.db_size_in_use.max(FREE_BYTES) * 2 || tries == TRIES {
+            return Ok(now.db_size);
+        }
+    }
+}
+
+/// The quota of a member whose status lacks it, as that of etcd 3.5 does.
+async fn quota_of_metrics(settings: &Settings) -> Option<i64> {
+    let endpoint = Endpoint::parse(settings.endpoints.first()?, settings.secure).ok()?;
+    let page = client::fetch(&endpoint, settings, "/metrics").await.ok()?;
+    Metrics::read(&page).value("etcd_server_quota_backend_bytes").map(|bytes| bytes as i64)
+}
+
+/// Whether the alarm may be cleared, as far as this member is concerned.
+fn check_room(one: &Seen, bytes: i64, quota: Option<i64>, is_alarmed: bool, goal: &mut Goal) -> bool {
+    let Some(quota) = quota else {
+        output::eprint_text(&format!(
+            "Not checked: whether {} has room; it does not report its quota\n",
+            one.title()
+        ));
+        return true;
+    };
+    if quota <= 0 || doctor::has_room(bytes.unsigned_abs(), quota.unsigned_abs(), REQUEST_BYTES) {
+        return true;
+    }
+    let what = format!(
+        "the database of {} still takes {} of its quota of {}",
+        one.title(),
+        size(bytes),
+        size(quota)
+    );
+    if one.learner {
+        goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag`; then `mainstay compact` again");
+    } else if is_alarmed || bytes >= quota - quota / 100 {
+        goal.left(what, MAKE_ROOM);
+    } else {
+        output::eprint_text(&format!("Warning: {what}\n"));
+    }
+    false
+}
+
+async fn no_space_alarms(client: &Client) -> Done<Vec<pb::AlarmMember>> {
+    let mut alarms = client.alarm(pb::AlarmRequest::default()).await?.alarms;
+    alarms.retain(|alarm| alarm.alarm() == AlarmType::Nospace);
+    Ok(alarms)
+}
+
+async fn clear(client: &Client, alarms: &[pb::AlarmMember]) -> Done {
+    for alarm in alarms {
+        let action = AlarmAction::Deactivate.into();
+        client.alarm(pb::AlarmRequest { action, member_id: alarm.member_id, alarm: alarm.alarm }).await?;
+    }
+    if !alarms.is_empty() {
+        output::eprint_text("cleared the alarm NOSPACE\n");
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! `get`, `put` and `del`.
+//! `get` and `put`.
 
 use std::io::{IsTerminal, Read};
 
@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{backup::past::Keys, leases};
 use crate::{
     context::Context,
-    fail::{Done, FAILED, Failed},
+    fail::{Done, Failed},
     flag,
     kubernetes::Viewer,
     kv::{self, Span},
@@ -214,41 +214,4 @@ async fn put_if(client: &client::Client, key: &[u8], put: pb::PutRequest, wanted
             .next(format!("read it again, then put with --if-revision {revision}")),
         None => Failed::new(format!("not put: there is no key {key:?}")).next("--if-absent to create it"),
     })
-}
-
-pub(crate) async fn del(context: Context) -> Done {
-    let span = Span::of(&context)?;
-    let client = context.connect().await?;
-    let count = client.range(pb::RangeRequest { count_only: true, ..span.request() }).await?.count;
-    let what = match (span.is_one(), context.flags.get(flag::PREFIX)) {
-        (true, _) => format!("the key {:?}", shown(&span.key)),
-        (false, true) if context.arg(0).is_empty() => format!("all keys ({count})"),
-        (false, true) => {
-            format!("{} with the prefix {:?}", output::count(count, "key"), shown(&context.bytes(0)))
-        }
-        (false, false) => {
-            format!("{} from {:?} to {:?}", output::count(count, "key"), shown(&span.key), shown(&span.end))
-        }
-    };
-    if count == 0 {
-        output::eprint_text("nothing to delete: there is no such key\n");
-        return Err(Failed::quietly(FAILED));
-    }
-    output::confirm(context.flags.get(flag::YES), &format!("this deletes {what}"))?;
-    let request = pb::DeleteRangeRequest {
-        key: span.key.clone().into(),
-        range_end: span.end.clone().into(),
-        prev_kv: false,
-    };
-    let reply = client.delete(request).await?;
-    let revision = reply.header.map_or(0, |header| header.revision);
-    let row = Row::new(
-        [("deleted", json!(reply.deleted)), ("revision", json!(revision))],
-        vec![reply.deleted.to_string(), revision.to_string()],
-    );
-    output::one(
-        context.format,
-        row,
-        format!("deleted {} at revision {revision}\n", output::count(reply.deleted, "key")),
-    )
 }

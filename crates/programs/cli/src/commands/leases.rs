@@ -4,6 +4,7 @@ use proto::etcdserverpb as pb;
 use serde_json::json;
 
 use crate::{
+    change::Plan,
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -67,32 +68,28 @@ fn row(reply: &pb::LeaseTimeToLiveResponse) -> Row {
 
 pub(crate) async fn get(context: Context) -> Done {
     let id = lease_id(context.arg(0))?;
-    let asked = pb::LeaseTimeToLiveRequest { id, keys: true };
-    let reply = context.connect().await?.lease_time_to_live(asked).await?;
+    output::rows(context.format, HEADS, vec![row(&existing(&context.connect().await?, id).await?)])
+}
+
+async fn existing(client: &client::Client, id: i64) -> Done<pb::LeaseTimeToLiveResponse> {
+    let reply = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
     if reply.ttl < 0 {
         return Err(Failed::new(format!("there is no lease {}", lease_text(id))).next("mainstay lease list"));
     }
-    output::rows(context.format, HEADS, vec![row(&reply)])
+    Ok(reply)
 }
 
 pub(crate) async fn revoke(context: Context) -> Done {
     let id = lease_id(context.arg(0))?;
     let client = context.connect().await?;
-    let keys = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?.keys;
-    let plan = format!(
-        "this revokes lease {} and deletes {}",
-        lease_text(id),
-        output::count(keys.len() as i64, "key")
-    );
-    output::confirm(context.flags.get(flag::YES), &plan)?;
+    let count = existing(&client, id).await?.keys.len();
+    let keys = output::count(count as i64, "key");
+    let plan = Plan::new(format!("this revokes lease {} and deletes {keys}", lease_text(id)));
+    let Some(goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     client.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
-    let row =
-        Row::new([("lease", json!(lease_text(id))), ("deleted", json!(keys.len()))], vec![lease_text(id)]);
-    output::one(
-        context.format,
-        row,
-        format!("revoked lease {}, deleted {}\n", lease_text(id), output::count(keys.len() as i64, "key")),
-    )
+    let row = Row::new([("lease", json!(lease_text(id))), ("deleted", json!(count))], vec![lease_text(id)]);
+    output::one(context.format, row, format!("revoked lease {}, deleted {keys}\n", lease_text(id)))?;
+    goal.reached()
 }
 
 pub(crate) async fn keep_alive(context: Context) -> Done {

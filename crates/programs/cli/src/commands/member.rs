@@ -11,8 +11,9 @@ use client::Client;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use super::releases::Releases;
+use super::{releases::Releases, status};
 use crate::{
+    change::Plan,
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -108,11 +109,23 @@ pub(crate) async fn add(context: Context) -> Done {
     let before = all(&client).await?;
     let learner = !context.flags.get(flag::VOTER);
     let voters = before.iter().filter(|member| !member.is_learner).count();
-    if !learner && voters == 1 {
-        let plan =
-            "with two voting members, both are needed: no write succeeds until the new one has started";
-        output::confirm(context.flags.get(flag::YES), plan)?;
+    if let Some(other) = before.iter().find(|member| !name.is_empty() && member.name == name) {
+        return Err(Failed::new(format!("member {:x} is called {name:?} already", other.id)).next(format!(
+            "another name; or `mainstay member remove {:x}` first, if the new one replaces it",
+            other.id
+        )));
     }
+    let stops_writes = !learner && voters == 1;
+    let summary = match (stops_writes, learner) {
+        (true, _) => {
+            "with two voting members, both are needed: no write succeeds until the new one has started".into()
+        }
+        (false, true) => format!("this adds {name:?} as a learner"),
+        (false, false) => format!("this adds {name:?} as one of {} voting members", voters + 1),
+    };
+    let Some(goal) = Plan::new(summary).asks_if(stops_writes).ask(&context, Some(&client)).await? else {
+        return Ok(());
+    };
     let request = pb::MemberAddRequest { peer_ur_ls: urls.to_vec(), is_learner: learner };
     let reply = client.member_add(request).await?;
     let member = reply.member.unwrap_or_default();
@@ -141,7 +154,8 @@ pub(crate) async fn add(context: Context) -> Done {
          --advertise-client-urls {clients} --listen-client-urls {clients}{tls}\n{promote}",
         member.id
     );
-    output::one(context.format, row, plain)
+    output::one(context.format, row, plain)?;
+    goal.reached()
 }
 
 /// # Errors
@@ -189,14 +203,10 @@ pub(crate) async fn remove(context: Context) -> Done {
         return Err(Failed::new("this is the only voting member, which cannot be removed")
             .next("add another member first, with `mainstay member add NAME PEER_URL`; or stop the server to shut down the cluster"));
     }
-    let plan = format!(
-        "this removes member {:x} ({}); {} will remain, and the cluster can then lose {}",
-        member.id,
-        member.name,
-        output::count(left as i64, "voting member"),
-        left.saturating_sub(1) / 2
-    );
-    output::confirm(context.flags.get(flag::YES), &plan)?;
+    let mut remaining = status::members(&client).await?;
+    remaining.retain(|one| one.id != member.id && !one.learner);
+    let plan = Plan::new(removal(&member, &remaining));
+    let Some(goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     let retires =
         !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
     client.member_remove(pb::MemberRemoveRequest { id: member.id }).await?;
@@ -204,7 +214,24 @@ pub(crate) async fn remove(context: Context) -> Done {
     if retires {
         plain += &retire::advice(&member.name);
     }
-    output::one(context.format, row(&member), plain)
+    output::one(context.format, row(&member), plain)?;
+    goal.reached()
+}
+
+/// What the removal of a member means, given the voters that remain.
+fn removal(member: &pb::Member, remaining: &[doctor::Seen]) -> String {
+    let silent: Vec<String> =
+        remaining.iter().filter(|one| one.status.is_err()).map(doctor::Seen::label).collect();
+    let spare = (remaining.len().saturating_sub(1) / 2).checked_sub(silent.len());
+    let outlook = match (spare, silent.join(" and ")) {
+        (Some(spare), names) if names.is_empty() => format!("and the cluster can then lose {spare}"),
+        (Some(spare), names) => {
+            format!("but without {names}, which cannot be reached, the cluster can then lose {spare}")
+        }
+        (None, names) => format!("but without {names}, which cannot be reached, they are no quorum"),
+    };
+    let voters = output::count(remaining.len() as i64, "voting member");
+    format!("this removes member {:x} ({}); {voters} will remain, {outlook}", member.id, member.name)
 }
 
 pub(crate) async fn update(context: Context) -> Done {
@@ -248,6 +275,26 @@ mod tests {
             [("one", Some(1)), ("db-1", None), ("db-2", Some(2)), ("db", None), ("10", None), ("4", Some(4))]
         {
             assert_eq!(called(&members, word).unwrap().map(|member| member.id), id, "{word}");
+        }
+    }
+
+    #[test]
+    fn a_removal_counts_only_on_members_that_answer() {
+        for (states, outlook) in [
+            ("uuu", "3 voting members will remain, and the cluster can then lose 1"),
+            ("uud", "without m2, which cannot be reached, the cluster can then lose 0"),
+            ("ud", "without m1, which cannot be reached, they are no quorum"),
+        ] {
+            let seen = |(id, state)| doctor::Seen {
+                id,
+                name: format!("m{id}"),
+                learner: false,
+                endpoint: String::new(),
+                status: if state == 'u' { Ok(pb::StatusResponse::default()) } else { Err("down".into()) },
+            };
+            let summary =
+                removal(&pb::Member::default(), &(0..).zip(states.chars()).map(seen).collect::<Vec<_>>());
+            assert!(summary.ends_with(outlook), "{summary}");
         }
     }
 

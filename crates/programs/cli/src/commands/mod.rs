@@ -5,6 +5,7 @@ pub(crate) mod bench;
 pub(crate) mod cert;
 pub(crate) mod compact;
 pub(crate) mod debug;
+pub(crate) mod del;
 pub(crate) mod disk;
 pub(crate) mod doctor;
 pub(crate) mod du;

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{space_pages, status};
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
     flag, kv,
@@ -34,7 +35,7 @@ pub(crate) async fn set(context: Context) -> Done {
     let changes = changes(&context, &target)?;
     let client = context.connect().await?;
     let limit = write(&client, &target, &changes).await?;
-    warn(&client, &target, &limit).await;
+    let goal = verify(&client, &target, &limit).await;
     let amounts: Vec<String> =
         limit.0.iter().map(|(resource, amount)| amount_text(*resource, *amount)).collect();
     let text = match amounts.is_empty() {
@@ -43,7 +44,8 @@ pub(crate) async fn set(context: Context) -> Done {
     };
     let mut row = target_row(&target);
     row.fields.insert("limit".into(), json!(limit.to_string()));
-    output::one(context.format, row, text)
+    output::one(context.format, row, text)?;
+    goal.reached()
 }
 
 pub(crate) async fn remove(context: Context) -> Done {
@@ -164,20 +166,34 @@ fn for_root(error: client::Error) -> Failed {
     }
 }
 
-/// Says where a limit that was just set has no effect.
-async fn warn(client: &Client, target: &Target, limit: &Limit) {
+/// Finds out where a limit that was just set has no effect, or is exceeded already.
+async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
+    let mut goal = Goal::new();
     if limit.0.is_empty() {
-        return;
+        return goal;
     }
-    let say = |text: String| output::eprint_text(&format!("Warning: {text}\n"));
+    let say = |text: String| output::eprint_text(&usertext::escape::controls(format!("Warning: {text}\n")));
     let seen = status::members(client).await.unwrap_or_default();
+    let mut exceeded = None;
     for member in space_pages::quotas_of(&seen, &space_pages::logged_in(client)).await {
-        if matches!(member.report, Ok(None)) {
-            say(format!(
-                "member {} runs etcd or an earlier release, and does not enforce limits",
-                member.label
-            ));
+        match member.report {
+            Ok(Some(report)) => {
+                let rules = report.rules.into_iter().filter(|rule| rule.target == *target && rule.limit == limit.to_string());
+                exceeded = exceeded.or(rules.flat_map(|rule| rule.gauges).find(|gauge| gauge.used > gauge.max));
+            }
+            Ok(None) => goal.left(
+                format!(
+                    "the limit is stored, but member {} runs etcd or an earlier release, and does not enforce limits",
+                    member.label
+                ),
+                "replace it with this release; the limit then applies there too",
+            ),
+            Err(failed) => say(format!("it is not known whether member {} enforces limits: {}", member.label, failed.what)),
         }
+    }
+    if let Some(Gauge { resource, used, child, .. }) = exceeded {
+        let name = child.map_or_else(|| target.to_string(), |child| child.to_string());
+        say(format!("{name} has {} already, so more is refused from now on", resource.format(used)));
     }
     if limit.0.values().any(|amount| amount.resolve(None).is_none()) {
         for (one, _) in doctor::states(&seen).filter(|(_, status)| status.db_size_quota < 0) {
@@ -195,6 +211,7 @@ async fn warn(client: &Client, target: &Target, limit: &Limit) {
             say(format!("{target}: {}", Failed::from(error).what));
         }
     }
+    goal
 }
 
 /// The limits as they are stored, without their use.

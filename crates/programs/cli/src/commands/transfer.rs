@@ -1,24 +1,21 @@
 //! `kv export` and `kv import`: keys and values as JSON lines.
 
-use std::{
-    collections::HashMap,
-    fs::File,
-    io::{BufRead, BufReader, IsTerminal, Read},
-};
+mod file;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-use client::Client;
-use cmdline::words;
+use client::{Client, Reason};
+use keyspace::{Class, Included, Own, Selection};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
-use serde_json::{Map, Value, json};
-use usertext::encoding;
+use serde_json::{Value, json};
 
+use self::file::Wanted;
 use crate::{
+    change::{Goal, Plan},
     context::Context,
     fail::{Done, Failed},
     flag,
     kv::{self, Span},
-    output::{self, shown},
+    left_out::LeftOut,
+    output::{self, shown, size},
     progress::Progress,
     table::Row,
 };
@@ -26,13 +23,15 @@ use crate::{
 /// Maximum number and total size of the puts in one transaction, because servers limit both.
 const BATCH: usize = 64;
 const BATCH_BYTES: usize = 512 << 10;
-/// Maximum length of a line. A value of 1.5 MiB in base64 fits.
-const LINE_BYTES: u64 = 16 << 20;
+/// Keys that an error names, at most.
+const NAMED_MAX: usize = 10;
 
 pub(crate) async fn export(context: Context) -> Done {
     let key = context.bytes(0);
     let all = Span { key: vec![0], end: vec![0] };
-    let span = if key.is_empty() { all } else { Span { end: client::prefix_end(&key), key } };
+    let span = if key.is_empty() { all } else { Span { end: client::prefix_end(&key), key: key.clone() } };
+    let selection = Selection { prefix: &key, with_leased: true };
+    let mut left_out = LeftOut::default();
     let client = context.connect().await?;
     let request = pb::RangeRequest { revision: context.flags.get(flag::REV), ..span.request() };
     let mut progress = None;
@@ -40,10 +39,15 @@ pub(crate) async fn export(context: Context) -> Done {
     let revision = kv::pages(&client, request, 0, |pairs, left| {
         let mut text = String::new();
         for pair in &pairs {
+            let class = Class::of(&pair.key, pair.lease != 0);
+            if !class.is_included(|rules| rules.export, selection) {
+                left_out.add(class, 1);
+                continue;
+            }
+            count += 1;
             let row = kv::row(pair, false);
             text.push_str(&usertext::escape::controls(format!("{}\n", Value::Object(row.fields))));
         }
-        count += pairs.len() as i64;
         // On the first page, `left` is the total number of keys.
         progress
             .get_or_insert_with(|| Progress::beside_output(usize::try_from(left).unwrap_or(0)))
@@ -52,211 +56,124 @@ pub(crate) async fn export(context: Context) -> Done {
     })
     .await?;
     drop(progress);
+    left_out.tell("left out", how_to_copy);
     output::eprint_text(&format!("{} at revision {revision}\n", output::count(count, "key")));
     Ok(())
 }
 
-/// A pair to write.
-struct Wanted {
-    key: Vec<u8>,
-    value: Vec<u8>,
-    /// Its mod_revision at the time of the export, for `--cas`.
-    revision: Option<i64>,
+fn how_to_copy(own: Own) -> Option<String> {
+    (own.rules().import == Included::WhenNamed)
+        .then(|| format!("`mainstay kv export {}` writes a file of its own for them", own.prefix()))
 }
 
-/// The differences between the file and the cluster.
+/// A pair that differs from the cluster's, with the mod_revision of the key there; 0 if there is none.
+type Difference = (Wanted, i64);
+
+/// What has become of the pairs that differ.
 #[derive(Default)]
 struct Tally {
-    new: usize,
-    changed: usize,
-    same: usize,
+    written: usize,
+    /// Changed by another client.
     refused: usize,
+    /// The keys whose pairs are more than the members accept, with their size.
+    too_large: Vec<(Vec<u8>, usize)>,
 }
 
 pub(crate) async fn import(context: Context) -> Done {
-    let dry = context.flags.get(flag::DRY_RUN);
     let cas = context.flags.get(flag::CAS);
-    let wanted = read(context.arg(0))?;
+    let (wanted, left_out) = select(file::read(context.arg(0))?, context.flags.get(flag::INCLUDE_LEASED));
+    let total = wanted.len();
     let client = context.connect().await?;
+    let batches = differences(&client, wanted).await?;
+    let differing = || batches.iter().flatten();
+    if context.flags.get(flag::DRY_RUN) {
+        for (pair, now) in differing() {
+            output::say(format!("{}  {}\n", if *now == 0 { "new" } else { "changed" }, shown(&pair.key)))?;
+        }
+    }
+    left_out.tell("left out", how_to_copy);
+    let planned = differing().count();
+    let changed = differing().filter(|(_, now)| *now != 0).count();
+    let same = total - planned;
+    let counts = format!("{} new, {changed} changed, {same} unchanged", planned - changed);
+    let overwrites = changed > 0 && !context.flags.get(flag::DRY_RUN);
+    let plan = Plan::new(if overwrites { format!("this overwrites values: {counts}") } else { counts });
+    let Some(mut goal) = plan.asks_if(overwrites).ask(&context, Some(&client)).await? else { return Ok(()) };
     let mut tally = Tally::default();
+    for batch in &batches {
+        if let Err(failed) = write(&client, batch, cas, &mut tally).await {
+            let left = planned - tally.written - tally.refused - tally.too_large.len();
+            let what =
+                format!("stopped with {} to write: {}", output::count(left as i64, "key"), failed.what);
+            goal.stopped(failed.about(what), "the same command again writes the rest");
+            break;
+        }
+    }
+    let row = Row::new(
+        [
+            ("written", json!(tally.written)),
+            ("same", json!(same)),
+            ("refused", json!(tally.refused)),
+            ("left_out", json!(left_out.total())),
+        ],
+        vec![tally.written.to_string()],
+    );
+    let plain = format!("{} written, {same} unchanged\n", output::count(tally.written as i64, "key"));
+    output::one(context.format, row, plain)?;
+    tally.note_unwritten(cas, &mut goal);
+    goal.reached()
+}
+
+impl Tally {
+    fn note_unwritten(&self, cas: bool, goal: &mut Goal) {
+        if self.refused > 0 {
+            let what = format!(
+                "{} not written: changed by another client{}",
+                output::count(self.refused as i64, "key"),
+                if cas { " since the export" } else { " at the same time" }
+            );
+            goal.left(what, "the same command with --dry-run shows them");
+        }
+        for (key, bytes) in self.too_large.iter().take(NAMED_MAX) {
+            goal.left(
+                format!("{} for key {} is more than the members accept", size(*bytes as i64), shown(key)),
+                "a larger --max-request-bytes on every member, then the same command again",
+            );
+        }
+        if let Some(more) = self.too_large.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
+            goal.left(format!("so are {more} more"), "");
+        }
+    }
+}
+
+/// Separates the pairs that an import writes from those that it leaves out. A file selects a kind of Mainstay's own keys
+/// by having no others.
+fn select(mut all: Vec<Wanted>, with_leased: bool) -> (Vec<Wanted>, LeftOut) {
+    let first = all.first().and_then(|pair| Own::of(&pair.key));
+    let named = first.filter(|_| all.iter().all(|pair| Own::of(&pair.key) == first));
+    let selection = Selection { prefix: named.map_or("", Own::prefix).as_bytes(), with_leased };
+    let mut left_out = LeftOut::default();
+    all.retain(|pair| {
+        let class = Class::of(&pair.key, pair.is_leased);
+        let is_included = class.is_included(|rules| rules.import, selection);
+        left_out.add(class, i64::from(!is_included));
+        is_included
+    });
+    (all, left_out)
+}
+
+/// The pairs that differ from the cluster's, in batches.
+async fn differences(client: &Client, wanted: Vec<Wanted>) -> Done<Vec<Vec<Difference>>> {
     let mut batches = Vec::new();
     for batch in batches_of(wanted) {
-        let there = lookup(&client, &batch).await?;
-        let mut writes = Vec::new();
-        for (pair, there) in batch.into_iter().zip(there) {
-            match &there {
-                None => tally.new += 1,
-                Some(now) if now.value == pair.value => {
-                    tally.same += 1;
-                    continue;
-                }
-                Some(_) => tally.changed += 1,
-            }
-            if dry {
-                let what = if there.is_none() { "new" } else { "changed" };
-                output::say(format!("{what}  {}\n", shown(&pair.key)))?;
-            }
-            let now = there.map_or(0, |now| now.mod_revision);
-            writes.push((pair, now));
-        }
-        if !writes.is_empty() {
-            batches.push(writes);
-        }
+        let there = lookup(client, &batch).await?;
+        let differing = batch.into_iter().zip(there).filter_map(|(pair, there)| match there {
+            Some(there) if there.value == pair.value => None,
+            there => Some((pair, there.map_or(0, |there| there.mod_revision))),
+        });
+        batches.push(differing.collect());
     }
-    let plan = format!("{} new, {} changed, {} unchanged", tally.new, tally.changed, tally.same);
-    if dry {
-        output::eprint_text(&format!("dry run: {plan}\n"));
-        return Ok(());
-    }
-    if tally.changed > 0 {
-        output::confirm(context.flags.get(flag::YES), &format!("this overwrites values: {plan}"))?;
-    }
-    for batch in batches {
-        write(&client, batch, cas, &mut tally).await?;
-    }
-    let written = tally.new + tally.changed - tally.refused;
-    let row = Row::new(
-        [("written", json!(written)), ("same", json!(tally.same)), ("refused", json!(tally.refused))],
-        vec![written.to_string()],
-    );
-    output::one(
-        context.format,
-        row,
-        format!("{} written, {} unchanged\n", output::count(written as i64, "key"), tally.same),
-    )?;
-    if tally.refused > 0 {
-        let what = format!(
-            "{} not written: changed by another client{}",
-            output::count(tally.refused as i64, "key"),
-            if cas { " since the export" } else { " at the same time" }
-        );
-        return Err(Failed::new(what).next("the same command with --dry-run shows them"));
-    }
-    Ok(())
-}
-
-fn read(path: &str) -> Done<Vec<Wanted>> {
-    let input: Box<dyn Read> = match path {
-        "-" | "" => {
-            if std::io::stdin().is_terminal() {
-                output::eprint_text("reading JSON lines from the terminal; Ctrl-D ends the input\n");
-            }
-            Box::new(std::io::stdin())
-        }
-        path => Box::new(
-            File::open(words::to_os(path))
-                .map_err(|error| Failed::new(format!("{path} cannot be read: {error}")))?,
-        ),
-    };
-    let broken = |error: std::io::Error| Failed::new(format!("the input cannot be read: {error}"));
-    let input = encoding::utf8_input(BufReader::new(input)).map_err(broken)?;
-    let all = read_documents(input).map_err(|reason| {
-        Failed::new(reason).next("lines as `mainstay kv export` writes them; nothing was imported")
-    })?;
-    without_repetitions(all)
-}
-
-/// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
-fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
-    let mut all = Vec::new();
-    let mut number = 0;
-    loop {
-        number += 1;
-        let wrong = |reason: String| format!("line {number}: {reason}");
-        let mut line = String::new();
-        let mut limited = Read::take(&mut input, LINE_BYTES);
-        if limited.read_line(&mut line).map_err(|error| wrong(error.to_string()))? == 0 {
-            return Ok(all);
-        }
-        if line.len() as u64 == LINE_BYTES {
-            return Err(wrong(format!("longer than {LINE_BYTES} bytes")));
-        }
-        if line.trim().is_empty() {
-            continue;
-        }
-        match serde_json::from_str::<Value>(&line) {
-            Ok(document) => take(document, &mut all).map_err(wrong)?,
-            Err(error) if !error.is_eof() => return Err(json_error(&error, number)),
-            Err(_) => {
-                input.read_to_string(&mut line).map_err(|error| wrong(error.to_string()))?;
-                for document in serde_json::Deserializer::from_str(&line).into_iter::<Value>() {
-                    take(document.map_err(|error| json_error(&error, number))?, &mut all).map_err(wrong)?;
-                }
-                return Ok(all);
-            }
-        }
-    }
-}
-
-/// Describes an error in a text that starts at `line` of the input.
-fn json_error(error: &serde_json::Error, line: usize) -> String {
-    let text = error.to_string();
-    let reason = text.split(" at line ").next().unwrap_or(&text);
-    format!("line {}: this is not JSON: {reason}", line + error.line().saturating_sub(1))
-}
-
-/// Adds the pairs of a document: an exported pair, a list of pairs, or a response that etcdctl has printed.
-fn take(document: Value, all: &mut Vec<Wanted>) -> Result<(), String> {
-    match document {
-        Value::Array(documents) => documents.into_iter().try_for_each(|document| take(document, all)),
-        Value::Object(mut fields) if fields.contains_key("header") => match fields.remove("kvs") {
-            Some(Value::Array(pairs)) => {
-                all.extend(pairs.iter().map(from_etcdctl).collect::<Result<Vec<_>, _>>()?);
-                Ok(())
-            }
-            // The response has no pairs.
-            _ => Ok(()),
-        },
-        Value::Object(fields) => {
-            all.push(from_fields(&fields)?);
-            Ok(())
-        }
-        other => Err(format!("an object with \"key\" and \"value\" is expected, not {other}")),
-    }
-}
-
-/// Reads a pair from `etcdctl get -w json`, which prints bytes as base64 and omits empty fields.
-fn from_etcdctl(pair: &Value) -> Result<Wanted, String> {
-    let bytes = |name: &str| match pair.get(name).and_then(Value::as_str) {
-        None => Ok(Vec::new()),
-        Some(text) => STANDARD.decode(text).map_err(|error| format!("\"{name}\" is not base64: {error}")),
-    };
-    wanted(bytes("key")?, bytes("value")?, pair.get("mod_revision"))
-}
-
-fn from_fields(fields: &Map<String, Value>) -> Result<Wanted, String> {
-    let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
-    let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
-    wanted(key, value, fields.get("mod_revision"))
-}
-
-fn wanted(key: Vec<u8>, value: Vec<u8>, revision: Option<&Value>) -> Result<Wanted, String> {
-    if key.is_empty() {
-        return Err("the key is empty".into());
-    }
-    Ok(Wanted { key, value, revision: revision.and_then(Value::as_i64) })
-}
-
-/// # Errors
-/// When a key has two different values, because either could be correct.
-fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
-    // The position of each key in `kept`.
-    let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
-    let mut kept: Vec<Wanted> = Vec::with_capacity(all.len());
-    for pair in all {
-        match seen.get(&pair.key) {
-            None => {
-                seen.insert(pair.key.clone(), kept.len());
-                kept.push(pair);
-            }
-            Some(index) if kept[*index].value == pair.value => {}
-            Some(_) => {
-                let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
-                return Err(Failed::new(what).next("remove one of them; nothing was imported"));
-            }
-        }
-    }
-    Ok(kept)
+    Ok(batches)
 }
 
 /// Splits the pairs into batches that fit into a transaction.
@@ -295,31 +212,44 @@ async fn lookup(client: &Client, batch: &[Wanted]) -> Done<Vec<Option<proto::mvc
 
 /// Writes a batch if none of its keys has changed since the lookup. Otherwise writes the unchanged keys
 /// individually. With `cas`, keys must also be unchanged since the export.
-async fn write(client: &Client, batch: Vec<(Wanted, i64)>, cas: bool, tally: &mut Tally) -> Done {
+async fn write(client: &Client, batch: &[Difference], cas: bool, tally: &mut Tally) -> Done {
     let (batch, stale): (Vec<_>, Vec<_>) = batch
-        .into_iter()
+        .iter()
         .partition(|(pair, now)| !cas || *now == 0 || pair.revision.is_none_or(|exported| exported == *now));
     tally.refused += stale.len();
-    if batch.is_empty() || put(client, &batch).await? {
-        return Ok(());
+    let is_too_large = |failed: &Failed| failed.reason == Some(Reason::TooLarge);
+    if batch.len() > 1 {
+        match put(client, &batch).await {
+            Ok(true) => {
+                tally.written += batch.len();
+                return Ok(());
+            }
+            Err(failed) if !is_too_large(&failed) => return Err(failed),
+            Ok(false) | Err(_) => {}
+        }
     }
-    for pair in batch {
-        if !put(client, &[pair]).await? {
-            tally.refused += 1;
+    for one in batch {
+        match put(client, &[one]).await {
+            Ok(true) => tally.written += 1,
+            Ok(false) => tally.refused += 1,
+            Err(failed) if is_too_large(&failed) => {
+                tally.too_large.push((one.0.key.clone(), one.0.key.len() + one.0.value.len()));
+            }
+            Err(failed) => return Err(failed),
         }
     }
     Ok(())
 }
 
-async fn put(client: &Client, batch: &[(Wanted, i64)]) -> Done<bool> {
-    let compare = |(pair, now): &(Wanted, i64)| pb::Compare {
+async fn put(client: &Client, batch: &[&Difference]) -> Done<bool> {
+    let compare = |(pair, now): &&Difference| pb::Compare {
         result: compare::CompareResult::Equal.into(),
         target: compare::CompareTarget::Mod.into(),
         key: pair.key.clone().into(),
         target_union: Some(compare::TargetUnion::ModRevision(*now)),
         ..Default::default()
     };
-    let write = |(pair, _): &(Wanted, i64)| {
+    let write = |(pair, _): &&Difference| {
         operation(Operation::RequestPut(pb::PutRequest {
             key: pair.key.clone().into(),
             value: pair.value.clone().into(),
@@ -338,51 +268,20 @@ async fn put(client: &Client, batch: &[(Wanted, i64)]) -> Done<bool> {
 mod tests {
     use super::*;
 
-    fn pairs(input: &str) -> Result<String, String> {
-        let pair = |pair: &Wanted| format!("{}={}", shown(&pair.key), shown(&pair.value));
-        Ok(read_documents(input.as_bytes())?.iter().map(pair).collect::<Vec<_>>().join(" "))
-    }
-
     #[test]
-    fn all_json_formats_of_the_tools_are_read() {
-        for (input, expected) in [
-            ("{\"key\":\"a\",\"value_base64\":\"/w==\",\"mod_revision\":7}\r\n\r\n", "a=\\xff"),
-            ("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"value\":\"2\"}", "a=1 b=2"),
-            ("[\n  {\n    \"key\": \"a\",\n    \"value\": \"1\"\n  }\n]\n", "a=1"),
-            (
-                "{\"header\":{},\"kvs\":[{\"key\":\"YQ==\",\"value\":\"MQ==\"},{\"key\":\"Yg==\"}],\"count\":2}\n",
-                "a=1 b=",
-            ),
-            ("{\"header\":{}}\n", ""),
-            ("", ""),
-        ] {
-            assert_eq!(pairs(input).as_deref(), Ok(expected), "{input}");
-        }
-    }
-
-    #[test]
-    fn errors_name_the_line() {
-        for (input, reason) in [
-            ("{\"key\":\"a\",\"value\":\"1\"}\n{", "line 2: this is not JSON: EOF"),
-            ("{\n\"key\": x\n}", "line 2: this is not JSON: expected value"),
-            ("key,value\n", "line 1: this is not JSON"),
-            ("{\"value\":\"x\"}", "line 1: there is no \"key\""),
-            ("{\"key\":\"x\"}", "line 1: there is no \"value\""),
-            ("{\"key\":\"\",\"value\":\"x\"}", "the key is empty"),
-            ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a quoted string"),
-            ("1", "an object with"),
-        ] {
-            let error = pairs(input).unwrap_err();
-            assert!(error.contains(reason), "{input}: {error}");
-        }
-    }
-
-    #[test]
-    fn a_key_has_one_value() {
-        let pair = |value: &str| Wanted { key: b"k".to_vec(), value: value.into(), revision: None };
-        assert_eq!(without_repetitions(vec![pair("1"), pair("1")]).unwrap().len(), 1);
-        let failed = without_repetitions(vec![pair("1"), pair("2")]).err().unwrap();
-        assert!(failed.text().contains("twice"), "{}", failed.text());
+    fn claims_and_own_keys_are_left_out() {
+        let selected = |keys: &str, with_leased| {
+            let pair =
+                |key: &str| Wanted { key: key.into(), is_leased: key.contains("lock"), ..Wanted::default() };
+            let (kept, left_out) = select(keys.split(' ').map(pair).collect(), with_leased);
+            (kept.iter().map(|pair| shown(&pair.key)).collect::<Vec<_>>().join(" "), left_out.total())
+        };
+        let all = "a lock/1 mainstay/backup/lock/1 mainstay/quota/a mainstay/removed/a mainstay/restart/hold";
+        assert_eq!(selected(all, false), ("a".into(), 5));
+        assert_eq!(selected(all, true), ("a lock/1".into(), 4));
+        assert_eq!(selected("mainstay/quota/a", false), ("mainstay/quota/a".into(), 0));
+        assert_eq!(selected("mainstay/quota/a z", false), ("z".into(), 1));
+        assert_eq!(selected("mainstay/backup/lock/1", true), (String::new(), 1));
     }
 
     #[test]
@@ -390,7 +289,7 @@ mod tests {
         let pair = |key: u32, size: usize| Wanted {
             key: key.to_be_bytes().to_vec(),
             value: vec![0; size],
-            revision: None,
+            ..Wanted::default()
         };
         let sizes = |all: Vec<Wanted>| batches_of(all).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes((0..130).map(|n| pair(n, 1)).collect()), [64, 64, 2]);

@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{CLUSTER, YES};
+use super::{CLUSTER, DRY_RUN, YES};
 use crate::{
     commands::{bench, compact, debug, disk, doctor, fleet, member, status, top},
     context::Run,
@@ -71,7 +71,7 @@ static ADD: Command<Run> = Command {
     name: "add",
     usage: "NAME PEER_URL...",
     short: "Add a member, as a learner unless --voter is given, and print how to start it",
-    flags: &[flag::VOTER.help("make it a voting member at once, before it has caught up"), YES],
+    flags: &[flag::VOTER.help("make it a voting member at once, before it has caught up"), DRY_RUN, YES],
     positional: Positional::AtLeast(2),
     action: run!(member::add),
     ..Command::NEW
@@ -82,6 +82,7 @@ static REMOVE: Command<Run> = Command {
     usage: "MEMBER",
     short: "Remove a member by its id or name",
     flags: &[
+        DRY_RUN,
         YES,
         flag::IF_EXISTS.help("succeed if a quorum confirms there is no such member"),
         flag::KEEP_CERTIFICATE.help("let its certificate remain a member's, so that it can join again"),
@@ -148,10 +149,12 @@ pub(super) static COMPACT: Command<Run> = Command {
     name: "compact",
     short: "Remove old revisions of keys and free their space",
     long: "Remove old revisions of keys and free their space: compacts the history, defragments one member after the \
-           other, and clears the alarm that stops writes when a database is full.",
+           other, and clears the alarm that stops writes when a database is full. The exit code is 1 if a member \
+           could not be defragmented, or is still full.",
     group: CLUSTER,
     flags: &[
         flag::KEEP_COUNT.help("number of revisions to keep, for watches and reads of older revisions"),
+        DRY_RUN,
         YES,
     ],
     positional: Positional::Never,

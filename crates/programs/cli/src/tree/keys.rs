@@ -2,9 +2,9 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{KEYS, YES, backup::INSTANCE_CREDENTIALS, past};
+use super::{DRY_RUN, KEYS, YES, backup::INSTANCE_CREDENTIALS, past};
 use crate::{
-    commands::{keys, leases, locks, transfer, txn, watch},
+    commands::{del, keys, leases, locks, transfer, txn, watch},
     context::Run,
     flag,
 };
@@ -61,10 +61,11 @@ pub(super) static DEL: Command<Run> = Command {
     name: "del",
     usage: "KEY [END]",
     short: "Delete a key or a range",
+    long: "Delete a key or a range. Mainstay's own keys, such as limits, stay unless the range begins with their prefix.",
     group: KEYS,
-    flags: &[PREFIX, YES],
+    flags: &[PREFIX, DRY_RUN, YES],
     positional: Positional::Between(1, 2),
-    action: run!(keys::del),
+    action: run!(del::run),
     ..Command::NEW
 };
 
@@ -114,7 +115,8 @@ static EXPORT: Command<Run> = Command {
     usage: "[PREFIX]",
     short: "Write keys and values as JSON lines to standard output",
     long: "Write keys and values as JSON lines to standard output, all as of one revision. Bytes that are not UTF-8 \
-           are written as base64, in fields whose names end in _base64.",
+           are written as base64, in fields whose names end in _base64. Mainstay's own keys, such as limits, are left out unless \
+           PREFIX is theirs.",
     flags: &[REV],
     positional: Positional::Between(0, 1),
     action: run!(transfer::export),
@@ -127,10 +129,12 @@ static IMPORT: Command<Run> = Command {
     short: "Write keys and values from JSON lines",
     long: "Write keys and values from JSON lines, as export writes them; what `mainstay get KEY -o json` and `etcdctl get -w \
            json` print is read as well. It asks before overwriting existing values, unless --yes is given. Keys that another client \
-           changes at the same time are left alone. Leases are not imported.",
+           changes at the same time are left alone. Keys that had a lease are left out, and so are Mainstay's own keys, \
+           except in a file that has only limits, or only marks of removed members.",
     flags: &[
         flag::DRY_RUN.help("only show what would be written"),
         flag::CAS.help("overwrite a key only if it still has its exported mod_revision"),
+        flag::INCLUDE_LEASED.help("also write keys that had a lease; they get none, and never expire"),
         YES,
     ],
     positional: Positional::Between(0, 1),
@@ -192,7 +196,7 @@ static REVOKE: Command<Run> = Command {
     name: "revoke",
     usage: "LEASE",
     short: "Revoke a lease and delete its keys",
-    flags: &[YES],
+    flags: &[DRY_RUN, YES],
     positional: Positional::Exactly(1),
     action: run!(leases::revoke),
     ..Command::NEW

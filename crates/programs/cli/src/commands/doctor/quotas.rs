@@ -3,7 +3,7 @@
 use client::{Client, Settings};
 use doctor::{Finding, Kind, Seen, Weight};
 use proto::etcdserverpb as pb;
-use quota::Holders;
+use quota::{Breakdown, Holders, Usage};
 
 use crate::commands::{quota::rule_keys, space_pages};
 
@@ -46,7 +46,24 @@ pub(super) async fn look(
     found.extend(doctor::of_quotas(&reports));
     if let Some(endpoint) = reporter.filter(|_| doctor::is_filling(seen, alarms)) {
         found.extend(holders(&endpoint, &settings).await.as_ref().and_then(doctor::of_holders));
+        let all = space_pages::at::<Breakdown>(&endpoint, &settings, &space_pages::usage_path(b"", 1)).await;
+        if all.ok().flatten().is_some_and(|all| !all.is_partial && is_mostly_live(&all.total, seen)) {
+            for finding in
+                found.iter_mut().filter(|one| matches!(one.kind, Kind::DatabaseFull | Kind::DatabaseFilling))
+            {
+                "the keys themselves fill it, not their history: delete keys, or raise `--quota-backend-bytes`; then run `mainstay compact`"
+                    .clone_into(&mut finding.next);
+            }
+        }
     }
+}
+
+/// Whether history and free pages together are less than a tenth of each database, so that a compaction cannot help.
+fn is_mostly_live(all: &Usage, seen: &[Seen]) -> bool {
+    doctor::states(seen).all(|(_, status)| {
+        let free = status.db_size.saturating_sub(status.db_size_in_use).unsigned_abs();
+        all.history_bytes + free < status.db_size.unsigned_abs() / 10
+    })
 }
 
 /// `None` if the member does not say, or if the user may not read every key: an innocent prefix might be named then.
@@ -55,7 +72,7 @@ async fn holders(endpoint: &str, settings: &Settings) -> Option<Holders> {
     while let Some(prefix) = holders.wanted() {
         let page =
             space_pages::at(endpoint, settings, &space_pages::usage_path(&prefix.0, Holders::MAX)).await;
-        holders.add(page.ok()?.filter(|breakdown: &quota::Breakdown| !breakdown.is_partial)?);
+        holders.add(page.ok()?.filter(|breakdown: &Breakdown| !breakdown.is_partial)?);
     }
     Some(holders)
 }

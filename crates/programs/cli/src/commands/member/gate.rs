@@ -16,6 +16,7 @@ use serde_json::json;
 use self::{hold::Slot, probe::Prober};
 use super::{all, called, no_member, row};
 use crate::{
+    change::Goal,
     commands::backup::span,
     context::Context,
     fail::{Done, Failed, MISUSED, UNHEALTHY},
@@ -41,7 +42,7 @@ impl From<Failed> for Refusal {
                 failed.next(format!("a user who may read and write the key {}, such as root", hold::KEY)),
             ),
             Some(Reason::NoSpace) => {
-                Refusal::Final(failed.next("`mainstay compact`, or a check without --hold"))
+                Refusal::Final(failed.next("a check without --hold, or `mainstay compact`"))
             }
             Some(Reason::NoUser) => Refusal::Final(failed),
             _ if failed.code == MISUSED || failed.what.contains("authentication failed") => {
@@ -180,8 +181,17 @@ async fn release(context: &Context) -> Done {
     let client = context.connect().await?;
     let member = named(&all(&client).await?, context.arg(0))?;
     let slot = Slot::read(&client).await?;
-    let is_released =
-        slot.hold.as_ref().is_some_and(|hold| hold.member == member.id) && slot.clear(&client).await?;
+    let is_held = slot.hold.as_ref().is_some_and(|hold| hold.member == member.id);
+    let is_released = is_held && slot.clear(&client).await?;
+    let mut goal = Goal::new();
+    if is_held && !is_released && Slot::read(&client).await?.hold.is_some_and(|hold| hold.member == member.id)
+    {
+        goal.left(
+            format!("another tool has just taken the hold for {} again", label(&member)),
+            "the same command, if that tool is not going to stop it",
+        );
+    }
+    goal.reached()?;
     let mut row = row(&member);
     row.fields.insert("released".into(), json!(is_released));
     let state = if is_released { "is no longer held" } else { "was not held" };

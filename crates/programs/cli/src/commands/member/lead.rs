@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::{all, find, pages, row};
 use crate::{
+    change::Goal,
     commands::backup::span,
     context::Context,
     fail::{Done, Failed},
@@ -50,7 +51,30 @@ pub(crate) async fn run(context: Context) -> Done {
             return Err(failed.about(what));
         }
     }
+    let mut goal = Goal::new();
+    // With a duration of zero, it may have handed over already, as the user has asked.
+    if !duration.is_zero() && leader_by(&client, &member).await? != member.id {
+        goal.left(
+            format!("member {:x} does not lead", member.id),
+            "`mainstay status`, then the same command again",
+        );
+    }
+    goal.reached()?;
     output::one(context.format, row, plain)
+}
+
+/// The leader according to this member, or to another if it cannot be reached at its client URL.
+async fn leader_by(client: &Client, member: &pb::Member) -> Done<u64> {
+    let settings = Settings {
+        token: client.token(),
+        endpoints: member.client_ur_ls.clone(),
+        ..client.settings().clone()
+    };
+    let own = async { Client::open(&settings).await?.status(pb::StatusRequest {}).await };
+    match own.await {
+        Ok(status) => Ok(status.leader),
+        Err(_) => Ok(client.status(pb::StatusRequest {}).await?.leader),
+    }
 }
 
 async fn transfer(context: &Context, client: &Client, leader: u64, target_id: u64) -> Done {

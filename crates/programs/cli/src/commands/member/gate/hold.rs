@@ -89,6 +89,10 @@ impl Slot {
     pub(super) async fn read(client: &Client) -> Done<Slot> {
         let reply = client.range(pb::RangeRequest { key: KEY.into(), ..Default::default() }).await?;
         let Some(pair) = reply.kvs.first() else { return Ok(Slot::default()) };
+        // A hold has a lease. This is its copy from another cluster or an earlier time, and would never expire.
+        if pair.lease == 0 && Hold::decode(&pair.value).is_some() {
+            return Ok(Slot { hold: None, mod_revision: pair.mod_revision, lease: 0 });
+        }
         let hold = Hold::decode(&pair.value).ok_or_else(|| {
             Failed::new(format!("the key {KEY} is not a hold that this release knows"))
                 .next(format!("`mainstay del {KEY}`, if no tool is going to stop a member"))

@@ -1,0 +1,228 @@
+//! Reads the input of `kv import`.
+
+use std::{
+    collections::HashMap,
+    fs::File,
+    io::{BufRead, BufReader, IsTerminal, Read},
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use cmdline::words;
+use serde_json::{Map, Value};
+use usertext::encoding;
+
+use crate::{
+    fail::{Done, Failed},
+    kv,
+    output::{self, shown},
+};
+
+/// Maximum length of a line. A value of 1.5 MiB in base64 fits.
+const LINE_BYTES: u64 = 16 << 20;
+
+/// A pair to write.
+#[derive(Default)]
+pub(super) struct Wanted {
+    pub(super) key: Vec<u8>,
+    pub(super) value: Vec<u8>,
+    /// Its mod_revision at the time of the export, for `--cas`.
+    pub(super) revision: Option<i64>,
+    /// Whether it had a lease then.
+    pub(super) is_leased: bool,
+}
+
+pub(super) fn read(path: &str) -> Done<Vec<Wanted>> {
+    let input: Box<dyn Read> = match path {
+        "-" | "" => {
+            if std::io::stdin().is_terminal() {
+                output::eprint_text("reading JSON lines from the terminal; Ctrl-D ends the input\n");
+            }
+            Box::new(std::io::stdin())
+        }
+        path => Box::new(
+            File::open(words::to_os(path))
+                .map_err(|error| Failed::new(format!("{path} cannot be read: {error}")))?,
+        ),
+    };
+    let broken = |error: std::io::Error| Failed::new(format!("the input cannot be read: {error}"));
+    let input = encoding::utf8_input(BufReader::new(input)).map_err(broken)?;
+    let all = read_documents(input).map_err(|reason| {
+        Failed::new(reason).next("lines as `mainstay kv export` writes them; nothing was imported")
+    })?;
+    without_repetitions(all)
+}
+
+/// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
+fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
+    let mut all = Vec::new();
+    let mut number = 0;
+    loop {
+        number += 1;
+        let wrong = |reason: String| format!("line {number}: {reason}");
+        let mut line = String::new();
+        let mut limited = Read::take(&mut input, LINE_BYTES);
+        if limited.read_line(&mut line).map_err(|error| wrong(error.to_string()))? == 0 {
+            return Ok(all);
+        }
+        if line.len() as u64 == LINE_BYTES {
+            return Err(wrong(format!("longer than {LINE_BYTES} bytes")));
+        }
+        if line.trim().is_empty() {
+            continue;
+        }
+        match serde_json::from_str::<Value>(&line) {
+            Ok(document) => take(document, &mut all).map_err(wrong)?,
+            Err(error) if !error.is_eof() => return Err(json_error(&error, number)),
+            Err(_) => {
+                input.read_to_string(&mut line).map_err(|error| wrong(error.to_string()))?;
+                for document in serde_json::Deserializer::from_str(&line).into_iter::<Value>() {
+                    take(document.map_err(|error| json_error(&error, number))?, &mut all).map_err(wrong)?;
+                }
+                return Ok(all);
+            }
+        }
+    }
+}
+
+/// Describes an error in a text that starts at `line` of the input.
+fn json_error(error: &serde_json::Error, line: usize) -> String {
+    let text = error.to_string();
+    let reason = text.split(" at line ").next().unwrap_or(&text);
+    format!("line {}: this is not JSON: {reason}", line + error.line().saturating_sub(1))
+}
+
+/// Adds the pairs of a document: an exported pair, a list of pairs, or a response that etcdctl has printed.
+fn take(document: Value, all: &mut Vec<Wanted>) -> Result<(), String> {
+    match document {
+        Value::Array(documents) => documents.into_iter().try_for_each(|document| take(document, all)),
+        Value::Object(mut fields) if fields.contains_key("header") => match fields.remove("kvs") {
+            Some(Value::Array(pairs)) => {
+                all.extend(pairs.iter().map(from_etcdctl).collect::<Result<Vec<_>, _>>()?);
+                Ok(())
+            }
+            // The response has no pairs.
+            _ => Ok(()),
+        },
+        Value::Object(fields) => {
+            all.push(from_fields(&fields)?);
+            Ok(())
+        }
+        other => Err(format!("an object with \"key\" and \"value\" is expected, not {other}")),
+    }
+}
+
+/// Reads a pair from `etcdctl get -w json`, which prints bytes as base64 and omits empty fields.
+fn from_etcdctl(pair: &Value) -> Result<Wanted, String> {
+    let bytes = |name: &str| match pair.get(name).and_then(Value::as_str) {
+        None => Ok(Vec::new()),
+        Some(text) => STANDARD.decode(text).map_err(|error| format!("\"{name}\" is not base64: {error}")),
+    };
+    wanted(bytes("key")?, bytes("value")?, |name| pair.get(name))
+}
+
+fn from_fields(fields: &Map<String, Value>) -> Result<Wanted, String> {
+    let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
+    let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
+    wanted(key, value, |name| fields.get(name))
+}
+
+fn wanted<'a>(
+    key: Vec<u8>,
+    value: Vec<u8>,
+    field: impl Fn(&str) -> Option<&'a Value>,
+) -> Result<Wanted, String> {
+    if key.is_empty() {
+        return Err("the key is empty".into());
+    }
+    let is_leased =
+        field("lease").is_some_and(|lease| !lease.is_null() && *lease != 0 && *lease != "" && *lease != "0");
+    Ok(Wanted { key, value, revision: field("mod_revision").and_then(Value::as_i64), is_leased })
+}
+
+/// # Errors
+/// When a key has two different values, because either could be correct.
+fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
+    // The position of each key in `kept`.
+    let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
+    let mut kept: Vec<Wanted> = Vec::with_capacity(all.len());
+    for pair in all {
+        match seen.get(&pair.key) {
+            None => {
+                seen.insert(pair.key.clone(), kept.len());
+                kept.push(pair);
+            }
+            Some(index) if kept[*index].value == pair.value => {}
+            Some(_) => {
+                let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
+                return Err(Failed::new(what).next("remove one of them; nothing was imported"));
+            }
+        }
+    }
+    Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(input: &str) -> Result<String, String> {
+        let pair = |pair: &Wanted| format!("{}={}", shown(&pair.key), shown(&pair.value));
+        Ok(read_documents(input.as_bytes())?.iter().map(pair).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn all_json_formats_of_the_tools_are_read() {
+        for (input, expected) in [
+            ("{\"key\":\"a\",\"value_base64\":\"/w==\",\"mod_revision\":7}\r\n\r\n", "a=\\xff"),
+            ("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"value\":\"2\"}", "a=1 b=2"),
+            ("[\n  {\n    \"key\": \"a\",\n    \"value\": \"1\"\n  }\n]\n", "a=1"),
+            (
+                "{\"header\":{},\"kvs\":[{\"key\":\"YQ==\",\"value\":\"MQ==\"},{\"key\":\"Yg==\"}],\"count\":2}\n",
+                "a=1 b=",
+            ),
+            ("{\"header\":{}}\n", ""),
+            ("", ""),
+        ] {
+            assert_eq!(pairs(input).as_deref(), Ok(expected), "{input}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line() {
+        for (input, reason) in [
+            ("{\"key\":\"a\",\"value\":\"1\"}\n{", "line 2: this is not JSON: EOF"),
+            ("{\n\"key\": x\n}", "line 2: this is not JSON: expected value"),
+            ("key,value\n", "line 1: this is not JSON"),
+            ("{\"value\":\"x\"}", "line 1: there is no \"key\""),
+            ("{\"key\":\"x\"}", "line 1: there is no \"value\""),
+            ("{\"key\":\"\",\"value\":\"x\"}", "the key is empty"),
+            ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a quoted string"),
+            ("1", "an object with"),
+        ] {
+            let error = pairs(input).unwrap_err();
+            assert!(error.contains(reason), "{input}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_key_has_one_value() {
+        let pair = |value: &str| Wanted { key: b"k".to_vec(), value: value.into(), ..Wanted::default() };
+        assert_eq!(without_repetitions(vec![pair("1"), pair("1")]).unwrap().len(), 1);
+        let failed = without_repetitions(vec![pair("1"), pair("2")]).err().unwrap();
+        assert!(failed.text().contains("twice"), "{}", failed.text());
+    }
+
+    #[test]
+    fn a_lease_is_read_as_each_tool_writes_it() {
+        for (input, is_leased) in [
+            (r#"{"key":"a","value":"","lease":"694d"}"#, true),
+            (r#"{"header":{},"kvs":[{"key":"YQ==","lease":26957}]}"#, true),
+            (r#"{"header":{},"kvs":[{"key":"YQ==","lease":"0"}]}"#, false),
+            (r#"{"key":"a","value":"","lease":0}"#, false),
+            (r#"{"key":"a","value":"","lease":null}"#, false),
+            (r#"{"key":"a","value":""}"#, false),
+        ] {
+            assert_eq!(read_documents(input.as_bytes()).unwrap()[0].is_leased, is_leased, "{input}");
+        }
+    }
+}
