@@ -5,6 +5,7 @@ pub mod backup;
 pub mod encrypted;
 mod facts;
 pub mod kubernetes;
+pub mod limits;
 mod make;
 
 use std::{

@@ -48,6 +48,21 @@ fn an_encrypted_member() {
     }
 }
 
+#[test]
+fn a_member_with_limits() {
+    if let Some(release) = compat::recording() {
+        stored::limits::store(&release);
+    }
+    for (release, stored) in stored::limits::of_all_releases() {
+        let dir = stored.unpack();
+        assert_eq!(
+            stored::limits::describe(&stored::limits::open(dir.path())),
+            stored.expected(),
+            "{release}"
+        );
+    }
+}
+
 fn opens(kind: Kind) {
     if let Some(release) = compat::recording() {
         stored::store(&release, kind);

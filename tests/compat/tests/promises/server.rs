@@ -1,5 +1,5 @@
 //! Compares the interfaces of the server: flags, variables, keys of the configuration file, feature gates,
-//! gRPC calls, routes, metrics, and lines of the audit log.
+//! gRPC calls, routes, metrics, findings, and lines of the audit log.
 
 use std::{collections::BTreeSet, fs};
 
@@ -91,6 +91,34 @@ fn metrics_stay() {
         "metrics",
         &families.iter().map(|(name, family)| format!("{name} {}", family.kind)).collect(),
     );
+}
+
+/// These series exist only while there is something to report.
+#[test]
+fn metrics_of_limits_and_findings_stay() {
+    let server = Server::start(&[]);
+    for (key, value) in [("full/1", ""), ("mainstay/quota/prefix/full/", "keys=1")] {
+        server.client().ok(PutRequest { key: key.into(), value: value.into(), ..Default::default() });
+    }
+    let series = poll(|| {
+        let page = String::from_utf8(server.get("/metrics").body).unwrap();
+        let own = page.lines().filter(|line| line.starts_with("mainstay_"));
+        let series: BTreeSet<String> = own.filter_map(name_and_labels).collect();
+        series.iter().any(|one| one.starts_with("mainstay_finding ")).then_some(series)
+    });
+    recorded::hold("labels", &series.expect("a full prefix is a finding"));
+}
+
+/// Turns `name{a="x",b="y"} 1` into `name a b`.
+fn name_and_labels(line: &str) -> Option<String> {
+    let (name, labels) = line.split_once('{')?;
+    let labels = labels.split("\",").filter_map(|label| Some(label.split_once('=')?.0));
+    Some([name].into_iter().chain(labels).collect::<Vec<_>>().join(" "))
+}
+
+#[test]
+fn findings_stay() {
+    recorded::hold("findings", &doctor::Kind::ALL.iter().map(|(kind, _)| kind.id().to_owned()).collect());
 }
 
 #[test]
