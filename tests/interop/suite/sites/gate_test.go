@@ -49,6 +49,11 @@ func TestGate(t *testing.T) {
 			s.expect(0, "member ok-to-stop m1 --wait --hold")
 			s.expect(0, "member ok-to-stop m1 --release", "is no longer held")
 
+			// A tool has copied a hold without its lease, so it would never end.
+			s.expect(0, "member ok-to-stop m1 --hold")
+			s.expect(0, "put mainstay/restart/hold "+strings.TrimSpace(s.expect(0, "get mainstay/restart/hold")))
+			s.expect(0, "member ok-to-stop m2")
+
 			// This tool dies before it stops its member.
 			s.expect(0, "member ok-to-stop m1 --hold --for 3s")
 			s.expect(0, "member ok-to-stop m2 --wait")
