@@ -121,10 +121,12 @@ impl Observer {
         }
     }
 
-    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the wait for a leader fails
-    /// because its start revision has been compacted.
-    async fn find(&mut self) -> Result<(), Error> {
-        let first = pb::RangeRequest {
+    /// Reads the leader's key and proposal once. The reply has no key if there is no leader.
+    ///
+    /// # Errors
+    /// As for a call.
+    pub async fn current(&self) -> Result<pb::RangeResponse, Error> {
+        let oldest = pb::RangeRequest {
             key: self.prefix.clone().into(),
             range_end: prefix_end(&self.prefix).into(),
             limit: 1,
@@ -132,12 +134,19 @@ impl Observer {
             sort_target: range_request::SortTarget::Create.into(),
             ..Default::default()
         };
-        let mut reply = self.client.range(first.clone()).await?;
+        let mut reply = self.client.range(oldest.clone()).await?;
         if !reply.kvs.iter().all(is_candidate) {
-            reply = self.client.range(pb::RangeRequest { limit: 0, ..first }).await?;
+            reply = self.client.range(pb::RangeRequest { limit: 0, ..oldest }).await?;
         }
+        Ok(one(reply.header, reply.kvs.into_iter().find(is_candidate)))
+    }
+
+    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the wait for a leader fails
+    /// because its start revision has been compacted.
+    async fn find(&mut self) -> Result<(), Error> {
+        let reply = self.current().await?;
         let mut header = reply.header;
-        let mut kv = reply.kvs.into_iter().find(is_candidate);
+        let mut kv = reply.kvs.into_iter().next();
         if kv.is_none() {
             let mut watches = Watches::new(&self.client, false);
             let create = pb::WatchCreateRequest {

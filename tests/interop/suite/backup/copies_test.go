@@ -116,7 +116,9 @@ var copySteps = []struct {
 		h.start(dir)
 		h.earlier = h.isBackedUp()
 	}},
-	{"undo", func(h, _ *holder) { h.run("undo", "--prefix", "", "--revision", strconv.FormatInt(h.earlier, 10), "--yes") }},
+	{"undo", func(h, _ *holder) {
+		h.run("undo", "--prefix", "", "--revision", strconv.FormatInt(h.earlier, 10), "--yes")
+	}},
 	{"our deletion of all keys", func(h, _ *holder) {
 		h.write()
 		h.run("del", "", "--prefix", "--yes")

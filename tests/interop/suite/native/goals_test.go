@@ -50,10 +50,18 @@ func TestCompactOfLiveKeys(t *testing.T) {
 	for name, bin := range map[string]harness.Binary{"mainstay": ours, "3.5": harness.MustEtcd(t, "3.5"), "3.7": harness.MustEtcd(t, "3.7")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := tool{ours.Path, harness.Start(t, bin, harness.Options{Args: []string{smallQuota}}).Addr}
+			member := harness.Start(t, bin, harness.Options{Args: []string{smallQuota}})
+			c := tool{ours.Path, member.Addr}
 			c.fill(t, func(n int) string { return fmt.Sprint("live/", n) })
 			if bin.IsMainstay() {
 				c.ends(t, 3, "", "doctor", "the keys themselves fill it")
+			} else {
+				// A file of etcd has free pages by chance, which would make room under the first quota.
+				if err := member.Stop(); err != nil {
+					t.Fatal(err)
+				}
+				smaller := harness.Options{DataDir: member.DataDir, Metrics: true, Args: []string{"--quota-backend-bytes=2000000"}}
+				c.endpoint = harness.Start(t, bin, smaller).Addr
 			}
 			c.ends(t, 1, "", "compact --yes", "not done: the database of", "the alarm NOSPACE remains", "delete keys")
 			c.ends(t, 3, "", "health", "NOSPACE")
@@ -76,7 +84,7 @@ func TestCompactWithMemberDown(t *testing.T) {
 	}
 	c.ends(t, 0, "", "compact --dry-run", "defragments 2 members", "m0", "does not answer")
 	c.ends(t, 0, "", "member remove m2 --dry-run", "they are no quorum")
-	c.ends(t, 1, "", "compact --yes", "not done: m0", "again when all members are back", "cleared the alarm")
+	c.ends(t, 1, "", "compact --yes", "not done: member m0", "again when all members are back", "cleared the alarm")
 	c.ends(t, 0, "", "put a b")
 	c.ends(t, 1, "", "member remove m2 --yes")
 	c.ends(t, 1, "", "member lead m0 --timeout 1s")

@@ -13,7 +13,7 @@ use std::{
 
 use client::{Client, Election, Error, Interrupt, Mutex, Observer, Session};
 use cmdline::words;
-use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use proto::mvccpb::KeyValue;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tokio::{
@@ -178,17 +178,7 @@ pub(crate) async fn elect(context: Context) -> Done {
 /// Prints the current leader.
 async fn leader(context: &Context) -> Done {
     let client = context.connect().await?;
-    let prefix = [&context.bytes(0)[..], b"/"].concat();
-    // The candidate with the oldest key is the leader.
-    let request = pb::RangeRequest {
-        range_end: client::prefix_end(&prefix).into(),
-        key: prefix.into(),
-        limit: 1,
-        sort_order: pb::range_request::SortOrder::Ascend.into(),
-        sort_target: pb::range_request::SortTarget::Create.into(),
-        ..Default::default()
-    };
-    match client.range(request).await?.kvs.first() {
+    match Observer::new(&client, context.bytes(0)).current().await?.kvs.first() {
         Some(pair) => show(context, pair),
         None => Err(Failed::new(format!("the election {:?} has no leader", shown(&context.bytes(0))))),
     }
