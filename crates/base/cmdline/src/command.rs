@@ -27,6 +27,8 @@ pub struct Command<R: 'static> {
     pub action: Action<R>,
     /// The arguments that it accepts.
     pub positional: Positional,
+    /// The index of the first argument that may be empty, such as a value or a prefix. Only used if `plain` is set.
+    pub empty_from: usize,
     /// Whether the usage line ends with `[flags]`.
     pub flags_in_usage: bool,
     /// Whether the command rejects the persistent flags of its parent commands.
@@ -34,8 +36,8 @@ pub struct Command<R: 'static> {
     /// Words that users may mistake for subcommands, each with the command to suggest instead. Only used if `plain` is
     /// set.
     pub instead: &'static [(&'static str, &'static str)],
-    /// For the root command. If set, errors are in plain English with a one-line hint, and an unknown command is an
-    /// error. Otherwise the tool behaves like cobra, which shows the help text for an unknown command and succeeds.
+    /// For the root command. If set, errors are in plain English with a one-line hint, and an unknown command or an
+    /// empty value is an error. Otherwise the tool behaves like cobra, which shows the help text for an unknown command and succeeds.
     pub plain: bool,
 }
 
@@ -103,6 +105,7 @@ impl<R: 'static> Command<R> {
         commands: &[],
         action: Action::Folder,
         positional: Positional::Any,
+        empty_from: usize::MAX,
         flags_in_usage: true,
         alone: false,
         instead: &[],

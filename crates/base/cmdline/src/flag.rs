@@ -25,6 +25,10 @@ pub struct Flag {
     pub values: &'static [&'static str],
     /// Whether it also accepts units that Go lacks: those of sizes for an integer, and days for a duration.
     pub has_units: bool,
+    /// Whether its text is a comma-separated list, which the command splits.
+    pub has_commas: bool,
+    /// Whether the empty value has a meaning. The description must state it, as `''`.
+    pub may_be_empty: bool,
 }
 
 /// The kind of a flag's value.
@@ -78,6 +82,8 @@ impl Flag {
             required: false,
             values: &[],
             has_units: false,
+            has_commas: false,
+            may_be_empty: false,
         }
     }
 
@@ -108,6 +114,18 @@ impl Flag {
     /// Sets the possible values.
     pub const fn values(mut self, values: &'static [&'static str]) -> Flag {
         self.values = values;
+        self
+    }
+
+    /// Marks the text as a comma-separated list, in which no element may be empty.
+    pub const fn with_commas(mut self) -> Flag {
+        self.has_commas = true;
+        self
+    }
+
+    /// Accepts the empty value. The description must state its meaning.
+    pub const fn or_empty(mut self) -> Flag {
+        self.may_be_empty = true;
         self
     }
 

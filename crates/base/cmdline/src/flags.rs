@@ -17,6 +17,8 @@ pub struct Entry {
     pub given: Vec<String>,
     /// Whether a parent command has declared it.
     pub inherited: bool,
+    /// The name of another flag that was taken as the value, because it was the next word.
+    pub(crate) taken_flag: Option<&'static str>,
 }
 
 /// All flags of a command by name.
@@ -64,6 +66,7 @@ impl Flags {
                 changed: false,
                 given: Vec::new(),
                 inherited,
+                taken_flag: None,
             };
             let at = self.entries.partition_point(|other| other.flag.name < flag.name);
             self.entries.insert(at, entry);
@@ -114,6 +117,18 @@ impl Flags {
         entry.changed = true;
         entry.given.push(text.to_owned());
         Ok(())
+    }
+
+    /// Notes that the flag `name` takes the next word as its value, in case that word is a flag.
+    pub(crate) fn note_next_word(&mut self, name: &str, word: &str) {
+        let taken = match word.strip_prefix("--") {
+            Some(long) => self.find(long.split_once('=').map_or(long, |(name, _)| name)),
+            None => word.strip_prefix('-').and_then(|letter| self.find_short(letter.parse().ok()?)),
+        };
+        let taken = taken.map(|entry| entry.flag.name);
+        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.flag.name == name) {
+            entry.taken_flag = entry.taken_flag.or(taken);
+        }
     }
 
     /// Whether the flag was given.

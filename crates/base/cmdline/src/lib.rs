@@ -3,13 +3,14 @@
 //! A tool declares its [`Command`]s and [`Flag`]s as static data. [`Program::parse`] returns a [`Call`] of
 //! one of its functions, a text to print, or an error. The texts, the layout of help pages and the exit codes
 //! match cobra and pflag, because scripts that call etcdctl and etcdutl rely on them. Mainstay's own tools
-//! use [`Command::plain`] texts.
+//! use [`Command::plain`] texts, and refuse empty values.
 //!
 //! This crate does not print, read the environment or exit the process.
 
 mod command;
 mod completion;
 mod csv;
+mod empty;
 mod flag;
 mod flags;
 mod help;
@@ -24,6 +25,7 @@ pub mod words;
 
 pub use command::{Action, Command, Group, Positional, Program};
 pub use completion::{Shell, Word, script, script_of_words, script_with};
+pub use empty::{check_value, followed_by_flag};
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};
 pub use parse::{Advice, Failure, Outcome, parse_flags};

@@ -1,7 +1,7 @@
 //! Parses command lines.
 
 use crate::{
-    Action, Call, Command, Flag, Flags, Kind, Positional, Program, help,
+    Action, Call, Command, Flag, Flags, Kind, Positional, Program, empty, help,
     path::{Path, known},
     problem::{Problem, quote_letter},
     suggest, typed,
@@ -91,6 +91,12 @@ impl<R: Copy + 'static> Program<R> {
         };
         if flags.get(typed::Bool("help")) || !command.runs() {
             return Outcome::Print { stdout: help::page(self, &path), stderr: String::new() };
+        }
+        if self.root.plain
+            && let Err(text) =
+                flags.check_values().and_then(|()| empty::check_args(&args, command.empty_from))
+        {
+            return usage(Problem::Other(text));
         }
         if let Err(error) = check_args(command, &path, &args).and_then(|()| check_required(&flags)) {
             return usage(error);
@@ -334,7 +340,10 @@ fn read_words(flags: &mut Flags, words: &[String]) -> Result<Vec<String>, Proble
                 Some(value) => value,
                 None if !entry.flag.takes_word() => "true",
                 None => match words.next() {
-                    Some(value) => value,
+                    Some(value) => {
+                        flags.note_next_word(name, value);
+                        value
+                    }
                     None => return Err(Problem::NoValue(entry.flag, word.clone())),
                 },
             };

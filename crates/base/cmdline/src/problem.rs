@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::{Flag, Kind, Positional, words::quote};
+use crate::{Flag, Kind, Positional, empty, words::quote};
 
 /// An error in flags or arguments.
 #[derive(Clone, Debug)]
@@ -37,6 +37,7 @@ impl Problem {
             Problem::UnknownLetter(letter, _) => format!("there is no flag -{letter} here"),
             Problem::BadFlag(word) => format!("{} is not a flag", quote(word)),
             Problem::NoValue(flag, _) => format!("--{} needs a value", flag.name),
+            Problem::BadValue(flag, text, _) if empty::is_blank(text) => empty::empty_flag(flag.name),
             Problem::BadValue(flag, text, _) => {
                 let wanted = match flag.kind {
                     Kind::Bool => "must be true or false",

@@ -11,6 +11,8 @@ mod backup;
 mod cert;
 mod cluster;
 mod completion;
+#[cfg(test)]
+mod empty_values;
 mod encryption;
 mod keys;
 mod man;

@@ -72,10 +72,16 @@ fn parse_one<'a>(argv: &mut Argv, arg: &str, flag: &str, rest: &'a [String]) -> 
         (Some(value), _) => (value, rest),
         (None, Kind::Bool) => ("true", rest),
         (None, _) => match rest.split_first() {
-            Some((value, rest)) => (value.as_str(), rest),
+            Some((value, rest)) => {
+                check_next_word(named, value)?;
+                (value.as_str(), rest)
+            }
             None => return Err(Stop::Mistake(format!("flag needs an argument: -{name}"))),
         },
     };
+    if let Named::Flag(flag) = named {
+        flag.check_value(value).map_err(Stop::Mistake)?;
+    }
     argv.given.set(named, value).map_err(|reason| {
         let what = if kind == Kind::Bool { "boolean value" } else { "value" };
         let of = if kind == Kind::Bool { "for" } else { "for flag" };
@@ -83,6 +89,17 @@ fn parse_one<'a>(argv: &mut Argv, arg: &str, flag: &str, rest: &'a [String]) -> 
     })?;
     argv.names.insert(known);
     Ok(rest)
+}
+
+/// One of Mainstay's own flags does not take another flag as its value.
+fn check_next_word(named: Named, word: &str) -> Result<(), Stop> {
+    let next = strip_dashes(word).map(|next| next.split_once('=').map_or(next, |(name, _)| name));
+    match (named, next.filter(|next| table::find(next).is_some())) {
+        (Named::Flag(flag), Some(next)) if flag.is_own => {
+            Err(Stop::Mistake(cmdline::followed_by_flag(flag.name, next)))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The command line of this process, without the discovery service's passwords and without the key command.

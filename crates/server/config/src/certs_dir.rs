@@ -157,10 +157,7 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
     if !values.is_set("certs-dir") {
         return Ok(());
     }
-    // An unset variable in a script must not turn TLS off.
-    let dir =
-        values.text_option("certs-dir").ok_or("the value is empty: specify a directory, or omit the flag")?;
-    let dir = CertsDir::open(Path::new(&dir))?;
+    let dir = CertsDir::open(Path::new(&values.text("certs-dir")))?;
     let name = values.text_option("name").filter(|_| values.is_set("name"));
     let own = dir.for_member(name.as_deref())?;
     let authority = dir.authority();

@@ -1,18 +1,16 @@
 //! Reads the configuration file in YAML or JSON. It replaces the command line and the environment.
 
 use serde_json::{Map, Value as Json};
-
-use usertext::{encoding, spelling};
+use serde_saphyr::DuplicateKeyPolicy;
+use usertext::spelling;
 
 use crate::{
+    document,
     flag::{Flag, JsonError, Kind, Value},
     notice::Notice,
     table::{self, GONE, RENAMED},
     values::Given,
 };
-
-/// Maximum number of values that aliases may expand to. Otherwise a few lines of YAML could exhaust the memory.
-const ALIASED_MAX: usize = 2000;
 
 /// Keys of older releases that are not listed in [`GONE`].
 const GONE_KEYS: [&str; 3] = ["debug", "discovery-fallback", "log-package-levels"];
@@ -39,7 +37,7 @@ pub(crate) enum FileError {
 /// See [`FileError`].
 pub(crate) fn parse(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Given, FileError> {
     let mut given = Given::default();
-    let root = match read_yaml(bytes)? {
+    let root = match read_yaml(bytes, notices)? {
         Json::Null => return Ok(given),
         Json::Object(root) => root,
         other => return Err(wrong_type(&other, "the configuration".into(), "map")),
@@ -64,29 +62,58 @@ pub(crate) fn parse(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Given, Fi
     Ok(given)
 }
 
-/// Parses a YAML or JSON document in any common encoding.
-///
-/// # Errors
-/// Returns the reason and the position.
-pub fn read_document(bytes: &[u8]) -> Result<Json, String> {
-    read_yaml(bytes).map_err(|error| error.to_string())
+/// Parses YAML like etcd: only the first document is used, and the last duplicate of a key wins.
+fn read_yaml(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Json, FileError> {
+    let read = |policy| document::parse::<Json>(bytes, policy).map_err(FileError::Yaml);
+    let documents = read(DuplicateKeyPolicy::LastWins)?;
+    // A file that only etcd's rules can read is still read by them.
+    let with_first_keys = read(DuplicateKeyPolicy::FirstWins).unwrap_or_default();
+    for flag in table::flags().filter(|flag| flag.is_own) {
+        check_own_key(flag, &documents, with_first_keys.first(), notices).map_err(FileError::Value)?;
+    }
+    Ok(documents.into_iter().next().unwrap_or(Json::Null))
 }
 
-/// Parses YAML like etcd: only the first document is used, the last duplicate of a key wins, and `010` is eight.
-fn read_yaml(bytes: &[u8]) -> Result<Json, FileError> {
-    let bytes = encoding::to_utf8(bytes);
-    let text = std::str::from_utf8(&bytes).map_err(|error| {
-        let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-        FileError::Yaml(format!("line {line}: invalid UTF-8: save the file as UTF-8"))
-    })?;
-    let mut options = serde_saphyr::Options::default();
-    options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
-    options.legacy_octal_numbers = true;
-    options.with_snippet = false;
-    options.alias_limits.max_total_replayed_events = ALIASED_MAX;
-    let documents: Vec<Json> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|e| FileError::Yaml(e.to_string()))?;
-    Ok(documents.into_iter().next().unwrap_or(Json::Null))
+/// Refuses what would silently drop the value of one of Mainstay's own keys, such as the key for backups.
+/// `with_first_keys` is the first document as it is if the first duplicate of a key wins.
+fn check_own_key(
+    flag: &Flag,
+    documents: &[Json],
+    with_first_keys: Option<&Json>,
+    notices: &mut Vec<Notice>,
+) -> Result<(), String> {
+    let name = flag.name;
+    let Some((used, ignored)) = documents.split_first() else { return Ok(()) };
+    if ignored.iter().any(|document| values_of(document, name).next().is_some()) {
+        return Err(format!(
+            "{name} is in a second document of the file, which is not read: remove the line `---`"
+        ));
+    }
+    let Some(value) = values_of(used, name).next() else { return Ok(()) };
+    if [used]
+        .into_iter()
+        .chain(with_first_keys)
+        .flat_map(|one| values_of(one, name))
+        .any(|other| other != value)
+    {
+        return Err(format!("{name} is in the file twice, with different values: keep one"));
+    }
+    match value {
+        Json::String(text) => flag.check_value(text),
+        Json::Null => {
+            notices.push(
+                Notice::warn("a key in the configuration file has no value; it is ignored").with("key", name),
+            );
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The values of a key in all its spellings.
+fn values_of<'a>(document: &'a Json, name: &'a str) -> impl Iterator<Item = &'a Json> {
+    let entries = document.as_object().into_iter().flatten();
+    entries.filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
 
 /// The value at a path such as `a.b.c`. Null counts as missing.

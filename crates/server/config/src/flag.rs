@@ -26,6 +26,10 @@ pub struct Flag {
     pub help: &'static str,
     /// Whether its number is a size in bytes, which may have a unit.
     pub is_size: bool,
+    /// Whether etcd lacks it. Such a flag needs a value, unless [`Flag::may_be_empty`] is set.
+    pub is_own: bool,
+    /// Whether the empty value of one of Mainstay's own flags has a meaning, which its description states.
+    pub may_be_empty: bool,
 }
 
 /// The values that a flag accepts.
@@ -82,7 +86,43 @@ impl Flag {
         default: &'static str,
         help: &'static str,
     ) -> Flag {
-        Flag { name, key: Some(name), kind, default, effect: Effect::Full, help, is_size: false }
+        Flag {
+            name,
+            key: Some(name),
+            kind,
+            default,
+            effect: Effect::Full,
+            help,
+            is_size: false,
+            is_own: false,
+            may_be_empty: false,
+        }
+    }
+
+    /// Like [`Flag::new`], for a flag that etcd does not have.
+    pub(crate) const fn own(
+        name: &'static str,
+        kind: Kind,
+        default: &'static str,
+        help: &'static str,
+    ) -> Flag {
+        Flag { is_own: true, ..Flag::new(name, kind, default, help) }
+    }
+
+    /// Accepts the empty value.
+    pub(crate) const fn or_empty(self) -> Flag {
+        Flag { may_be_empty: true, ..self }
+    }
+
+    /// Checks a value from the command line or the file. etcd's flags accept empty values wherever etcd does.
+    ///
+    /// # Errors
+    /// When one of Mainstay's own flags is empty, or has an empty element.
+    pub(crate) fn check_value(&self, text: &str) -> Result<(), String> {
+        if !self.is_own || self.may_be_empty && text.is_empty() {
+            return Ok(());
+        }
+        cmdline::check_value(self.name, text, matches!(self.kind, Kind::List | Kind::Set))
     }
 
     /// Sets the path in the configuration file.

@@ -13,6 +13,7 @@
 mod addresses;
 mod argv;
 pub mod certs_dir;
+mod document;
 mod effect;
 mod env;
 mod file;
@@ -29,8 +30,8 @@ mod values;
 
 pub use addresses::same_addresses;
 pub use argv::{command_line, without_passwords};
+pub use document::{read_document, read_documents};
 pub use effect::Effect;
-pub use file::read_document;
 pub use flag::{Flag, Kind};
 pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};

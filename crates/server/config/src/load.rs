@@ -143,8 +143,12 @@ fn finish(
     early_notices.extend(running.clone());
     let context =
         Context { from_file: file.is_some(), read: sources.read, default_host: sources.default_host };
+    let has_backup_flag = values.is_set("backup-to");
     let mut settings = settings::build(values, &context, &early_notices, &mut notices)
         .map_err(|failure| rejected(failure, std::mem::take(&mut notices), &running))?;
+    if settings.backup.is_none() && has_backup_flag {
+        notices.push(Notice::warn("--backup-to is empty, so this member takes no backups"));
+    }
     for name in settings.without_effect() {
         notices.push(Notice::warn("flag has no effect; docs/flags.md says why").with("flag-name", name));
     }

@@ -87,6 +87,9 @@ fn names_variables_keys_defaults_and_types() {
     let others = flags().map(|flag| flag.name).filter(|name| !name.starts_with("mainstay-"));
     let unknown: Vec<_> = others.filter(|name| !known.contains(name)).collect();
     assert_eq!(unknown, OWN, "flags that the contract does not know");
+    for flag in flags() {
+        assert_eq!(flag.is_own, !known.contains(flag.name), "--{}", flag.name);
+    }
     let deviations = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../contract/deviations.tsv");
     let deviations = fs::read_to_string(deviations).expect("the contract is there");
     for name in OWN {
@@ -127,9 +130,7 @@ fn defaults_are_accepted_from_everywhere() {
             continue;
         }
         // An unset variable in a script must not turn protection off.
-        if ["certs-dir", "encryption-key-file", "encryption-key-command", "encryption-kms-socket"]
-            .contains(&flag.name)
-        {
+        if flag.is_own && flag.default.is_empty() && !flag.may_be_empty {
             assert!(crate::common::refusal(&args).contains("is empty"), "{args:?}");
             continue;
         }

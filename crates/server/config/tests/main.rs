@@ -5,4 +5,5 @@ mod any_input;
 mod common;
 mod contract;
 mod docs;
+mod empty_values;
 mod rules;

@@ -14,11 +14,12 @@ const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
     .help("if the bucket has no other credentials, get them from this instance's metadata service");
 const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any moment since the Nth newest can be restored. points=2d limits that to two \
-     days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4");
+     days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4").with_commas();
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
 const ENCRYPT_TO: Flag = flag::ENCRYPT_TO
-    .help("encrypt the backup to these public keys (age1...) or key files, separated by commas");
+    .help("encrypt the backup to these public keys (age1...) or key files, separated by commas")
+    .with_commas();
 pub(super) const KEY_FILE: Flag =
     flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
 

@@ -110,8 +110,9 @@ static PROMOTE: Command<Run> = Command {
     ..Command::NEW
 };
 
-const HTTP_ENDPOINTS: Flag =
-    flag::HTTP_ENDPOINTS.help("comma-separated addresses to ask, if members use --listen-client-http-urls");
+const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
+    .help("comma-separated addresses to ask, if members use --listen-client-http-urls")
+    .with_commas();
 
 static LEAD: Command<Run> = Command {
     name: "lead",
@@ -162,8 +163,9 @@ pub(super) static COMPACT: Command<Run> = Command {
     ..Command::NEW
 };
 
-const METRICS: Flag =
-    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints");
+const METRICS: Flag = flag::METRICS
+    .help("comma-separated URLs of metrics pages; by default those of the endpoints")
+    .with_commas();
 
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",
@@ -183,7 +185,7 @@ pub(super) static FLEET: Command<Run> = Command {
     short: "Show the health of many clusters, what is wrong, and what to do",
     long: "Show the health of many clusters, of Mainstay or etcd, what is wrong, and what to do. FILE lists them, in YAML or JSON; paths \
            in it are relative to it. The exit code is 3 when a cluster is red.",
-    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a Mainstay backup (directory or s3://...),\n                              # or a directory of snapshot files\n    backup-age: 26h           # maximum age of the newest backup, if there are\n                              # only snapshot files or only full backups\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
+    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem       # or certs-dir, as the flag\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a Mainstay backup (directory or s3://...),\n                              # or a directory of snapshot files\n    backup-age: 26h           # maximum age of the newest backup, if there are\n                              # only snapshot files or only full backups\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
     group: CLUSTER,
     flags: &[
         flag::LISTEN.help("HOST:PORT to serve the results at, as a page that is kept up to date"),

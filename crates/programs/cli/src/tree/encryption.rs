@@ -11,8 +11,9 @@ pub(super) const KEY_COMMAND: Flag = FLAGS[1];
 pub(super) const KMS_SOCKET: Flag = FLAGS[2];
 pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
 
-pub(super) const HTTP_ENDPOINTS: Flag =
-    flag::HTTP_ENDPOINTS.help("comma-separated addresses to ask, if members use --listen-client-http-urls");
+pub(super) const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
+    .help("comma-separated addresses to ask, if members use --listen-client-http-urls")
+    .with_commas();
 const CONVERT: &[Flag] = &[
     KEY_FILE,
     KEY_COMMAND,

@@ -35,6 +35,7 @@ pub(super) static GET: Command<Run> = Command {
         INSTANCE_CREDENTIALS,
     ],
     positional: Positional::Between(1, 2),
+    empty_from: 0,
     action: run!(keys::get),
     ..Command::NEW
 };
@@ -53,6 +54,7 @@ pub(super) static PUT: Command<Run> = Command {
         flag::IF_REVISION.help("only if this is the key's mod_revision"),
     ],
     positional: Positional::Between(1, 2),
+    empty_from: 0,
     action: run!(keys::put),
     ..Command::NEW
 };
@@ -65,6 +67,7 @@ pub(super) static DEL: Command<Run> = Command {
     group: KEYS,
     flags: &[PREFIX, DRY_RUN, YES],
     positional: Positional::Between(1, 2),
+    empty_from: 0,
     action: run!(del::run),
     ..Command::NEW
 };
@@ -79,6 +82,7 @@ pub(super) static TXN: Command<Run> = Command {
     example: "  mainstay txn if create lock = 0 then put lock me else get lock",
     group: KEYS,
     positional: Positional::AtLeast(1),
+    empty_from: 0,
     action: run!(txn::run),
     ..Command::NEW
 };
@@ -98,6 +102,7 @@ pub(super) static WATCH: Command<Run> = Command {
         past::SHOW_SECRETS,
     ],
     positional: Positional::Between(1, 2),
+    empty_from: 0,
     action: run!(watch::run),
     ..Command::NEW
 };
@@ -119,6 +124,7 @@ static EXPORT: Command<Run> = Command {
            PREFIX is theirs.",
     flags: &[REV],
     positional: Positional::Between(0, 1),
+    empty_from: 0,
     action: run!(transfer::export),
     ..Command::NEW
 };
@@ -211,6 +217,7 @@ pub(super) static LOCK: Command<Run> = Command {
     group: KEYS,
     flags: &[TTL],
     positional: Positional::AtLeast(1),
+    empty_from: 1,
     action: run!(locks::lock),
     ..Command::NEW
 };
@@ -222,6 +229,7 @@ pub(super) static ELECT: Command<Run> = Command {
     group: KEYS,
     flags: &[TTL, flag::ONCE.help("print the current leader and exit")],
     positional: Positional::Between(1, 2),
+    empty_from: 1,
     action: run!(locks::elect),
     ..Command::NEW
 };

@@ -34,6 +34,7 @@ pub(super) static HISTORY: Command<Run> = Command {
         INSTANCE_CREDENTIALS,
     ],
     positional: Positional::Between(1, 2),
+    empty_from: 0,
     action: run!(history::run),
     ..Command::NEW
 };

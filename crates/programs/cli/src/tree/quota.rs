@@ -26,6 +26,7 @@ pub(super) static DU: Command<Run> = Command {
         HTTP_ENDPOINTS,
     ],
     positional: Positional::Between(0, 1),
+    empty_from: 0,
     action: run!(du::run),
     ..Command::NEW
 };
@@ -60,6 +61,7 @@ static SET: Command<Run> = Command {
         flag::WATCHES.help("number of the user's watches at each member"),
     ],
     positional: Positional::Between(0, 1),
+    empty_from: 0,
     action: run!(quota::set),
     ..Command::NEW
 };
@@ -79,6 +81,7 @@ static REMOVE: Command<Run> = Command {
     short: "Remove all limits of a prefix or a user",
     flags: &[EACH, FOR_USER, flag::IF_EXISTS.help("succeed if there is no such limit")],
     positional: Positional::Between(0, 1),
+    empty_from: 0,
     action: run!(quota::remove),
     ..Command::NEW
 };

@@ -17,7 +17,7 @@ pub(super) static UNDO: Command<Run> = Command {
     flags: &[
         flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's own history by default"),
         INSTANCE_CREDENTIALS,
-        flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated"),
+        flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated").or_empty(),
         flag::NAMESPACE.help("undo the objects of this namespace of Kubernetes"),
         flag::RESOURCE.help("with --namespace, only these objects and those they own, such as deployments/web or secrets"),
         flag::ETCD_PREFIX.help("with --namespace, the --etcd-prefix of the API server").default("/registry"),

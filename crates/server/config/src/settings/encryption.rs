@@ -33,12 +33,6 @@ impl Encryption {
             SOURCES.map(|name| Some(values.text(name)).filter(|text| !text.is_empty()));
         let every = values.nanos("encryption-rotate-every");
         if key_file.is_none() && key_command.is_none() && kms_socket.is_none() {
-            // An unset variable in a script must not turn encryption off.
-            if let Some(name) = SOURCES.into_iter().find(|name| values.is_set(name)) {
-                return broken(&format!(
-                    "--{name} is empty: specify the key, or omit the flag to store the data unencrypted"
-                ));
-            }
             return match every {
                 0 => Ok(None),
                 _ => broken(

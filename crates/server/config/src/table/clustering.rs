@@ -28,7 +28,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "etcd-cluster",
         "Token from which the ids of a new cluster are derived, to keep clusters distinct.",
     ),
-    Flag::new(
+    Flag::own(
         "emulate-version",
         Kind::Choice(&["3.7", "3.6"]),
         "3.7",
@@ -96,31 +96,32 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "true",
         "Refuse membership changes that would lose the quorum.",
     ),
-    Flag::new(
+    Flag::own(
         "join",
         Kind::Set,
         "",
         "Join the running cluster with these members (HOST:PORT or URLs, separated by commas). This member becomes a voter once it has caught up. Its name and addresses are chosen automatically unless set. Not available in etcd.",
     ),
-    Flag::new(
+    Flag::own(
         "replace-lost-member",
         Kind::Bool,
         "false",
         "If this member has lost its log, replace it automatically with a new member that votes as soon as it has caught up. Not available in etcd.",
     ),
-    Flag::new(
+    Flag::own(
         "zone",
         Kind::Text,
         "",
-        "Site or availability zone of this member, so that status and doctor can tell which zones may be lost. Not available in etcd.",
-    ),
-    Flag::new(
+        "Site or availability zone of this member, so that status and doctor can tell which zones may be lost; empty for none. Not available in etcd.",
+    )
+    .or_empty(),
+    Flag::own(
         "leader-priority",
         Kind::Signed,
         "0",
         "The member with the highest priority leads whenever it is up to date; may be negative. Not available in etcd.",
     ),
-    Flag::new(
+    Flag::own(
         "warning-quorum-round-trip",
         Kind::Duration,
         "10ms",
@@ -144,7 +145,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "periodic",
         "How the retention is interpreted: periodic or revision.",
     ),
-    Flag::new(
+    Flag::own(
         "auto-maintenance",
         Kind::Bool,
         "false",

@@ -126,7 +126,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "4294967295",
         "Maximum number of open streams per client connection.",
     ),
-    Flag::new(
+    Flag::own(
         "network-threads",
         Kind::Unsigned32,
         "0",

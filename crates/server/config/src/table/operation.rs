@@ -137,19 +137,20 @@ pub(super) const UNSAFE: &[Flag] = &[
 /// Flags that etcd does not have. Their names start with `mainstay-` to avoid clashes with etcd's flags. `--ui` has no
 /// prefix, because users type it by hand.
 pub(super) const OWN: &[Flag] = &[
-    Flag::new(
+    Flag::own(
         "ui",
         Kind::Bool,
         "false",
         "Serve a page at /ui/ of the client listeners that shows members, keys, leases and users.",
     ),
-    Flag::new(
+    Flag::own(
         "mainstay-audit-log",
         Kind::Text,
         "",
         "Audit log with a line for each call of a client: stderr or a file; empty disables it.",
-    ),
-    Flag::new(
+    )
+    .or_empty(),
+    Flag::own(
         "mainstay-audit-log-redact-keys",
         Kind::Bool,
         "false",
@@ -159,41 +160,43 @@ pub(super) const OWN: &[Flag] = &[
 
 /// Flags of automatic backups.
 pub(super) const BACKUP: &[Flag] = &[
-    Flag::new(
+    Flag::own(
         "backup-to",
         Kind::Text,
         "",
         "Target for automatic backups: a directory such as /var/backups/etcd, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER; empty disables them. Only one of the members with this flag writes.",
-    ),
-    Flag::new(
+    )
+    .or_empty(),
+    Flag::own(
         "backup-schedule",
         Kind::Text,
         "every 12h",
         "When full backups are created: \"every 12h\", or \"at 00:00,12:00\" in UTC.",
     ),
-    Flag::new(
+    Flag::own(
         "backup-keep",
         Kind::Text,
         "last=5,daily=7,weekly=4",
         "Which full backups are kept. Any point in time since the oldest backup kept by last=N can be restored.",
     ),
-    Flag::new("backup-compress", Kind::Bool, "false", "Compress backups."),
-    Flag::new(
+    Flag::own("backup-compress", Kind::Bool, "false", "Compress backups."),
+    Flag::own(
         "backup-encrypt-to",
         Kind::Text,
         "",
-        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas; if empty, backups are not encrypted.",
+        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas. Without this flag, backups are not encrypted.",
     ),
-    Flag::new(
+    Flag::own(
         "backup-instance-credentials",
         Kind::Bool,
         "false",
         "If the bucket has no other credentials, get them from this cloud instance's metadata service.",
     ),
-    Flag::new(
+    Flag::own(
         "backup-login-file",
         Kind::Text,
         "",
         "File with NAME:PASSWORD of a user with the role root, if authentication is enabled; empty to use the certificate in --client-cert-file.",
-    ),
+    )
+    .or_empty(),
 ];

@@ -4,7 +4,7 @@ use crate::flag::{Flag, Kind};
 
 /// Flags of TLS and origins.
 pub(super) const SECURITY: &[Flag] = &[
-    Flag::new(
+    Flag::own(
         "certs-dir",
         Kind::Text,
         "",
@@ -113,7 +113,7 @@ pub(super) const AUTH: &[Flag] = &[
         "Cost of hashing passwords, 4 to 31; 10 for other values.",
     ),
     Flag::new("auth-token-ttl", Kind::Unsigned, "300", "Lifetime of an unused simple token, in seconds."),
-    Flag::new(
+    Flag::own(
         "auth-end-revoked-watches",
         Kind::Bool,
         "false",
@@ -131,31 +131,31 @@ pub(super) const FILE_ONLY: &[Flag] = &[Flag::new(
 
 /// Flags of encryption at rest.
 pub(super) const ENCRYPTION: &[Flag] = &[
-    Flag::new(
+    Flag::own(
         "encryption-key-file",
         Kind::Text,
         "",
         "File with the key that encrypts the data directory: 32 bytes, raw, hex or base64. With several keys, one per line, the first encrypts and any can decrypt.",
     ),
-    Flag::new(
+    Flag::own(
         "encryption-key-command",
         Kind::Text,
         "",
         "Command for /bin/sh that prints what --encryption-key-file would contain.",
     ),
-    Flag::new(
+    Flag::own(
         "encryption-kms-socket",
         Kind::Text,
         "",
         "Socket of a Kubernetes KMS v2 plugin that has the key, such as unix:///run/kms.sock.",
     ),
-    Flag::new(
+    Flag::own(
         "encryption-key-timeout",
         Kind::Duration,
         "10s",
         "Timeout for the key command, and for each call of the KMS plugin.",
     ),
-    Flag::new(
+    Flag::own(
         "encryption-rotate-every",
         Kind::Duration,
         "0s",

@@ -1,0 +1,67 @@
+//! The rule of Mainstay's own commands and flags: what is given needs a value. An empty one is nearly always a shell
+//! variable that is not set, and the default that it would select is not what the user has meant.
+
+use crate::{Entry, Flags, Kind, words::quote};
+
+const CAUSE: &str = "is a variable not set?";
+
+/// Checks the value of the flag `name`. With `is_list`, also each of its comma-separated elements.
+///
+/// # Errors
+/// When one is empty, or has only blanks.
+pub fn check_value(name: &str, text: &str, is_list: bool) -> Result<(), String> {
+    if is_blank(text) {
+        return Err(empty_flag(name));
+    }
+    if is_list && text.split(',').any(is_blank) {
+        return Err(format!("--{name} has an empty element in {}; {CAUSE}", quote(text)));
+    }
+    Ok(())
+}
+
+/// The error for the flag `name` whose value would be the flag `next`. A shell drops an unquoted empty variable.
+pub fn followed_by_flag(name: &str, next: &str) -> String {
+    format!("--{name} needs a value, but is followed by --{next}; {CAUSE}")
+}
+
+pub(crate) fn is_blank(text: &str) -> bool {
+    text.trim().is_empty()
+}
+
+pub(crate) fn empty_flag(name: &str) -> String {
+    format!("--{name} is empty, but needs a value; {CAUSE}")
+}
+
+/// Checks the arguments before the index `empty_from`.
+pub(crate) fn check_args(args: &[String], empty_from: usize) -> Result<(), String> {
+    match args.iter().take(empty_from).position(|word| is_blank(word)) {
+        Some(at) => Err(format!("argument {} is empty; {CAUSE}", at + 1)),
+        None => Ok(()),
+    }
+}
+
+impl Entry {
+    /// Checks each value that was given.
+    ///
+    /// # Errors
+    /// When one is missing, or is empty although that has no meaning for this flag.
+    pub fn check_values(&self) -> Result<(), String> {
+        let flag = &self.flag;
+        if let Some(next) = self.taken_flag {
+            return Err(followed_by_flag(flag.name, next));
+        }
+        let is_list = flag.has_commas || flag.kind == Kind::List;
+        let mut values = self.given.iter().filter(|_| !flag.may_be_empty);
+        values.try_for_each(|text| check_value(flag.name, text, is_list))
+    }
+}
+
+impl Flags {
+    /// Checks the values of all flags.
+    ///
+    /// # Errors
+    /// See [`Entry::check_values`].
+    pub fn check_values(&self) -> Result<(), String> {
+        self.iter().try_for_each(Entry::check_values)
+    }
+}
