@@ -9,8 +9,9 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use apiserver::{Settings, StartError};
+use apiserver::{ApiServer, Settings, StartError};
 use mainstay_server::program::{Running, maintain_own_store, memory_limit, new_dir};
+use usertext::escape::{shell_path, shell_word};
 
 use crate::{memory, server::use_all_files, signals::StopSignal, systemd};
 
@@ -42,11 +43,14 @@ pub fn run(mut settings: Settings) -> Result<()> {
         }
         None => (None, settings.endpoints(&settings.etcd_servers)),
     };
+    let kubeconfig = settings.write_kubeconfig.clone().unwrap_or_default();
     let server = match apiserver::start(settings, endpoints, &|| stop.came().is_some()) {
         Err(StartError::Interrupted) => return store.map_or(Ok(()), OwnStore::stop),
         started => started.context("cannot start the API server")?,
     };
-    writeln!(io::stdout(), "the Kubernetes API is served at {}", server.url())?;
+    let lines =
+        format!("the Kubernetes API is served at {}\n{}", server.url(), context_line(&server, &kubeconfig));
+    io::stdout().write_all(lines.as_bytes())?;
     systemd::notify_ready();
     stop.wait(|| server.has_ended() || store.as_ref().is_some_and(|store| store.running.has_ended()));
     let is_lost = server.has_ended();
@@ -56,6 +60,17 @@ pub fn run(mut settings: Settings) -> Result<()> {
         bail!("the API server has lost its store or a thread: the log says why");
     }
     Ok(())
+}
+
+/// Says which context is the server's, and whether kubectl now uses it. Empty if the kubeconfig has no other.
+fn context_line(server: &ApiServer, kubeconfig: &Path) -> String {
+    let Some(written) = server.kubeconfig().filter(|written| written.is_shared) else { return String::new() };
+    let state = match &written.displaced {
+        Some(old) => format!("is now the current one, instead of {}", shell_word(old)),
+        None if written.is_current => "is the current one".to_owned(),
+        None => "is not the current one".to_owned(),
+    };
+    format!("its context {} in {} {state}\n", shell_word(&written.context), shell_path(kubeconfig))
 }
 
 /// Starts the store as a cluster with a single member. Only this process uses the store, through a socket that only

@@ -100,15 +100,16 @@ fn demo(args: &[String]) -> ExitCode {
 /// Runs the Kubernetes API server.
 fn apiserver(program: Program, words: &[String]) -> ExitCode {
     let is_ours = program == Program::Mainstay;
-    match is_ours.then(|| past::Request::parse(words)) {
-        None | Some(Ok(None)) => {}
-        Some(Ok(Some(request))) => {
+    let past = if is_ours { past::Request::parse(words) } else { Ok(None) };
+    match Settings::check_values(words).and(past) {
+        Ok(None) => {}
+        Ok(Some(request)) => {
             return cli::load_past(request.flags.clone(), request.prefix().as_bytes()).map_or_else(
                 |code| code,
                 |loaded| serve_api(logging::start_default(), || request.serve(loaded)),
             );
         }
-        Some(Err(text)) => {
+        Err(text) => {
             complain(&format!("Error: {text}\n"));
             return ExitCode::from(MISUSED);
         }

@@ -210,3 +210,27 @@ fn wrong_command_lines_of_mainstay_exit_with_2_and_a_hint() {
         );
     }
 }
+
+#[test]
+fn an_empty_value_is_a_wrong_command_line() {
+    for args in [
+        &["restore", "--from=b", "--data-dir=d", "--at", ""][..],
+        &["server", "--backup-to=/nosuch", "--backup-encrypt-to="],
+        &["apiserver", "--data-dir=/dev/null/d", "--write-kubeconfig="],
+        &["apiserver", "--data-dir=/dev/null/d", "--backup-to=b", "--backup-encrypt-to= "],
+        &["apiserver", "--etcd-servers=127.0.0.1:1", "--data-dir="],
+        &["apiserver", "--from=b", "--write-kubeconfig=k", "--at="],
+        &["demo", "--for="],
+        &["repair", "--show-loss", "d", "--wal-dir="],
+        &["migrate", "check", ""],
+        &["member", "remove", "--yes", ""],
+    ] {
+        let output = run("mainstay", args, &[]);
+        assert_eq!(output.status.code(), Some(2), "{args:?}");
+        assert!(stderr(&output).contains("is a variable not set?"), "{args:?}: {}", stderr(&output));
+    }
+    assert!(
+        run("mainstay", &["man"], &[("MAINSTAY_OUTPUT", ""), ("MAINSTAY_ENDPOINTS", "")]).status.success()
+    );
+    assert!(run("etcdctl", &["version", "--user="], &[]).status.success());
+}

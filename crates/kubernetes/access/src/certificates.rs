@@ -7,14 +7,16 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
     KeyUsagePurpose, SanType,
 };
 use tls::der::{self, Certificate};
 
-use crate::files::{self, FileError, write};
+use crate::{
+    MASTERS,
+    files::{self, FileError, write},
+};
 
 /// The lifetime of the certificates of the server and the administrator. They are created at each start.
 pub const LIFETIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -25,6 +27,11 @@ pub const BACKDATING: Duration = Duration::from_secs(300);
 const AUTHORITY_NAME: &str = "kubernetes";
 /// The extension `subjectKeyIdentifier`.
 const KEY_ID: &[u8] = &[0x55, 0x1d, 0x0e];
+/// The extension `authorityKeyIdentifier`.
+const SIGNER_ID: &[u8] = &[0x55, 0x1d, 0x23];
+const ADMINISTRATOR: &str = "admin";
+/// The organizational unit of the administrator of a view of the past. It grants nothing.
+const PAST_UNIT: &str = "mainstay:past";
 /// Names that programs inside a cluster use for the API server.
 const SERVICE_NAMES: [&str; 5] = [
     "localhost",
@@ -47,8 +54,8 @@ pub enum CertificateError {
 
 /// A certificate and its key, as PEM.
 pub struct Pair {
-    certificate: String,
-    key: String,
+    pub(crate) certificate: String,
+    pub(crate) key: String,
 }
 
 /// Signs certificates of this server and of its clients.
@@ -83,7 +90,12 @@ impl Authority {
         };
         let (mut certificate, key) = match (files::own(&path)?, files::own(&key_path)?) {
             (Some(certificate), Some(key)) => (certificate, KeyPair::from_pem(&key)?),
-            _ => {
+            // A key is never replaced: its certificate may be elsewhere.
+            (None, Some(key)) => {
+                let key = KeyPair::from_pem(&key)?;
+                (issue(&params, &key)?, key)
+            }
+            (_, None) => {
                 let key = KeyPair::generate()?;
                 // The key is written first. This way, a crash cannot leave a new certificate without its key.
                 write(&key_path, &key.serialize_pem(), 0o600)?;
@@ -120,14 +132,14 @@ impl Authority {
         self.sign(params)
     }
 
-    /// Creates a client certificate for a user who belongs to a group.
-    ///
-    /// # Errors
-    /// When the system's random number generator fails.
-    pub fn for_user(&self, name: &str, group: &str) -> Result<Pair, CertificateError> {
+    /// Creates the client certificate of the administrator, who has all permissions.
+    pub(crate) fn for_administrator(&self, is_past: bool) -> Result<Pair, CertificateError> {
         let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::OrganizationName, group);
-        params.distinguished_name.push(DnType::CommonName, name);
+        params.distinguished_name.push(DnType::OrganizationName, MASTERS);
+        params.distinguished_name.push(DnType::CommonName, ADMINISTRATOR);
+        if is_past {
+            params.distinguished_name.push(DnType::OrganizationalUnitName, PAST_UNIT);
+        }
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params)
     }
@@ -144,6 +156,39 @@ impl Authority {
         let lines = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
         Ok(Pair { certificate, key: pem::encode_config(&pem::Pem::new("EC PRIVATE KEY", key), lines) })
     }
+}
+
+/// What a certificate from [`Authority::for_administrator`] says.
+pub(crate) struct Administrator {
+    pub(crate) is_past: bool,
+}
+
+impl Administrator {
+    /// `None` for another kind of certificate, or one that names another authority. Both are PEM. This only recognizes
+    /// a certificate, and does not verify it.
+    pub(crate) fn of(certificate: &str, authority: &str) -> Option<Administrator> {
+        let block = pem::parse(certificate).ok()?;
+        let names = der::names(block.contents())?;
+        let is_ours = names.common_name.as_deref() == Some(ADMINISTRATOR)
+            && names.organizations == [MASTERS]
+            && signer_id(certificate) == Facts::of(authority)?.key_id;
+        let (_, subject, _) = der::element(der::from_subject(block.contents())?)?;
+        let is_past = subject.windows(PAST_UNIT.len()).any(|part| part == PAST_UNIT.as_bytes());
+        is_ours.then_some(Administrator { is_past })
+    }
+}
+
+/// The identifier of the key that a certificate names as its signer's.
+fn signer_id(certificate: &str) -> Option<Vec<u8>> {
+    let block = pem::parse(certificate).ok()?;
+    let extension = der::extension(block.contents(), SIGNER_ID)??;
+    Some(der::element(der::element(extension)?.1)?.1.to_vec())
+}
+
+/// Whether two certificates in PEM are of one authority, which may have been renewed in between.
+pub(crate) fn is_same_authority(one: &str, other: &str) -> bool {
+    let key_id = |text: &str| Facts::of(text)?.key_id;
+    one == other || key_id(one).is_some_and(|id| Some(id) == key_id(other))
 }
 
 /// What the certificate of an authority says.
@@ -182,6 +227,12 @@ fn params(now: SystemTime) -> CertificateParams {
     params
 }
 
+/// Whether a file has a certificate that [`of_server`] has not created, and that it must not replace.
+pub fn is_of_others(certificate: &Path) -> bool {
+    let names = files::text(certificate).ok().and_then(|text| der::names(pem::parse(text).ok()?.contents()));
+    names.is_some_and(|names| !names.hosts.iter().take(SERVICE_NAMES.len()).eq(SERVICE_NAMES))
+}
+
 /// The paths of the server's certificate and key in `dir`. If an authority is given, creates both files anew.
 ///
 /// # Errors
@@ -201,20 +252,6 @@ pub fn of_server(
     Ok((certificate, key))
 }
 
-/// A configuration file for kubectl that contains the certificates.
-pub fn kubeconfig(server: &str, authority: &str, user: &Pair) -> String {
-    let encode = |text: &str| STANDARD.encode(text);
-    format!(
-        "apiVersion: v1\nkind: Config\nclusters:\n- name: mainstay\n  cluster:\n    server: {server}\n    \
-         certificate-authority-data: {}\nusers:\n- name: admin\n  user:\n    client-certificate-data: {}\n    \
-         client-key-data: {}\ncontexts:\n- name: mainstay\n  context:\n    cluster: mainstay\n    user: admin\n\
-         current-context: mainstay\n",
-        encode(authority),
-        encode(&user.certificate),
-        encode(&user.key)
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -229,26 +266,23 @@ mod tests {
         assert_eq!(first, again.certificate);
         let (certificate, _) =
             of_server(dir.path(), Some(&again), &["127.0.0.1".parse().unwrap()], None).unwrap();
-        assert!(fs::read_to_string(certificate).unwrap().contains("BEGIN CERTIFICATE"));
-        let user = again.for_user("admin", "system:masters").unwrap();
-        let text = kubeconfig("https://127.0.0.1:6443", &first, &user);
-        assert!(text.contains("server: https://127.0.0.1:6443\n"));
-        assert!(!text.contains("PRIVATE KEY"));
-    }
-
-    /// The identifier of the key that a certificate names as its signer's.
-    fn signer_id(pair: &Pair) -> Option<Vec<u8>> {
-        let block = pem::parse(&pair.certificate).unwrap();
-        let extension = der::extension(block.contents(), &[0x55, 0x1d, 0x23]).unwrap()?;
-        Some(der::element(der::element(extension)?.1)?.1.to_vec())
+        assert!(fs::read_to_string(&certificate).unwrap().contains("BEGIN CERTIFICATE"));
+        assert!(!is_of_others(&certificate) && is_of_others(&again.path));
+        let key = fs::read(dir.path().join("ca.key")).unwrap();
+        fs::remove_file(&again.path).unwrap();
+        assert!(is_same_authority(&Authority::open(dir.path()).unwrap().certificate, &first));
+        assert_eq!(fs::read(dir.path().join("ca.key")).unwrap(), key);
     }
 
     #[test]
     fn strict_clients_can_use_a_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::open(dir.path()).unwrap();
-        let user = authority.for_user("admin", "system:masters").unwrap();
-        assert_eq!(signer_id(&user).unwrap(), Facts::of(&authority.certificate).unwrap().key_id.unwrap());
+        let user = authority.for_administrator(false).unwrap();
+        assert_eq!(
+            signer_id(&user.certificate).unwrap(),
+            Facts::of(&authority.certificate).unwrap().key_id.unwrap()
+        );
         let key = pem::parse(&user.key).unwrap();
         assert_eq!(key.tag(), "EC PRIVATE KEY");
         assert!(signing::PrivateKey::from_der(key.contents(), None).is_some());
@@ -278,7 +312,7 @@ mod tests {
         fs::write(dir.path().join("ca.crt"), &certificate).unwrap();
         fs::write(dir.path().join("ca.key"), key.serialize_pem()).unwrap();
         let authority = Authority::open_at(dir.path(), now + AUTHORITY_LIFETIME - LIFETIME / 2).unwrap();
-        assert_eq!(signer_id(&authority.for_user("a", "b").unwrap()), Some(vec![7; 20]));
+        assert_eq!(signer_id(&authority.for_administrator(false).unwrap().certificate), Some(vec![7; 20]));
         let error = Authority::open_at(dir.path(), now + 11 * LIFETIME).err().unwrap();
         assert!(error.to_string().contains("has expired"), "{error}");
         assert_eq!(fs::read_to_string(dir.path().join("ca.crt")).unwrap(), certificate);

@@ -10,6 +10,7 @@ pub mod authorization;
 pub mod certificates;
 mod cluster;
 pub mod files;
+pub mod kubeconfig;
 pub mod outbound;
 mod pod_security;
 mod pods;

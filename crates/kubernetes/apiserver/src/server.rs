@@ -21,7 +21,7 @@ use kube_access::{
     authentication::{AuthenticationConfig, Authenticators, ServiceAccounts, TokenFile},
     authorization::Authorizers,
     certificates::CertificateError,
-    files,
+    files, kubeconfig,
     outbound::{Egress, Outbound},
 };
 use kube_storage::Options;
@@ -110,9 +110,15 @@ pub struct ApiServer {
     network: Option<serve::Server>,
     stop: Option<oneshot::Sender<()>>,
     background: Option<JoinHandle<()>>,
+    kubeconfig: Option<kubeconfig::Written>,
 }
 
 impl ApiServer {
+    /// The server's place in the file of `--write-kubeconfig`, as of its start.
+    pub fn kubeconfig(&self) -> Option<&kubeconfig::Written> {
+        self.kubeconfig.as_ref()
+    }
+
     /// The URL of the server.
     pub fn url(&self) -> String {
         format!("https://{}", self.engine.address)
@@ -190,6 +196,9 @@ pub fn start(
     if settings.write_kubeconfig.is_some() && settings.client_ca.is_some() {
         return Err(StartError::ForeignAuthority);
     }
+    if let Some(path) = &settings.write_kubeconfig {
+        kubeconfig::check(path).map_err(|error| StartError::File(format!("--write-kubeconfig {error}")))?;
+    }
     // Before the files are used, so that no change in between is missed.
     let followed = reload::files(&settings);
     let encryption = settings.encryption.as_deref().map(Encryption::read).transpose();
@@ -216,6 +225,7 @@ pub fn start(
         network: None,
         stop: Some(stop),
         background: Some(background),
+        kubeconfig: None,
     };
     // The first request must find the custom resources, because nobody waits for `/readyz` of such a server.
     while engine.settings.past.is_some() && !engine.readiness.has_begun() && !server.has_ended() {
@@ -243,7 +253,12 @@ pub fn start(
     let sockets = sockets.open().map_err(|error| StartError::Listen(error.to_string()))?;
     server.network = Some(serve::start(config, sockets, make_app)?);
     server.wait_for_system_objects(is_interrupted)?;
-    identity::write_kubeconfig(&server.engine.settings, authority.as_ref(), &server.url())?;
+    server.kubeconfig = identity::write_kubeconfig(
+        &server.engine.settings,
+        authority.as_ref(),
+        &server.url(),
+        kubeconfig::Occasion::Start,
+    )?;
     server.engine.readiness.lacks_kubeconfig.store(false, Ordering::Relaxed);
     Ok(server)
 }

@@ -226,6 +226,16 @@ impl Settings {
         Ok(Command::Serve(Box::new(settings)))
     }
 
+    /// Checks that the flags which kube-apiserver does not have are given with values. Other mistakes are left to
+    /// [`Settings::parse`].
+    ///
+    /// # Errors
+    /// Names a flag that is empty.
+    pub fn check_values(words: &[String]) -> Result<(), String> {
+        let Ok(flags) = words::parse(words) else { return Ok(()) };
+        flags.iter().filter(|entry| is_own(entry.flag.name)).try_for_each(cmdline::Entry::check_values)
+    }
+
     /// How to connect to a store at these URLs.
     pub fn endpoints(&self, servers: &[String]) -> mainstay_client::Settings {
         let endpoints = mainstay_client::Settings::new(servers);
@@ -378,10 +388,6 @@ impl Given {
     }
 
     fn store_flags(&mut self) -> Vec<String> {
-        let is_of_store = |name: &str| {
-            name.starts_with("backup-")
-                || name.starts_with("encryption-") && !name.starts_with("encryption-provider-")
-        };
         let given = self.0.extract_if(.., |name, _| is_of_store(name));
         given
             .flat_map(|(name, values)| values.into_iter().map(move |value| format!("--{name}={value}")))
@@ -435,6 +441,18 @@ impl Given {
         off.extend(optional.into_iter().map(str::to_owned));
         Ok(off)
     }
+}
+
+/// Whether a flag is passed on to the store in this process.
+fn is_of_store(flag: &str) -> bool {
+    flag.starts_with("backup-")
+        || flag.starts_with("encryption-") && !flag.starts_with("encryption-provider-")
+}
+
+/// Whether kube-apiserver lacks a flag.
+fn is_own(flag: &str) -> bool {
+    is_of_store(flag)
+        || ["data-dir", "kubernetes-version", "quota-backend-bytes", "write-kubeconfig"].contains(&flag)
 }
 
 /// Why one of [`Settings::ignored`] has no effect.

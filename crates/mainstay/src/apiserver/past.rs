@@ -14,6 +14,7 @@ use cmdline::{Flag, Flags, Kind};
 use mainstay_client::{Entry, LeaseId, Revision};
 use mainstay_server::program::{memory_limit, new_dir};
 use proto::mvccpb::KeyValue;
+use usertext::escape::{shell_path, shell_word};
 
 use crate::{memory, server::use_all_files, signals::StopSignal};
 
@@ -82,13 +83,21 @@ impl Request {
             let value = match value {
                 Some(value) => value,
                 None if own(name).is_some_and(|flag| flag.kind == Kind::Bool) => "true",
-                None => words.next().ok_or_else(|| format!("flag needs an argument: --{name}"))?,
+                None => {
+                    let next = words.next().ok_or_else(|| format!("flag needs an argument: --{name}"))?;
+                    if let Some((other, _)) = split(next).filter(is_known) {
+                        return Err(cmdline::followed_by_flag(name, other));
+                    }
+                    next
+                }
             };
             match own(name) {
                 Some(_) => flags.set_plainly(name, value)?,
                 None => others.push(format!("--{name}={value}")),
             }
         }
+        flags.check_values()?;
+        Settings::check_values(&others)?;
         let Command::Serve(settings) = Settings::parse(Program::Mainstay, &others)? else { return Ok(None) };
         if !flags.changed(flag::FROM) {
             return Err("--from must say where the backup is".to_owned());
@@ -141,10 +150,14 @@ impl Request {
             "the Kubernetes API of revision {revision}{time} is served read-only at {}",
             server.url()
         )?;
+        let context = server.kubeconfig().filter(|written| written.is_shared);
+        let context = context.map(|written| format!(" --context {}", shell_word(&written.context)));
         writeln!(
             io::stdout(),
-            "try:  kubectl --kubeconfig {} get all --all-namespaces",
-            usertext::escape::shell_path(&kubeconfig)
+            "{}try:  kubectl --kubeconfig {}{} get all --all-namespaces",
+            super::context_line(&server, &kubeconfig),
+            shell_path(&kubeconfig),
+            context.unwrap_or_default()
         )?;
         stop.wait(|| server.has_ended());
         if server.has_ended() {
@@ -198,6 +211,10 @@ mod tests {
             ("--from b --write-kubeconfig k --token-auth-file=t", "cannot be used with --from"),
             ("--from b --write-kubeconfig k --revision x", "whole number"),
             ("--from", "needs an argument"),
+            ("--from b --write-kubeconfig k --at=", "--at is empty"),
+            ("--from= --write-kubeconfig k", "--from is empty"),
+            ("--from b --write-kubeconfig=", "--write-kubeconfig is empty"),
+            ("--from b --write-kubeconfig --at=now", "followed by --at"),
         ] {
             let error = parse(words).unwrap_err();
             assert!(error.contains(part), "{words}: {error}");

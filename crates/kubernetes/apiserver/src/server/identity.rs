@@ -8,7 +8,7 @@ use std::{
 
 use kube_access::{
     certificates::{self, Authority, BACKDATING, CertificateError, LIFETIME},
-    files,
+    kubeconfig::{self, Occasion, Server, Written},
 };
 use telemetry::log;
 
@@ -30,10 +30,11 @@ pub(super) fn directory(settings: &Settings) -> PathBuf {
 /// The TLS settings, and the certificate authority if the server has its own.
 pub(super) fn create(settings: &Settings) -> Result<(serve::Tls, Option<Authority>), CertificateError> {
     let dir = directory(settings);
-    // Tools such as envtest put certificates into the directory.
+    // Tools such as envtest put certificates into the directory, and kubeadm also the key of its CA.
     let given = settings.identity.clone().or_else(|| {
         let pair = (dir.join("apiserver.crt"), dir.join("apiserver.key"));
-        (pair.0.exists() && pair.1.exists() && !dir.join("ca.key").exists()).then_some(pair)
+        let is_given = !dir.join("ca.key").exists() || certificates::is_of_others(&pair.0);
+        (pair.0.exists() && pair.1.exists() && is_given).then_some(pair)
     });
     let needs_authority = given.is_none() || settings.client_ca.is_none();
     // The server recreates its own certificate files at each start, and recognizes them by the presence of `ca.key`.
@@ -73,15 +74,15 @@ fn addresses(settings: &Settings) -> Vec<IpAddr> {
     addresses
 }
 
-/// Writes the file of `--write-kubeconfig`, if that is given.
+/// Writes the server's entry into the file of `--write-kubeconfig`, if that is given.
 pub(super) fn write_kubeconfig(
     settings: &Settings,
     authority: Option<&Authority>,
     url: &str,
-) -> Result<(), CertificateError> {
-    let (Some(path), Some(authority)) = (&settings.write_kubeconfig, authority) else { return Ok(()) };
-    let admin = authority.for_user("admin", "system:masters")?;
-    Ok(files::write(path, &certificates::kubeconfig(url, &authority.certificate, &admin), 0o600)?)
+    occasion: Occasion,
+) -> Result<Option<Written>, CertificateError> {
+    let (Some(path), Some(authority)) = (&settings.write_kubeconfig, authority) else { return Ok(None) };
+    kubeconfig::write(path, Server { url, authority, is_past: settings.past.is_some() }, occasion).map(Some)
 }
 
 /// Never returns. Renews the certificates that were created at `created`. The listener notices the new files.
@@ -94,9 +95,10 @@ pub(super) async fn renew(settings: &Settings, url: &str, mut created: SystemTim
         }
         let settings = settings.clone();
         let url = url.to_owned();
-        let renewal = move || write_kubeconfig(&settings, create(&settings)?.1.as_ref(), &url);
+        let renewal =
+            move || write_kubeconfig(&settings, create(&settings)?.1.as_ref(), &url, Occasion::Renewal);
         match tokio::task::spawn_blocking(renewal).await {
-            Ok(Ok(())) => {
+            Ok(Ok(_)) => {
                 created = now;
                 log!(Warn, "renewed the generated certificates; replace any copies of the kubeconfig");
             }
@@ -143,6 +145,17 @@ mod tests {
                 assert_eq!(fs::read_to_string(dir.path().join(name)).unwrap(), "theirs");
             }
         }
+    }
+
+    #[test]
+    fn a_certificate_of_others_is_used_even_beside_the_key_of_a_ca() {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = settings(&["--cert-dir", dir.path().to_str().unwrap()]);
+        let served = || fs::read(create(&settings).unwrap().0.cert).unwrap();
+        assert_ne!(served(), served(), "its own is renewed at each start");
+        let theirs = fs::read(dir.path().join("ca.crt")).unwrap();
+        fs::write(dir.path().join("apiserver.crt"), &theirs).unwrap();
+        assert_eq!(served(), theirs);
     }
 
     #[test]
