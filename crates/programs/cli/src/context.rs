@@ -203,7 +203,7 @@ impl Context {
 ///
 /// # Errors
 /// When the directory is unreadable, or it is not clear which certificate to use.
-fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
+pub(crate) fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
     let dir = CertsDir::open(dir)?;
     tls.ca.get_or_insert_with(|| dir.authority());
     if tls.cert.is_some() {

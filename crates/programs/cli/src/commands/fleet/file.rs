@@ -10,19 +10,24 @@ use std::{
 use backup::{Access, Target};
 use client::{Endpoint, Settings, Tls, with_usual_port};
 use cmdline::words;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::backups::Backups;
-use crate::fail::{Done, Failed};
+use crate::{
+    context::certify,
+    fail::{Done, Failed},
+};
 
 /// Maximum size of the file in bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const CLUSTERS_MAX: usize = 2000;
 /// Default for the maximum age of the newest snapshot file: a day, plus time to take the snapshot.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
     "name",
     "endpoints",
+    "certs-dir",
     "cacert",
     "cert",
     "key",
@@ -58,14 +63,60 @@ pub(super) fn read(path: &str, timeout: Duration) -> Done<Vec<Cluster>> {
         return Err(wrong(format!("it has {size} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(&file).map_err(|error| wrong(error.to_string()))?;
-    let root = config::read_document(&bytes).map_err(wrong)?;
     let folder = file.parent().unwrap_or(Path::new("."));
-    clusters(&root, folder, timeout).map_err(wrong)
+    clusters(&entries(&bytes).map_err(wrong)?, folder, timeout).map_err(wrong)
 }
 
-fn clusters(root: &Value, folder: &Path, timeout: Duration) -> Result<Vec<Cluster>, String> {
-    let all = root.get("clusters").and_then(Value::as_array);
-    let all = all.filter(|all| !all.is_empty()).ok_or("it has no list `clusters`")?;
+/// The names in a document as they are written. As values, YAML would make `010` eight, and `no` false.
+#[derive(Deserialize)]
+struct Spellings {
+    clusters: Vec<Spelling>,
+}
+
+#[derive(Deserialize)]
+struct Spelling {
+    name: Option<String>,
+    user: Option<String>,
+    #[serde(rename = "certs-dir")]
+    certs_dir: Option<String>,
+}
+
+/// The entries of `clusters` in all documents.
+fn entries(bytes: &[u8]) -> Result<Vec<Value>, String> {
+    const NO_LIST: &str = "it has no list `clusters`";
+    let documents: Vec<Value> = config::read_documents(bytes)?;
+    let mut all = Vec::new();
+    for (index, document) in documents.iter().enumerate() {
+        let list =
+            document.get("clusters").and_then(Value::as_array).ok_or_else(|| match documents.len() {
+                1 => NO_LIST.to_owned(),
+                _ => format!("document {}: {NO_LIST}", index + 1),
+            })?;
+        all.extend(list.iter().cloned());
+        // Other keys may hold anchors, but no cluster that would go unwatched.
+        let is_cluster = |one: &Value| one.get("name").is_some() && one.get("endpoints").is_some();
+        let is_lost = |one: &Value| is_cluster(one) && !list.iter().any(|other| other["name"] == one["name"]);
+        for (key, value) in document.as_object().into_iter().flatten().filter(|(key, _)| *key != "clusters") {
+            if key == "endpoints" || value.as_array().into_iter().flatten().any(is_lost) {
+                return Err(format!("{key:?} would not be read: all clusters belong in the list `clusters`"));
+            }
+        }
+    }
+    // This fails only for entries of the wrong shape, whose errors follow.
+    let spellings: Vec<Spellings> = config::read_documents(bytes).unwrap_or_default();
+    for (one, spelling) in all.iter_mut().zip(spellings.into_iter().flat_map(|document| document.clusters)) {
+        for (key, text) in
+            [("name", spelling.name), ("user", spelling.user), ("certs-dir", spelling.certs_dir)]
+        {
+            if let (Some(value), Some(text)) = (one.get_mut(key), text) {
+                *value = text.into();
+            }
+        }
+    }
+    if all.is_empty() { Err(NO_LIST.to_owned()) } else { Ok(all) }
+}
+
+fn clusters(all: &[Value], folder: &Path, timeout: Duration) -> Result<Vec<Cluster>, String> {
     if all.len() > CLUSTERS_MAX {
         return Err(format!("it lists {} clusters; the limit is {CLUSTERS_MAX}", all.len()));
     }
@@ -94,8 +145,17 @@ fn cluster(
     }
     let text = |key: &str| match one.get(key) {
         None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) if text.trim().is_empty() => {
+            Err(format!("`{key}` is empty: give it a value, or remove it"))
+        }
         Some(Value::String(text)) => Ok(Some(text.as_str())),
-        Some(_) => Err(format!("`{key}` must be a string")),
+        Some(_) => Err(format!("`{key}` must be a string: put it in quotes")),
+    };
+    let switch = |key: &str| match one.get(key) {
+        None | Some(Value::Null) => Ok(false),
+        Some(value) => {
+            value.as_bool().ok_or_else(|| format!("`{key}` must be true or false, without quotes"))
+        }
     };
     // Paths are relative to the directory of this file.
     let path = |key: &str| text(key).map(|path| path.map(|path| folder.join(path)));
@@ -110,22 +170,29 @@ fn cluster(
     if endpoints.is_empty() {
         return Err("`endpoints` is empty".into());
     }
-    let tls = Tls {
+    let mut tls = Tls {
         ca: path("cacert")?,
         cert: path("cert")?,
         key: path("key")?,
-        skip_verify: one.get("insecure-skip-tls-verify").and_then(Value::as_bool).unwrap_or(false),
+        skip_verify: switch("insecure-skip-tls-verify")?,
         server_name: None,
     };
     if tls.cert.is_some() != tls.key.is_some() {
         return Err("`cert` and `key` must be given together".into());
     }
+    let user = text("user")?;
+    let is_certified = match path("certs-dir")? {
+        Some(dir) => certify(&mut tls, &dir, user.unwrap_or_default())
+            .map_err(|why| format!("`certs-dir`: {}", why.replace("--user", "`user`")))?,
+        None => false,
+    };
     let secure = tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify;
     for endpoint in &endpoints {
         Endpoint::parse(endpoint, secure).map_err(|error| error.to_string())?;
     }
-    let login = match (text("user")?, path("password-file")?) {
+    let login = match (user, path("password-file")?) {
         (None, None) => None,
+        (Some(_), None) if is_certified => None,
         (Some(user), Some(file)) => {
             let shown = file.display();
             let bytes = usertext::read_file(&file).map_err(|error| format!("{shown}: {error}"))?;
@@ -143,7 +210,7 @@ fn cluster(
             .ok_or_else(|| format!("`backup-age` {age:?} is not a duration such as 26h"))
     };
     let backup_age = text("backup-age")?.map(age).transpose()?;
-    let instance_credentials = one.get("instance-credentials").and_then(Value::as_bool).unwrap_or(false);
+    let instance_credentials = switch("instance-credentials")?;
     let open = |location: &str| {
         let path = folder.join(location);
         let location = if location.contains("://") { location.into() } else { path.to_string_lossy() };
@@ -175,7 +242,7 @@ mod tests {
     use super::*;
 
     fn parse(one: Value) -> Result<Vec<Cluster>, String> {
-        clusters(&json!({ "clusters": [one] }), Path::new("/etc/fleet"), Duration::from_secs(1))
+        clusters(&[one], Path::new("/etc/fleet"), Duration::from_secs(1))
     }
 
     #[test]
@@ -189,6 +256,40 @@ mod tests {
         assert_eq!((cluster.backup_age_max, cluster.settings.secure), (Duration::from_secs(3600), true));
     }
 
+    fn names(text: &str) -> Result<String, String> {
+        let all = clusters(&entries(text.as_bytes())?, Path::new("."), Duration::ZERO)?;
+        Ok(all.into_iter().map(|cluster| cluster.name).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn joined_files_lose_no_cluster() {
+        let [a, b] = ["a", "b"].map(|name| format!("clusters:\n- name: {name}\n  endpoints: db\n"));
+        assert_eq!(names(&format!("---\n{a}---\n{b}---\n")).unwrap(), "a b");
+        for (text, reason) in [
+            (format!("{a}{b}"), "line 4: the key \"clusters\" is repeated"),
+            (format!("{a}  name: b\n  endpoints: db\n"), "the key \"name\" is repeated"),
+            (format!("{a}---\n{a}"), "two clusters are called"),
+            (format!("{a}---\n- name: b\n"), "document 2: it has no list"),
+            (format!("{a}{}", b.replace("clusters", "Clusters")), "\"Clusters\" would not be read"),
+            (format!("{a}name: b\nendpoints: db\n"), "\"endpoints\" would not be read"),
+            (String::new(), "it has no list"),
+        ] {
+            let why = names(&text).unwrap_err();
+            assert!(why.contains(reason), "{text}: {why}");
+        }
+        assert!(names(&format!("{a}\u{feff}{b}")).is_err());
+    }
+
+    #[test]
+    fn names_are_read_as_they_are_written() {
+        let written = ["2024", "010", "1.10", "no", "1e3"];
+        let list: String = written.iter().map(|name| format!("- {{<<: *all, name: {name}}}\n")).collect();
+        assert_eq!(
+            names(&format!("all: &all {{endpoints: db}}\nclusters:\n{list}")).unwrap(),
+            written.join(" ")
+        );
+    }
+
     #[test]
     fn invalid_entries_are_reported() {
         for (one, reason) in [
@@ -200,11 +301,14 @@ mod tests {
             (json!({"name": "a", "endpoints": "ftp://a:1"}), "scheme"),
             (json!({"name": "a", "endpoints": "a", "cert": "c"}), "together"),
             (json!({"name": "a", "endpoints": "a", "backup-age": "soon"}), "is not a duration"),
+            (json!({"name": "a", "endpoints": "a", "backup": ""}), "`backup` is empty"),
+            (json!({"name": "a", "endpoints": "a", "instance-credentials": "true"}), "true or false"),
+            (json!({"name": "a", "endpoints": "a", "certs-dir": "none"}), "`certs-dir`: /etc/fleet/none"),
         ] {
             let why = parse(one).unwrap_err();
             assert!(why.contains(reason), "{why}");
         }
-        let twice = json!({"clusters": [{"name": "a", "endpoints": "a"}, {"name": "a", "endpoints": "b"}]});
+        let twice = [json!({"name": "a", "endpoints": "a"}), json!({"name": "a", "endpoints": "b"})];
         assert!(clusters(&twice, Path::new("."), Duration::ZERO).unwrap_err().contains("two clusters"));
     }
 }
