@@ -26,7 +26,10 @@ func TestNoCopyInPlaintextGoesUnmentioned(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(dir, name), db, 0o600))
 	}
 
-	_, warnings, _ := attempt(t, nil, "encryption", "enable", dir, key.flag())
+	_, warnings, code := attempt(t, nil, "encryption", "enable", dir, key.flag())
+	if code != 1 || !strings.Contains(warnings, "not done") {
+		t.Errorf("with plaintext left, the exit code is %d: %s", code, warnings)
+	}
 	if _, err := os.Stat(unfinished); !os.IsNotExist(err) {
 		t.Errorf("%s was not removed: %v", unfinished, err)
 	}
@@ -44,6 +47,7 @@ func TestNoCopyInPlaintextGoesUnmentioned(t *testing.T) {
 	}
 
 	// The member's own files cause no warning.
+	run(t, "encryption", "enable", dir, key.flag())
 	s = harness.Start(t, ours(t, key.flag()), harness.Options{DataDir: dir, WorkDir: t.TempDir()})
 	holds(t, s, 5)
 	if log := read(t, s.LogPath); strings.Contains(log, warning) {

@@ -123,3 +123,21 @@ func unpacked(t *testing.T, path string) string {
 		must(t, err)
 	}
 }
+
+func TestRotationWithMembersDown(t *testing.T) {
+	t.Parallel()
+	bin := ours(t, newKey(t).flag())
+	c := harness.StartCluster(t, nil, bin, bin, bin)
+	last := c.Members[2]
+	write(t, last, 0, 5)
+	rotate := []string{"encryption", "rotate", "--wait", "--timeout=2s", "--endpoints", last.Addr}
+	must(t, c.Members[0].Stop())
+	fails(t, "not done: m0: its rotation is not confirmed", rotate...)
+	for _, s := range c.Members[1:] {
+		if now := statusOf(t, "--http-endpoints", s.Addr); now.DataKey != 2 || now.Rotation != nil {
+			t.Errorf("a member that runs has the status %+v", now)
+		}
+	}
+	c.Members[1].Kill()
+	fails(t, "m2: it still needs its old data key", rotate...)
+}

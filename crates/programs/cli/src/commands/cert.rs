@@ -4,6 +4,7 @@ mod authority;
 pub(super) mod facts;
 mod folder;
 mod pkcs12;
+pub(crate) mod renew;
 pub(crate) mod revoke;
 mod roles;
 pub(crate) mod rotate;
@@ -24,6 +25,7 @@ use self::{
     folder::{Folder, Pair},
 };
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -79,6 +81,12 @@ fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str, exported: Opt
     let browser = exported.map(Exported::text).unwrap_or_default();
     let files =
         format!("{} until {}, {}", shell_path(&pair.certificate), date(facts.ends), shell_path(&pair.key));
+    // Another command may have written one of the two files at the same time.
+    let mut goal = Goal::new();
+    if let Err(error) = tls::identity(&pair.certificate, &pair.key) {
+        goal.left(error.to_string(), "the same command with --overwrite");
+    }
+    goal.reached()?;
     output::one(context.format, row, format!("{files}\n{next}{browser}"))
 }
 
@@ -93,6 +101,13 @@ pub(crate) async fn init(context: Context) -> Done {
     let pair = folder.pair(AUTHORITY)?;
     let (certificate, key) = own(context.flags.get(flag::NAME), ends)?;
     folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
+    let others: Vec<String> = folder.names()?.into_iter().filter(|name| name != AUTHORITY).collect();
+    if !others.is_empty() {
+        let names = output::shown(others.join(", ").as_bytes());
+        output::eprint_text(&format!(
+            "Warning: the new authority has not signed these certificates: {names}\n"
+        ));
+    }
     let dir = dir_flag(&context);
     let next =
         format!("next:  mainstay cert member NAME HOST...{dir}   and   mainstay cert user NAME{dir}\n");
@@ -146,8 +161,7 @@ pub(crate) async fn user(context: Context) -> Done {
     if for_browser {
         can_export(&context, &name)?;
     }
-    let roles: Vec<String> =
-        context.flags.get(flag::ROLE).iter().filter(|role| !role.is_empty()).cloned().collect();
+    let roles = context.flags.get(flag::ROLE).to_vec();
     let is_anonymous = context.flags.get(flag::ANONYMOUS);
     if is_anonymous && !roles.is_empty() {
         return Err(Failed::misused(
@@ -186,7 +200,14 @@ pub(crate) async fn user(context: Context) -> Done {
 pub(crate) async fn export(context: Context) -> Done {
     let name = context.arg(0);
     can_export(&context, name)?;
-    let exported = Exported::write(&folder(&context), name)?;
+    let folder = folder(&context);
+    let certificate = folder.pair(name)?.certificate;
+    if folder.facts(&certificate)?.ends <= now() {
+        let what = format!("{} has expired, and no member would accept it", certificate.display());
+        let next = format!("`mainstay cert renew {}{}` first", quoted(name), dir_flag(&context));
+        return Err(Failed::new(what).next(next));
+    }
+    let exported = Exported::write(&folder, name)?;
     output::one(context.format, Row::new(exported.fields(), vec![exported.path.clone()]), exported.text())
 }
 
@@ -202,7 +223,7 @@ fn can_export(context: &Context, name: &str) -> Done {
         );
     }
     let path = folder(context).pkcs12_of(name);
-    if path.exists() && !context.flags.get(flag::OVERWRITE) {
+    if path.symlink_metadata().is_ok() && !context.flags.get(flag::OVERWRITE) {
         let what = format!("{} exists, and was left as it is", path.display());
         return Err(Failed::new(what).next("--overwrite replaces it"));
     }
@@ -250,56 +271,6 @@ impl Exported {
             "in a browser, import {authority} as an authority, and {path} with this password, which is not stored:\n  {password}\n"
         )
     }
-}
-
-pub(crate) async fn renew(context: Context) -> Done {
-    let folder = folder(&context);
-    let ends = end(&context)?;
-    let soon = now() + context.flags.get(flag::WITHIN).clamp(0, DAYS_MAX) * DAY;
-    let mut names = context.args.clone();
-    if names.is_empty() {
-        for name in folder.names()? {
-            if folder.facts(&folder.certificate_of(&name))?.ends <= soon {
-                names.push(name);
-            }
-        }
-    }
-    // The authority comes first, because no certificate can outlive it.
-    names.sort_by_key(|name| name != AUTHORITY);
-    let mut rows = Vec::new();
-    for name in names {
-        let pair = folder.pair(&name)?;
-        let facts = folder.facts(&pair.certificate)?;
-        let authority = Authority::open(&folder)?;
-        let old = folder.certificate(&pair.certificate)?;
-        // Some directories, such as kubeadm's, hold certificates from several authorities.
-        if !authority.has_signed(&old) {
-            let what = format!("{} is not signed by the authority in {folder}", pair.certificate.display());
-            if context.args.is_empty() {
-                output::eprint_text(&format!("Warning: {what}, and was left as it is\n"));
-                continue;
-            }
-            return Err(Failed::new(what).next("sign with the tool that made it"));
-        }
-        let certificate = if name == AUTHORITY {
-            authority.renewed(ends.max(facts.ends))?
-        } else {
-            authority.sign_again(&old, &folder.key(&pair.key)?, ends)?
-        };
-        if name != AUTHORITY {
-            revoke::keep_earlier(&folder, &name, &old)?;
-        }
-        folder.replace(&pair.certificate, &certificate.pem())?;
-        warn_of_old_export(&context, &name);
-        rows.push(row(&pair.certificate, &read_back(certificate.der())?));
-    }
-    if rows.is_empty() && context.format == output::Format::Plain {
-        return output::say(format!(
-            "no certificate expires within {} days\n",
-            context.flags.get(flag::WITHIN)
-        ));
-    }
-    output::rows(context.format, HEADS, rows)
 }
 
 const HEADS: &[&str] = &["FILE", "FOR", "NAME", "HOSTS", "ENDS"];

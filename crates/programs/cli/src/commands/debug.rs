@@ -23,6 +23,7 @@ use serde_json::{Map, Value, json};
 
 use super::{status, top};
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
     flag, output,
@@ -72,7 +73,7 @@ log.jsonl          the end of the given log, without text that could contain key
 /// Writes the archive.
 ///
 /// # Errors
-/// If no member answers, or the file cannot be written. An existing file is not overwritten.
+/// If no member answers, the file cannot be written, or it lacks the log. An existing file is not overwritten.
 pub(crate) async fn run(context: Context) -> Done {
     let path = match context.arg(0) {
         "" => format!("mainstay-debug-{}.tar.gz", seconds()),
@@ -82,9 +83,10 @@ pub(crate) async fn run(context: Context) -> Done {
     let wrong = |error: io::Error| Failed::new(format!("{path}: {error}"));
     // Created first, so that a wrong name is reported at once.
     let file = fs::File::create_new(&target).map_err(wrong)?;
+    let mut goal = Goal::new();
     let written = async {
         let mut archive = Archive::new(file, seconds());
-        gather(&context, &mut archive).await?;
+        gather(&context, &mut archive, &mut goal).await?;
         archive.finish().map_err(wrong)
     };
     if let Err(failed) = written.await {
@@ -96,14 +98,14 @@ pub(crate) async fn run(context: Context) -> Done {
     output::eprint_text(
         "It holds no values and no readable keys. Check it before you send it: it contains names of hosts and members.\n",
     );
-    Ok(())
+    goal.reached()
 }
 
 fn seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-async fn gather(context: &Context, archive: &mut Archive) -> Done {
+async fn gather(context: &Context, archive: &mut Archive, goal: &mut Goal) -> Done {
     let redactor = Redactor::new()?;
     let add = |archive: &mut Archive, name: &str, bytes: &[u8]| {
         archive.add(name, bytes).map_err(|error| Failed::new(format!("{name} cannot be added: {error}")))
@@ -121,6 +123,11 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
     let found = super::doctor::found(context).await?;
     add(archive, "doctor.json", format!("{found:#}\n").as_bytes())?;
 
+    // That a member is down may be the subject of the report.
+    for one in seen.iter().filter(|one| one.status.is_err()) {
+        let name = one.label();
+        output::eprint_text(&format!("Warning: {name} does not answer, so the archive has only its error\n"));
+    }
     let settings = top::as_user(context).await?;
     for round in 1..=2 {
         if round == 2 {
@@ -128,6 +135,13 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
         }
         for one in seen.iter().filter(|one| one.status.is_ok()) {
             let page = fetch(one, &settings, "/metrics").await;
+            if round == 2 && page.lines().all(|line| line.starts_with('#')) {
+                let why = output::shown(page.trim_start_matches("# ").trim_end().as_bytes());
+                output::eprint_text(&format!(
+                    "Warning: the archive lacks the metrics of {}: {why}\n",
+                    one.label()
+                ));
+            }
             add(archive, &format!("metrics/{:x}-{round}.txt", one.id), page.as_bytes())?;
         }
     }
@@ -143,7 +157,14 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
     if !log.is_empty() {
         let text = end_of_log(Path::new(&words::to_os(log)))
             .map_err(|error| Failed::new(format!("--log {log}: {error}")))?;
-        add(archive, "log.jsonl", text.lines().filter_map(plain_line).collect::<String>().as_bytes())?;
+        let lines: String = text.lines().filter_map(plain_line).collect();
+        if lines.is_empty() {
+            goal.left(
+                format!("the archive lacks the log, because {log} has no lines in JSON"),
+                "the log of a member with --log-format json; from the journal, `journalctl -u UNIT -o cat > FILE`",
+            );
+        }
+        add(archive, "log.jsonl", lines.as_bytes())?;
     }
     Ok(())
 }

@@ -1,23 +1,24 @@
 //! `encryption`: keys, rotations and conversions.
 
 pub(super) mod members;
+pub(crate) mod rotate;
 
 use std::{
     io::ErrorKind,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use cipher::KeySource;
-use client::{Endpoint, Reason, Settings};
+use client::{Client, Settings};
 use cmdline::words;
 use etcdutl::Conversion;
 use keysource::{KeyReport, Problem, Report};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::members::Member;
 use super::status::members as statuses;
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
@@ -26,10 +27,6 @@ use crate::{
 };
 
 const HEADS: &[&str] = &["MEMBER", "KEY", "SOURCE", "DATA KEY", "SINCE", "STATE"];
-/// Interval at which `rotate --wait` asks the members.
-const POLL: Duration = Duration::from_millis(200);
-/// Minimum timeout for the start of a rotation, which waits for the key source.
-const ROTATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The source of the key that the flags name.
 pub(super) fn key(context: &Context) -> Done<Option<KeySource>> {
@@ -91,15 +88,22 @@ fn convert(context: &Context, encrypt: bool) -> Done {
     let conversion = etcdutl::convert(&path_of(name), wal_dir.as_deref(), source, encrypt)?;
     let leftovers =
         if encrypt { etcdutl::plaintext_files(&path_of(name), wal_dir.as_deref()) } else { Vec::new() };
+    let mut goal = Goal::new();
     for left in leftovers {
         let left = shown(left.as_os_str().as_encoded_bytes());
-        output::eprint_text(&format!(
-            "Warning: {left} was not converted, and may have data in plaintext: remove it if you can\n"
-        ));
+        goal.left(
+            format!("{left} was not converted, and may have data in plaintext"),
+            "remove these files, or move them to a safe place; the member can start with its key meanwhile",
+        );
     }
     let changed = !matches!(conversion, Conversion::Unchanged);
     let is = if changed { "is now" } else { "was already" };
     let key_id = etcdutl::stored_status(&path_of(name))?.map(|status| status.key_id);
+    if key_id.is_some() != encrypt {
+        let state = if encrypt { "not encrypted" } else { "still encrypted" };
+        goal.left(format!("{name} is {state}"), "the same command, while nothing else uses the directory");
+        return goal.reached();
+    }
     let plain = match &key_id {
         Some(id) => format!(
             "{name} {is} encrypted, with the key {}.\nStart its member with{}\n",
@@ -111,13 +115,14 @@ fn convert(context: &Context, encrypt: bool) -> Done {
         }
     };
     let fields = [("directory", json!(name)), ("key_id", json!(key_id)), ("changed", json!(changed))];
-    output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
+    output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)?;
+    goal.reached()
 }
 
 pub(crate) async fn status(context: Context) -> Done {
     let members = match context.args.first() {
         Some(name) => vec![of_directory(name, &path_of(name))?],
-        None => ask(&context).await?.1,
+        None => ask(&context, &context.connect().await?).await?.1,
     };
     print(&context, &members)?;
     let is_well =
@@ -132,11 +137,10 @@ fn of_directory(name: &str, path: &Path) -> Done<Member> {
 }
 
 /// The settings with the user's token, and the members with their reports.
-async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
-    let client = context.connect().await?;
+async fn ask(context: &Context, client: &Client) -> Done<(Settings, Vec<Member>)> {
     let settings = Settings { token: client.token(), ..client.settings().clone() };
     let members = match context.flags.get(flag::HTTP_ENDPOINTS) {
-        "" => statuses(&client).await?.iter().map(Member::of).collect(),
+        "" => statuses(client).await?.iter().map(Member::of).collect(),
         list => {
             let at = |address: &str| Member {
                 name: address.to_owned(),
@@ -149,60 +153,6 @@ async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
     };
     let members = members::ask(&settings, members, context.timeout()).await;
     Ok((settings, members))
-}
-
-pub(crate) async fn rotate(context: Context) -> Done {
-    let (settings, mut members) = ask(&context).await?;
-    let is_named = |member: &Member, name: &String| [&member.name, &member.id].contains(&name);
-    if let Some(name) = context.args.iter().find(|name| !members.iter().any(|member| is_named(member, name)))
-    {
-        return Err(Failed::new(format!("there is no member {name:?}")).next("mainstay encryption status"));
-    }
-    members.retain(|member| match context.args.is_empty() {
-        true => member.report.is_err() || member.key().is_some(),
-        false => context.args.iter().any(|name| is_named(member, name)),
-    });
-    if members.is_empty() {
-        return Err(Failed::new("no member is encrypted").next("mainstay encryption enable --help"));
-    }
-    for member in members.iter_mut().filter(|member| member.report.is_ok()) {
-        member.report = begin(&settings, &member.endpoint).await;
-    }
-    let is_busy = |member: &Member| member.key().is_some_and(|key| key.rotation_percent.is_some());
-    while context.flags.get(flag::WAIT) && members.iter().any(is_busy) {
-        tokio::time::sleep(POLL).await;
-        members = members::ask(&settings, members, context.timeout()).await;
-    }
-    print(&context, &members)?;
-    let failed: Vec<String> =
-        members.iter().filter(|member| member.report.is_err()).map(|member| member.name.clone()).collect();
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(Failed::new(format!("the rotation is not confirmed for {}", failed.join(", ")))
-            .next("the same command for these members, once the problems above are fixed")),
-    }
-}
-
-async fn begin(settings: &Settings, address: &str) -> Result<Report, String> {
-    let endpoint = Endpoint::parse(address, settings.secure).map_err(|error| error.to_string())?;
-    let request_timeout = settings.request_timeout.max(Some(ROTATE_TIMEOUT));
-    let posted =
-        client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;
-    let text = posted.map_err(|error| {
-        // The gateway returns its errors as JSON.
-        let what = Failed::from(error).what;
-        let message = what.find('{').and_then(|at| serde_json::from_str::<Value>(&what[at..]).ok());
-        match message.as_ref().and_then(|refusal| refusal["message"].as_str()) {
-            Some(message)
-                if matches!(Reason::of(message), Some(Reason::PermissionDenied | Reason::NoUser)) =>
-            {
-                format!("{message}: --user must name a user with the role root")
-            }
-            Some(message) => message.to_owned(),
-            None => what,
-        }
-    })?;
-    serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
 }
 
 fn print(context: &Context, members: &[Member]) -> Done {

@@ -99,7 +99,7 @@ static RENEW: Command<Run> = Command {
         flag::WITHIN.help("renew certificates that expire within this many days").default("30"),
     ],
     positional: Positional::Any,
-    action: run!(cert::renew),
+    action: run!(cert::renew::run),
     ..Command::NEW
 };
 
@@ -108,7 +108,7 @@ static REVOKE: Command<Run> = Command {
     usage: "NAME...",
     short: "Revoke certificates: write ca.crl, which members with --certs-dir read",
     long: "Revoke the certificates with these names, and those that they have replaced in renewals. This writes ca.crl, which \
-           takes effect for new connections once it is in the --certs-dir of a member. The files move to the folder `revoked`.",
+           takes effect once it is in the --certs-dir of a member. The files move to the folder `revoked`.",
     flags: &[DIR],
     positional: Positional::AtLeast(1),
     action: run!(cert::revoke::revoke),
@@ -145,7 +145,12 @@ static ISSUE: Command<Run> = Command {
 static FINISH: Command<Run> = Command {
     name: "finish",
     short: "Step 3: remove the old authority from ca.crt, and delete its key",
-    flags: &[DIR, flag::YES.help("go on although clients have lately used their old certificates")],
+    flags: &[
+        DIR,
+        flag::YES.help(
+            "go on although old certificates are still in the directory, or were lately used by clients",
+        ),
+    ],
     positional: Positional::Never,
     action: run!(cert::rotate::finish),
     ..Command::NEW

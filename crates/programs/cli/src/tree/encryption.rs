@@ -62,7 +62,7 @@ static ROTATE: Command<Run> = Command {
            With authentication, this needs the role root.",
     flags: &[flag::WAIT.help("wait until no data needs an old data key"), HTTP_ENDPOINTS],
     positional: Positional::Any,
-    action: run!(encryption::rotate),
+    action: run!(encryption::rotate::run),
     ..Command::NEW
 };
 

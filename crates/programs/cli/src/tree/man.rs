@@ -1,8 +1,11 @@
 //! Generates man pages from the declarations of the commands.
 
+use std::{io, path::Path};
+
 use cmdline::{Action, Command};
 
 use crate::{
+    change::Goal,
     context::{Context, Run},
     fail::{Done, Failed},
     output,
@@ -19,13 +22,30 @@ pub(crate) async fn run(context: Context) -> Done {
     std::fs::create_dir_all(&folder)
         .map_err(|error| Failed::new(format!("{} cannot be made: {error}", folder.display())))?;
     let mut count = 0;
+    let mut goal = Goal::new();
     each(&mut vec![PROGRAM.root], &mut |path| {
         let file = folder.join(format!("{}.1", name(path, "-")));
-        count += 1;
-        let written = std::fs::write(&file, page(path));
-        written.map_err(|error| Failed::new(format!("{} cannot be written: {error}", file.display())))
+        match write(&file, &page(path)) {
+            Ok(()) => count += 1,
+            Err(error) => {
+                goal.left(format!("{} cannot be written: {error}", file.display()), "another directory")
+            }
+        }
+        Ok(())
     })?;
-    output::say(format!("{count} pages in {}\n", folder.display()))
+    output::say(format!("{count} pages in {}\n", folder.display()))?;
+    goal.reached()
+}
+
+/// Replaces only a page of some release, or an empty file that a full disk has left.
+fn write(file: &Path, page: &str) -> io::Result<()> {
+    match usertext::read_file(file) {
+        Ok(old) if !old.is_empty() && !old.starts_with(b".TH MAINSTAY") => {
+            Err(io::Error::other("it is not a page of Mainstay, and was left as it is"))
+        }
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => std::fs::write(file, page),
+    }
 }
 
 fn each(

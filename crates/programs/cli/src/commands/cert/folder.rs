@@ -5,7 +5,7 @@ use std::{
     fmt,
     fs::{self, File, OpenOptions},
     io::{self, Write},
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown},
     path::{Path, PathBuf},
 };
 
@@ -149,6 +149,21 @@ impl Folder {
         })
     }
 
+    /// Reads the key of a certificate, for signing it again.
+    ///
+    /// # Errors
+    /// As [`Folder::key`], and when the key is that of another certificate.
+    pub(super) fn key_of(&self, pair: &Pair) -> Done<KeyPair> {
+        let key = self.key(&pair.key)?;
+        let certificate = self.certificate(&pair.certificate)?;
+        let public = key.public_key_raw();
+        if certificate.windows(public.len()).any(|part| part == public) {
+            return Ok(key);
+        }
+        let what = format!("{} is not the key of {}", pair.key.display(), pair.certificate.display());
+        Err(Failed::new(what).next("put its key there; or create both again, with --overwrite"))
+    }
+
     /// Reads a key as PKCS#8.
     ///
     /// # Errors
@@ -180,7 +195,8 @@ impl Folder {
     pub(super) fn write(&self, pair: &Pair, certificate: &str, key: &str, overwrite: bool) -> Done {
         fs::create_dir_all(&self.0).map_err(at(&self.0))?;
         if !overwrite
-            && let Some(path) = [&pair.certificate, &pair.key].into_iter().find(|path| path.exists())
+            && let Some(path) =
+                [&pair.certificate, &pair.key].into_iter().find(|path| path.symlink_metadata().is_ok())
         {
             return Err(Failed::new(format!("{} exists, and was left as it is", path.display()))
                 .next("`mainstay cert renew` extends its validity; --overwrite replaces it with a new key"));
@@ -258,17 +274,24 @@ fn pem(certificate: &[u8]) -> String {
     pem::encode_config(&pem::Pem::new("CERTIFICATE", certificate), lines)
 }
 
-/// Writes a file atomically, because running members may read it at any time.
+/// Writes a file atomically, because running members may read it at any time. They may read it by another name, and as
+/// another user, so a symbolic link is followed, and the owner stays.
 fn put(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Done {
-    let part = path.with_added_extension("tmp");
+    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let part = target.with_added_extension("tmp");
     let write = || -> io::Result<()> {
         let _ = fs::remove_file(&part);
         let mut file: File = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
         // The umask of the process may have removed permissions that members need.
         file.set_permissions(fs::Permissions::from_mode(mode))?;
+        if let Ok(old) = fs::metadata(&target) {
+            // Only root can give a file away. Other users own what they write, as with any new file.
+            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+        }
         file.write_all(content.as_ref())?;
         file.sync_all()?;
-        fs::rename(&part, path)
+        fs::rename(&part, &target)?;
+        File::open(std::path::absolute(&target)?.with_file_name("."))?.sync_all()
     };
     write().map_err(at(path))
 }

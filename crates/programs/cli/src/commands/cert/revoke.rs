@@ -63,7 +63,7 @@ pub(crate) async fn revoke(context: Context) -> Done {
     if context.format == Format::Plain {
         let list = shell_path(&list);
         output::say(format!(
-            "next:  copy {list} into the --certs-dir of each member. Connections that are open stay until it restarts\n"
+            "next:  copy {list} into the --certs-dir of each member. It then ends the connections of these certificates within seconds\n"
         ))?;
     }
     Ok(())

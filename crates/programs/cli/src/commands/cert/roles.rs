@@ -56,7 +56,15 @@ impl Grant {
             let step = format!("while the user exists, granting the role {role:?}");
             self.client.user_grant_role(grant).await.map_err(|error| failed_step(step, error))?;
         }
-        Ok(())
+        // Another client may have changed the user since the check.
+        let asked = self.client.user_get(pb::AuthUserGetRequest { name: self.user.clone() }).await;
+        let found = asked.map_err(|error| failed_step("reading the user's roles".into(), error))?.roles;
+        if found.iter().all(|role| self.roles.contains(role))
+            && self.roles.iter().all(|role| found.contains(role))
+        {
+            return Ok(());
+        }
+        Err(Failed::new(format!("the user now has the roles {found:?}")))
     }
 }
 

@@ -10,12 +10,13 @@ use super::{
     AUTHORITY, DAY, HEADS,
     authority::{Authority, own},
     end,
-    facts::subject_bytes,
+    facts::{issuer_bytes, subject_bytes},
     folder,
     folder::Folder,
     now, read_back, revoke, row,
 };
 use crate::{
+    change::Goal,
     commands::{reports, status},
     context::Context,
     fail::{Done, Failed},
@@ -88,9 +89,17 @@ pub(crate) async fn issue(context: Context) -> Done {
     let folder = folder(&context);
     let new = begun(&folder)?;
     let ends = end(&context)?;
-    let members = ask(&context).await?;
+    let mut ready = Goal::new();
+    let members = ask(&context, &mut ready).await?;
     let lacks_trust = |found: &Authorities| !found.trusted.contains(&id_of(&new));
-    refuse_if(&members, lacks_trust, "the new authority is not trusted", "copy ca.crt to all members")?;
+    note_if(
+        &mut ready,
+        &members,
+        lacks_trust,
+        "the new authority is not trusted",
+        "copy ca.crt to all members",
+    );
+    unchanged_unless(ready)?;
 
     let next = folder.below(NEXT);
     let authority = Authority::open(&next)?;
@@ -99,22 +108,19 @@ pub(crate) async fn issue(context: Context) -> Done {
         folder.copy_pair(AUTHORITY, &next, PREVIOUS)?;
     }
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
-    let mut signed = Vec::new();
-    for name in folder.names()?.into_iter().filter(|name| name != AUTHORITY) {
-        let pair = folder.pair(&name)?;
-        let certificate = folder.certificate(&pair.certificate)?;
-        if super::facts::issuer_bytes(&certificate) == subject_bytes(&previous) {
-            let again = authority.sign_again(&certificate, &folder.key(&pair.key)?, ends)?;
-            signed.push((name, certificate, again));
-        }
-    }
+    let mut goal = Goal::new();
     let mut rows = Vec::new();
-    for (name, earlier, again) in signed {
-        let path = folder.certificate_of(&name);
-        revoke::keep_earlier(&folder, &name, &earlier)?;
-        folder.replace(&path, &again.pem())?;
-        super::warn_of_old_export(&context, &name);
-        rows.push(row(&path, &read_back(again.der())?));
+    for name in signed_by(&folder, &previous)? {
+        match sign_again(&folder, &authority, &name, ends) {
+            Ok(row) => {
+                super::warn_of_old_export(&context, &name);
+                rows.push(row);
+            }
+            Err(failed) => goal.left(
+                format!("{name} still has its old certificate: {}", failed.what),
+                "put its key into the directory, or remove its certificate; then the same command",
+            ),
+        }
     }
     next.copy_key(AUTHORITY, &folder, AUTHORITY)?;
     folder.write_authorities(&[vec![new], old].concat())?;
@@ -122,7 +128,28 @@ pub(crate) async fn issue(context: Context) -> Done {
         &context,
         rows,
         "copy each certificate to its member or client, then run `mainstay cert rotate-ca finish`",
-    )
+    )?;
+    goal.reached()
+}
+
+/// The names of the certificates that an authority has signed, apart from its own.
+fn signed_by(folder: &Folder, authority: &[u8]) -> Done<Vec<String>> {
+    let mut names = Vec::new();
+    for name in folder.names()?.into_iter().filter(|name| name != AUTHORITY) {
+        if issuer_bytes(&folder.certificate(&folder.certificate_of(&name))?) == subject_bytes(authority) {
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
+
+fn sign_again(folder: &Folder, authority: &Authority, name: &str, ends: i64) -> Done<Row> {
+    let pair = folder.pair(name)?;
+    let earlier = folder.certificate(&pair.certificate)?;
+    let again = authority.sign_again(&earlier, &folder.key_of(&pair)?, ends)?;
+    revoke::keep_earlier(folder, name, &earlier)?;
+    folder.replace(&pair.certificate, &again.pem())?;
+    Ok(row(&pair.certificate, &folder.facts(&pair.certificate)?))
 }
 
 /// Step 3: removes the old authority.
@@ -135,24 +162,27 @@ pub(crate) async fn finish(context: Context) -> Done {
     }
     let next = folder.below(NEXT);
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
-    let members = ask(&context).await?;
+    let mut ready = Goal::new();
+    let members = ask(&context, &mut ready).await?;
     let shows_old = |found: &Authorities| found.own_issuers.iter().any(|issuer| *issuer != id_of(&new));
-    refuse_if(
+    note_if(
+        &mut ready,
         &members,
         shows_old,
         "the old certificate is still in use",
         "copy each member's certificate to it",
-    )?;
-    let has_old_client = |found: &Authorities| found.client_issuers.contains(&id_of(&previous));
+    );
     if !context.flags.get(flag::YES) {
-        let next = "let all clients connect with their new certificates; --yes goes on without them";
-        refuse_if(
-            &members,
-            has_old_client,
-            "a client has used its old certificate within the last hour",
-            next,
-        )?;
+        let has_old_client = |found: &Authorities| found.client_issuers.contains(&id_of(&previous));
+        let what = "a client has used its old certificate within the last hour";
+        let how = "let all clients connect with their new certificates; --yes goes on without them";
+        note_if(&mut ready, &members, has_old_client, what, how);
+        for name in signed_by(&folder, &previous)? {
+            let how = "`mainstay cert rotate-ca issue`; --yes goes on without these certificates";
+            ready.left(format!("{name} has no certificate of the new authority"), how);
+        }
     }
+    unchanged_unless(ready)?;
     let mut trusted = folder.certificates(&folder.certificate_of(AUTHORITY))?;
     trusted.retain(|certificate| subject_bytes(certificate) != subject_bytes(&previous));
     folder.write_authorities(&trusted)?;
@@ -161,35 +191,44 @@ pub(crate) async fn finish(context: Context) -> Done {
     report(&context, rows, "copy ca.crt to all members and clients")
 }
 
-/// The name and the report of each member. Fails unless all of them give one.
-async fn ask(context: &Context) -> Done<Vec<(String, Authorities)>> {
+/// The name and the report of each member that gives one. The others are noted in `ready`: the next step would lock
+/// out a member that is down and lacks the files of this one.
+async fn ask(context: &Context, ready: &mut Goal) -> Done<Vec<(String, Authorities)>> {
     let seen = status::members(&context.connect().await?).await?;
     let mut reports = reports::ask::<Authorities>(&context.settings()?, &seen, Route::Authorities).await;
     let mut members = Vec::new();
     for one in &seen {
         let Some(index) = reports.iter().position(|(id, _)| *id == one.id) else {
             let why = one.status.as_ref().err().map_or("it runs etcd or an earlier release", String::as_str);
-            let what =
-                format!("{} does not say which authorities it uses: {why}; nothing was changed", one.title());
-            return Err(Failed::new(what).next("`mainstay status`; all members must answer"));
+            let what = format!("{} does not say which authorities it uses: {why}", one.title());
+            ready.left(what, "`mainstay status`; all members must answer");
+            continue;
         };
         members.push((one.label(), reports.swap_remove(index).1));
     }
     Ok(members)
 }
 
-fn refuse_if(
+fn note_if(
+    ready: &mut Goal,
     members: &[(String, Authorities)],
     is_behind: impl Fn(&Authorities) -> bool,
     what: &str,
-    next: &str,
-) -> Done {
+    how: &str,
+) {
     let behind: Vec<&str> =
         members.iter().filter(|(_, found)| is_behind(found)).map(|(name, _)| name.as_str()).collect();
-    if behind.is_empty() {
-        return Ok(());
+    if !behind.is_empty() {
+        ready.left(format!("{what} at {}", behind.join(", ")), how);
     }
-    Err(Failed::new(format!("{what} at {}; nothing was changed", behind.join(", "))).next(next))
+}
+
+/// Refuses a step unless the one before has reached its goal everywhere.
+fn unchanged_unless(ready: Goal) -> Done {
+    ready.reached().map_err(|failed| {
+        let what = format!("{}; nothing was changed", failed.what);
+        failed.about(what)
+    })
 }
 
 fn report(context: &Context, rows: Vec<Row>, next: &str) -> Done {
