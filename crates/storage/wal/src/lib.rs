@@ -6,8 +6,8 @@
 //! across segments.
 //!
 //! Each call of [`Wal::append`] writes one batch, and [`Wal::sync`] calls `fdatasync`
-//! once. Every batch ends with a hard state, and no batch begins before the previous one is durable. Because
-//! of this order, a reader can distinguish two kinds of faults at the end of a log:
+//! once. Every batch ends with a hard state, and no batch begins before the previous one with entries or a vote
+//! is durable. Because of this order, a reader can distinguish two kinds of faults at the end of a log:
 //!
 //! - **torn**: the power failed during a write. That batch was never acknowledged, so it is removed, and the
 //!   log is usable.
@@ -24,7 +24,7 @@
 //! or sync the log is poisoned, and the process must exit.
 //!
 //! If the side file still lists the lost records of a damaged log, the log can be repaired byte by byte with
-//! the same entries from other members ([`mend`]).
+//! the same entries from other members ([`mend`]). Otherwise tools can read what is left of it ([`salvage`]).
 //!
 //! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
 //! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
@@ -49,6 +49,7 @@ mod prepare;
 mod purge;
 mod record;
 mod rotate;
+mod salvage;
 mod side;
 pub mod snap;
 mod tail;
@@ -68,6 +69,7 @@ pub use prepare::SegmentPreparer;
 pub use purge::Retired;
 pub use record::{Metadata, Record, SnapshotRecord};
 pub use rotate::OldSegments;
+pub use salvage::{Salvaged, salvage};
 pub use wal::Wal;
 pub use wal::cut::exists;
 pub use wal::side_sync::SideSync;

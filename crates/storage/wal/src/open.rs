@@ -92,6 +92,7 @@ impl Wal {
             side: None,
             side_sync: SideSync::default(),
             unsynced: false,
+            unsynced_commits: Vec::new(),
             poisoned: None,
         };
         wal.release_below(recovered.start.index);

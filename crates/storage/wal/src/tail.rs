@@ -91,8 +91,7 @@ struct Candidate {
 /// `None` when the search would take too long.
 fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Result<Option<Vec<Later>>> {
     let mut found = Vec::new();
-    let mut budget =
-        Budget((window.len() - offset + SEARCH_CANDIDATE_BYTES).saturating_mul(SEARCH_FACTOR_MAX));
+    let mut budget = Budget::for_bytes(window.len() - offset);
     let mut at = offset;
     while let Some(nonzero) = window.first_nonzero(at, window.len())? {
         // Frames begin at multiples of 8, and a length word is never zero.
@@ -123,10 +122,40 @@ fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Re
     Ok(Some(found))
 }
 
+/// The position of the first frame after `offset` whose checksum continues from the frame before it, and that frame's
+/// checksum. `None` when there is none, or the search would take too long.
+pub(crate) fn next_chain(
+    window: &mut Window,
+    offset: u64,
+    budget: &mut Budget,
+) -> io::Result<Option<(u64, u32)>> {
+    let mut at = offset;
+    while let Some(nonzero) = window.first_nonzero(at, window.len())? {
+        at = (nonzero & !7).max(at);
+        if let Some(anchor) = candidate(window, at)?
+            && let Some(next) = candidate(window, anchor.end)?
+        {
+            if !budget.take(next.word.frame()) {
+                return Ok(None);
+            }
+            if chained_record(window, &anchor, &next, false)?.is_some() {
+                return Ok(Some((anchor.end, anchor.head.crc)));
+            }
+        }
+        at += 8;
+    }
+    Ok(None)
+}
+
 /// The number of bytes that the search may still read.
-struct Budget(u64);
+pub(crate) struct Budget(u64);
 
 impl Budget {
+    /// The budget for searching that many bytes.
+    pub(crate) fn for_bytes(bytes: u64) -> Budget {
+        Budget((bytes + SEARCH_CANDIDATE_BYTES).saturating_mul(SEARCH_FACTOR_MAX))
+    }
+
     fn take(&mut self, bytes: u64) -> bool {
         let left = self.0.checked_sub(bytes);
         self.0 = left.unwrap_or(0);

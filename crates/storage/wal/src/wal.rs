@@ -69,6 +69,9 @@ pub struct Wal {
     pub(crate) preparer: SegmentPreparer,
     /// Whether something was written since the last sync.
     pub(crate) unsynced: bool,
+    /// The records before `end` that [`Wal::write_commit`] wrote, if nothing else was written since the last sync. The
+    /// next write repeats them, so that it cannot reach the disk without them.
+    pub(crate) unsynced_commits: Vec<u8>,
     /// Why writing is no longer allowed.
     pub(crate) poisoned: Option<String>,
 }
@@ -95,9 +98,26 @@ impl Wal {
     pub fn append(&mut self, entries: &[Entry], hard_state: HardState) -> Result<(), WalError> {
         self.check_order(entries)?;
         self.guarded(|wal| {
-            wal.sync_now()?;
+            wal.sync_last_batch()?;
             wal.cut_if_due_now()?;
-            wal.write_batch(None, entries, hard_state)
+            wal.write_batch(None, entries, hard_state)?;
+            wal.release_buffer_above(BUSY_BUFFER_KEPT_BYTES);
+            Ok(())
+        })
+    }
+
+    /// Writes the last hard state again with a higher commit index; does nothing if `commit` is not higher. The record
+    /// survives the end of the process. It causes no sync, now or before the next batch, so a power loss may undo it.
+    ///
+    /// # Errors
+    /// Every error poisons the log.
+    pub fn write_commit(&mut self, commit: u64) -> Result<(), WalError> {
+        let Some(last) = self.hard_state.filter(|last| last.commit < commit) else { return Ok(()) };
+        self.guarded(|wal| {
+            wal.sync_last_batch()?;
+            wal.write_batch(None, &[], HardState { commit, ..last })?;
+            wal.unsynced_commits.extend_from_slice(&wal.encoder.buffer);
+            Ok(())
         })
     }
 
@@ -241,6 +261,8 @@ impl Wal {
         hard_state: HardState,
     ) -> Result<(), WalError> {
         self.encoder.buffer.clear();
+        self.end -= self.unsynced_commits.len() as u64;
+        self.encoder.buffer.append(&mut self.unsynced_commits);
         self.encode_key_if_due()?;
         if let Some(snapshot) = snapshot {
             let start = self.encoder.content(self.end, RecordKind::Snapshot, [&snapshot.encode(), &[]]);
@@ -295,7 +317,6 @@ impl Wal {
         written.map_err(|source| self.tail_failed("append to", source))?;
         self.end += bytes;
         self.preparer.observe(self.end);
-        self.release_buffer_above(BUSY_BUFFER_KEPT_BYTES);
         Ok(())
     }
 
@@ -303,6 +324,11 @@ impl Wal {
         if self.encoder.buffer.capacity() > bytes {
             (self.encoder.buffer, self.encoder.encrypted) = (Vec::new(), Vec::new());
         }
+    }
+
+    /// Syncs, unless only commit indexes were written since the last sync.
+    fn sync_last_batch(&mut self) -> Result<(), WalError> {
+        if self.unsynced_commits.is_empty() { self.sync_now() } else { Ok(()) }
     }
 
     pub(crate) fn sync_now(&mut self) -> Result<(), WalError> {
@@ -315,6 +341,7 @@ impl Wal {
         }
         synced.map_err(|source| self.tail_failed("sync", source))?;
         self.unsynced = false;
+        self.unsynced_commits.clear();
         // Rows may only be written after the sync, because a row that survives a power loss proves that its
         // record was durable.
         self.with_side(SideWriter::flush);

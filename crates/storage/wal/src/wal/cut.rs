@@ -92,6 +92,7 @@ impl Wal {
             side: None,
             side_sync: SideSync::default(),
             unsynced: false,
+            unsynced_commits: Vec::new(),
             poisoned: None,
         };
         wal.write_first(&*file, &first)?;

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "clippy sees tests only in functions marked as such")]
 #![allow(clippy::wildcard_imports, reason = "`common` is the vocabulary of these tests")]
 
+mod commit;
 mod common;
 mod cost;
 mod crash;
@@ -12,3 +13,4 @@ mod files;
 mod flips;
 mod mend;
 mod round_trip;
+mod salvage;
