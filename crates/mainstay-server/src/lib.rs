@@ -45,6 +45,7 @@ mod backups;
 mod builder;
 mod causes;
 mod corruption;
+mod cure;
 mod directory;
 #[cfg(feature = "discovery")]
 mod discover;

@@ -8,7 +8,7 @@ use telemetry::log;
 
 use crate::{
     backups::{self, Backup},
-    causes, directory,
+    causes, cure, directory,
     founding::{self, Confirmed, Doubt},
     join, maintenance,
     plan::{self, Plan},
@@ -133,6 +133,7 @@ fn open_storage(plan: &Plan, settings: &Settings, stop: &Stop) -> Result<Option<
         wait.go_on();
         stop.comes_within(pause)
     })
+    .map_err(|error| cure::add(error, &plan.node, settings))
 }
 
 /// The threads that work for a running member.
@@ -188,7 +189,7 @@ fn start(
     if joins && started.is_err() && node::is_new(&node, &*setup.storage.disk).is_ok_and(|is_new| is_new) {
         join::withdraw(&node, settings);
     }
-    started
+    started.map_err(|error| cure::add(error, &node, settings))
 }
 
 /// Like [`start`], for a server that need not add itself to a cluster.
@@ -203,7 +204,7 @@ fn start_as_member(
         return begin_or_replace(plan, setup, settings, lost, stop);
     }
     let node = plan.node.clone();
-    let started = match begin(plan, setup, stop) {
+    match begin(plan, setup, stop) {
         Err(error) if Doubt::of(&error, settings) == Some(Doubt::Takeover) => {
             match founding::confirm(&node, settings, Doubt::Takeover, |pause| stop.comes_within(pause))? {
                 Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, setup, stop),
@@ -212,11 +213,7 @@ fn start_as_member(
             }
         }
         started => started,
-    };
-    started.map_err(|error| match replace::would_help(&error) {
-        true => replace::advise(error, &node, settings),
-        false => error,
-    })
+    }
 }
 
 /// Starts a member with `--replace-lost-member`. It creates a cluster only if no other member has data.

@@ -18,10 +18,7 @@ use telemetry::log;
 use types::MemberId;
 use vfs::RealDisk;
 
-use crate::{
-    causes,
-    others::{Others, Trouble, joining},
-};
+use crate::others::{Others, Trouble, joining};
 
 /// Interval between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -43,17 +40,6 @@ pub(crate) fn would_help(error: &anyhow::Error) -> bool {
     error.downcast_ref::<BootError>().is_some_and(BootError::needs_replacement)
         || error.is::<Removed>()
         || error.is::<Lost>()
-}
-
-/// Adds a hint about `--replace-lost-member` to an error that a replacement would solve, if there are other members to
-/// ask.
-pub(crate) fn advise(error: anyhow::Error, config: &node::Config, settings: &Settings) -> anyhow::Error {
-    let text = causes::text_of(&error);
-    let is_alone = config.urls_of_others().is_empty() && settings.cluster.join.is_empty();
-    if is_alone || text.contains("--replace-lost-member") {
-        return error;
-    }
-    anyhow!("{text} (if the other members have a quorum, start with --replace-lost-member)")
 }
 
 /// Whether a replacement has begun, but the member has no log yet. With the normal settings, the member would create a

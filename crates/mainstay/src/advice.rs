@@ -4,7 +4,7 @@
 const ADVICE: &[(&str, &str)] = &[
     (
         "bind: address already in use",
-        "another program listens there (ss -ltnp shows which one): stop it, or choose another address with --listen-client-urls or --listen-peer-urls",
+        "another program listens there (ss -ltnp shows which one): stop it, or choose another address in the flag that has this one: --listen-client-urls, --listen-peer-urls or --listen-metrics-urls",
     ),
     (
         "bind: cannot assign requested address",
@@ -28,7 +28,7 @@ const ADVICE: &[(&str, &str)] = &[
     ),
     (
         "read-only file system",
-        "the data directory must be writable: mount the file system read-write, or choose another --data-dir",
+        "the data directory must be writable: mount the file system read-write, or copy the directory to another one, and name the copy in --data-dir",
     ),
     (
         "couldn't find local name",
@@ -44,7 +44,19 @@ const ADVICE: &[(&str, &str)] = &[
         "another process holds the lock",
         "a member is already using this data directory: stop it first, or choose another --data-dir",
     ),
+    (
+        "input/output error",
+        "the disk fails: copy the data directory to another disk (cp -a), and start the member there; if the copy is damaged, that start says what to do",
+    ),
+    (".0\" is not supported", OTHER_RELEASE),
+    ("invalid downgrade", OTHER_RELEASE),
+    (
+        "cannot be applied",
+        "the log has an entry that this release cannot apply: start the release that wrote it, and stop that with SIGTERM; or restore a backup with `mainstay restore`",
+    ),
 ];
+
+const OTHER_RELEASE: &str = "the files are from another release: start that one, and change the version in steps of one minor release; before a step back, run `etcdctl downgrade enable`";
 
 /// The advice for an error, if there is any.
 pub fn about(error: &str) -> Option<&'static str> {
@@ -64,6 +76,7 @@ mod tests {
         assert!(foreign.contains("chown"), "{foreign}");
         let unlisted = about("couldn't find local name \"x\" in the initial cluster configuration").unwrap();
         assert!(unlisted.contains("--initial-cluster"), "{unlisted}");
+        assert!(about("version \"3.8.0\" is not supported").unwrap().contains("downgrade enable"));
         assert_eq!(about("member count is unequal"), None);
     }
 }

@@ -251,7 +251,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     }
     if state.applied() > 0 {
         return Err(BootError::LogLost(format!(
-            "{} holds data up to log index {}, but there is no write-ahead log in {}; specify the right --wal-dir, restore the directory from a snapshot, or, if other members are running, start with --replace-lost-member",
+            "{} holds data up to log index {}, but there is no write-ahead log in {}; specify the right --wal-dir, or, if other members are running, start with --replace-lost-member",
             config.db_path().display(),
             state.applied(),
             config.wal_dir().display()

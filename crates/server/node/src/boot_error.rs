@@ -8,10 +8,11 @@ use std::{
 use bolt::BoltError;
 use cipher::KeyError;
 use cluster::ClusterError;
+use mvcc::MvccError;
 use state::OpenError;
 use wal::WalError;
 
-use crate::received::PathError;
+use crate::{backend_thread::is_damage, received::PathError};
 
 /// Why a member does not start.
 #[derive(Debug, thiserror::Error)]
@@ -48,9 +49,15 @@ pub enum BootError {
     /// The flags do not describe a valid new cluster.
     #[error("{0}")]
     InitialCluster(String),
-    /// The log and the database do not belong together.
+    /// The files contradict each other or the flags. The text has a remedy.
     #[error("{0}")]
     Mismatch(String),
+    /// The log and the database come from different members.
+    #[error("{0}")]
+    Strangers(String),
+    /// The directory is intact, but the running cluster has moved on without it. The text has a remedy.
+    #[error("{0}")]
+    Outgrown(String),
     /// The log is lost, along with the member's votes and the entries that it acknowledged. This member cannot continue
     /// with its id.
     #[error("{0}")]
@@ -68,7 +75,7 @@ pub enum BootError {
     Unconfirmed,
     /// The directory belongs to a member that was removed.
     #[error(
-        "the member has been permanently removed from the cluster; data-dir used by this member must be removed. If this is an old copy of the directory of a current member, start with --replace-lost-member. If the cluster is lost, keep the directory: `mainstay recover plan` can use its data"
+        "the member has been permanently removed from the cluster; data-dir used by this member must be removed. If this is an old copy of the directory of a current member, start with --replace-lost-member"
     )]
     Removed,
     /// The database is missing, or too old for the log.
@@ -130,10 +137,28 @@ impl BootError {
     /// ([`crate::replace`]).
     pub fn has_lost_log(&self) -> bool {
         match self {
-            BootError::LogLost(_) | BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. }) => {
-                true
-            }
+            BootError::LogLost(_)
+            | BootError::Outgrown(_)
+            | BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. }) => true,
             BootError::Unrepaired { damage, .. } => damage.has_lost_log(),
+            _ => false,
+        }
+    }
+
+    /// Whether the log or the database is damaged or missing, or the two do not fit. `mainstay recover` can then use
+    /// what is left.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            BootError::Database(_)
+            | BootError::Unrepaired { .. }
+            | BootError::Strangers(_)
+            | BootError::LogLost(_)
+            | BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. })
+            | BootError::State(OpenError::Rows(_) | OpenError::Keys(MvccError::Corrupt(_))) => true,
+            BootError::Backend { source, .. }
+            | BootError::State(OpenError::Backend(source) | OpenError::Keys(MvccError::Backend(source))) => {
+                is_damage(source)
+            }
             _ => false,
         }
     }

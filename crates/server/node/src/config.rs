@@ -272,6 +272,16 @@ impl Config {
         urls.filter(|url| !self.advertise_peer_urls.contains(url)).collect()
     }
 
+    /// The command that shows what this member's files hold, quoted for a shell.
+    pub fn recover_plan_command(&self) -> String {
+        use usertext::escape::shell_path;
+        // A path that begins with a dash would be taken for a flag.
+        let is_dashed = self.data_dir.as_os_str().as_encoded_bytes().starts_with(b"-");
+        let data_dir = PathBuf::from(if is_dashed { "." } else { "" }).join(&self.data_dir);
+        let wal_dir = self.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", shell_path(dir)));
+        format!("mainstay recover plan {}{}", shell_path(&data_dir), wal_dir.unwrap_or_default())
+    }
+
     /// The directory with the files of the member.
     pub(crate) fn member_dir(&self) -> PathBuf {
         self.data_dir.join("member")

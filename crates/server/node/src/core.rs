@@ -366,6 +366,7 @@ impl Core {
             self.check(compacted);
         }
         self.persist.seal_if_due(&mut self.state, &mut self.journal, &self.local);
+        self.journal.write_commit_if_due(self.local.now);
         let watched = self.watches.carry_out(&self.state, &self.large_reads, &mut self.outbox);
         self.check_watchers(watched);
         self.publish_summary();
@@ -379,6 +380,7 @@ impl Core {
         let others = [
             self.compaction.next_step().filter(|_| !self.can_apply_on()),
             self.persist.next_seal(),
+            self.journal.commit_due(),
             self.watches.next_tick(),
             self.membership.next(),
         ];

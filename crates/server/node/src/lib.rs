@@ -71,6 +71,7 @@ pub mod api;
 mod backend_thread;
 mod boot;
 mod boot_error;
+mod certain;
 mod clock;
 mod config;
 mod core;
@@ -104,6 +105,7 @@ pub use boot::{
     open_disk, plaintext_files, start, start_among,
 };
 pub use boot_error::BootError;
+pub use certain::certain_index;
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};
 pub use database_facts::DbFacts;

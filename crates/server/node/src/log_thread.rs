@@ -1,9 +1,9 @@
 //! The write-ahead log: the log thread, which owns the WAL, and its jobs, which the core sends through
 //! [`Journal`]. Jobs that arrive during a sync are written together before the next one.
 //!
-//! A hard state that only moves the commit index is not written on its own: no decision depends on it before
-//! the next sync, every batch ends with the newest hard state anyway, and a separate write would cost the
-//! next batch a second sync.
+//! A hard state that only moves the commit index waits for the next batch, which ends with the newest hard state
+//! anyway. If none comes soon, it is written without a sync: `--force-new-cluster` drops the entries above the commit
+//! index that a killed member has left in its log.
 
 mod journal;
 mod segments;
@@ -46,6 +46,8 @@ pub(crate) enum LogJob {
     /// Append entries, and report them once they are durable. `hard_state` is raft's current hard state, even if it
     /// has not changed, because every batch ends with it.
     Append { work: Box<AppendWork>, hard_state: HardState, must_sync: bool },
+    /// Write this commit index, without a sync and without a report.
+    WriteCommit(u64),
     /// Begin a raft snapshot: the segments thread writes its `.snap` file. The database is already durable beyond
     /// its index.
     Snapshot(Box<Snapshot>),

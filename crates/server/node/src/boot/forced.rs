@@ -1,7 +1,7 @@
 //! `--force-new-cluster`: this member continues as a cluster of one, with its data and its ids
 //! (contract/semantics.md 8.10).
 //!
-//! Entries that are not known to be committed are removed, because the others may have replaced them. All other members
+//! Entries that the others may have replaced are dropped ([`certain_index`]). All other members
 //! are removed by conf changes that bypass consensus. These changes are written to the log and synced before raft
 //! starts. They are first applied to a copy of the membership: if raft refused one of them, no later start could get
 //! past it.
@@ -17,9 +17,9 @@ use types::{
 };
 use wal::{Metadata, Wal};
 
-use crate::{boot_error::BootError, config::Config};
+use crate::{boot_error::BootError, certain::certain_index, config::Config};
 
-/// Truncates the log at its commit index and appends conf changes that remove the others. `entries` begin above
+/// Truncates the log after its certain entries, and appends conf changes that remove the others. `entries` begin above
 /// the log's start; the hard state's commit index is at least the database's applied index.
 ///
 /// # Errors
@@ -32,12 +32,15 @@ pub(super) fn forget_others(
     hard_state: HardState,
     entries: &mut Vec<Entry>,
 ) -> Result<HardState, BootError> {
-    entries.retain(|entry| entry.index <= hard_state.commit);
     let own = metadata.node_id;
+    let unapplied = &entries[entries.partition_point(|entry| entry.index <= state.applied())..];
+    let kept = certain_index(state.cluster(), own, unapplied, hard_state.commit);
+    let dropped = entries.last().map_or(0, |entry| entry.index.saturating_sub(kept));
+    entries.retain(|entry| entry.index <= kept);
     let mut cluster = state.cluster().clone();
     apply(&mut cluster, entries.iter().filter(|entry| entry.index > state.applied()))?;
     let ids: Vec<MemberId> = cluster.members().map(|member| member.id).collect();
-    let changes = forced_entries(&ids, own, hard_state.term, hard_state.commit);
+    let changes = forced_entries(&ids, own, hard_state.term, kept);
     let obstacle = match cluster.member(own) {
         Some(_) => "is a learner",
         None if cluster.is_removed(own) => "was removed from its cluster",
@@ -45,17 +48,19 @@ pub(super) fn forget_others(
     };
     apply(&mut cluster, changes.iter())?;
     if !cluster.voters().map(|member| member.id).eq([own]) {
-        let wal_dir =
-            config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", usertext::escape::shell_path(dir)));
         return Err(BootError::Mismatch(format!(
-            "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `mainstay recover plan {}{}` shows how to create a new cluster from them",
-            usertext::escape::shell_path(&config.data_dir),
-            wal_dir.unwrap_or_default()
+            "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `{}` shows how to create a new cluster from them",
+            config.recover_plan_command()
         )));
     }
-    let commit = changes.last().map_or(hard_state.commit, |entry| entry.index);
+    let commit = changes.last().map_or(kept, |entry| entry.index);
     let forced = HardState { commit, ..hard_state };
-    if !changes.is_empty() {
+    if dropped > 0 {
+        log!(Warn, "--force-new-cluster drops the last entries of the log, which are not known to be committed; the other members may have acknowledged their writes",
+            "dropped-entries" => dropped, "first-dropped-index" => kept + 1, "last-dropped-index" => kept + dropped);
+    }
+    // A change of members is applied only after its commit index is durable.
+    if forced != hard_state {
         wal.append(&changes, forced)?;
         wal.sync()?;
         wal.sync_side();

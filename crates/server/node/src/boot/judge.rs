@@ -102,13 +102,13 @@ pub(super) fn check_db_present(config: &Config, disk: &dyn Disk) -> Result<(), B
     if disk.exists(&received).map_err(failed)? {
         // etcd would adopt the received file, notice that it had no database of its own, and delete the file.
         return Err(BootError::Database(format!(
-            "database file ({}) of the backend is missing, and the write-ahead log starts at index {start}; {} was received from a leader and is kept as it is. Restore the database, or replace the member",
+            "database file ({}) of the backend is missing, and the write-ahead log starts at index {start}; {} was received from a leader and is kept as it is.",
             path.display(),
             received.display()
         )));
     }
     Err(BootError::Database(format!(
-        "{NO_RECEIVED}: database file ({}) is missing, the write-ahead log starts at index {start}, and there is no {} either. Restore the database, or replace the member",
+        "{NO_RECEIVED}: database file ({}) is missing, the write-ahead log starts at index {start}, and there is no {} either.",
         path.display(),
         received.display()
     )))
@@ -117,7 +117,7 @@ pub(super) fn check_db_present(config: &Config, disk: &dyn Disk) -> Result<(), B
 /// Checks a database and its log.
 ///
 /// # Errors
-/// `Database` when it is too old; `Mismatch`.
+/// `Database` when it is too old; `LogLost`, `Removed`, `Strangers`, `Mismatch`.
 pub(super) fn check_pair(
     config: &Config,
     disk: &dyn Disk,
@@ -133,13 +133,13 @@ pub(super) fn check_pair(
         let failed = |source| BootError::Directory { path: received.clone(), source };
         if !disk.exists(&received).map_err(failed)? {
             return Err(BootError::Database(format!(
-                "{NO_RECEIVED}: database file ({} index {applied}) is behind the start of the write-ahead log (index {start}), and there is no {}. Restore the database, or replace the member",
+                "{NO_RECEIVED}: database file ({} index {applied}) is behind the start of the write-ahead log (index {start}), and there is no {}.",
                 path.display(),
                 received.display()
             )));
         }
         return Err(BootError::Database(format!(
-            "database file ({} index {applied}) does not match with snapshot (index {start}); restore the database, or replace the member",
+            "database file ({} index {applied}) does not match with snapshot (index {start}).",
             path.display()
         )));
     }
@@ -149,7 +149,7 @@ pub(super) fn check_pair(
                 "adjusted-commit-index" => applied, "last-wal-entry-index" => last);
         }
         return Err(BootError::LogLost(format!(
-            "database file ({} index {applied}) is ahead of the write-ahead log, which ends at index {last}: acknowledged writes are missing from the log; restore both from one backup, or, if other members are running, start with --replace-lost-member",
+            "database file ({} index {applied}) is ahead of the write-ahead log, which ends at index {last}: acknowledged writes are missing from the log. If other members are running, start with --replace-lost-member",
             path.display()
         )));
     }
@@ -161,7 +161,7 @@ pub(super) fn check_pair(
     }
     let listed = is_removed || cluster.member(log.metadata.node_id).is_some();
     if applied > 0 && !listed && !membership::follows_from(cluster, log, applied) {
-        return Err(BootError::Mismatch(format!(
+        return Err(BootError::Strangers(format!(
             "database file ({}) does not list member {}, to which the write-ahead log belongs: they come from different members or clusters",
             path.display(),
             log.metadata.node_id

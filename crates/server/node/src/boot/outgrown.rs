@@ -16,7 +16,7 @@ use crate::{boot_error::BootError, config::Config, donors::RepairRequest};
 /// whether the cluster has grown or been restored. No voter can be added without an entry in that log.
 ///
 /// # Errors
-/// `LogLost`.
+/// `Outgrown`.
 pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(), BootError> {
     let urls = config.urls_of_others();
     let Some(donors) = config.donors.as_deref().filter(|_| !urls.is_empty() && !config.force_new_cluster)
@@ -37,7 +37,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     }
     let request = RepairRequest { cluster: log.metadata.cluster_id, member: own, urls };
     if let Some(url) = donors.successor(&request) {
-        return Err(BootError::LogLost(format!(
+        return Err(BootError::Outgrown(format!(
             "the member at {url} belongs to a new cluster that was restored or recovered from the cluster in {} and has replaced it. Start with --replace-lost-member if the new cluster lists this member; otherwise move the data directory away, and start with --join {}. If this directory has the right data, stop the other cluster first",
             config.data_dir.display(),
             usertext::escape::shell_word(&url)
@@ -45,7 +45,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     }
     match donors.voters(&request).into_iter().find(|id| *id != own && !cluster.is_removed(*id)) {
         None => Ok(()),
-        Some(voter) => Err(BootError::LogLost(format!(
+        Some(voter) => Err(BootError::Outgrown(format!(
             "according to {} this member is the only voter, but member {voter} is also a voter in the running cluster: the directory is an old copy, and using it would create a second cluster. Start with --replace-lost-member",
             config.data_dir.display()
         ))),

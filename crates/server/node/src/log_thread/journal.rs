@@ -15,6 +15,8 @@ use crate::worker::Worker;
 /// entry.
 const AHEAD_BYTES_MAX: u64 = 64 << 20;
 const ENTRY_COST: u64 = 256;
+/// How long a new commit index waits for an append before it is written alone. In etcd, the database has it by then.
+const COMMIT_WAIT: Duration = Duration::from_millis(100);
 
 /// The queue to the log thread, with the appends that it has not finished yet.
 pub(crate) struct Journal {
@@ -24,6 +26,8 @@ pub(crate) struct Journal {
     /// Whether the hard state is held back from the log thread, because only its commit index has changed since the
     /// last append.
     is_held: bool,
+    /// When the commit index is written alone; `None` if the log thread already has a job that writes it.
+    commit_due: Option<Moment>,
     /// The commit index of the last durable hard state.
     durable_commit: u64,
     /// When each unfinished append was passed on, in order.
@@ -47,6 +51,7 @@ impl Journal {
             thread,
             hard_state,
             is_held: false,
+            commit_due: None,
             durable_commit: hard_state.commit,
             appends: VecDeque::new(),
             entries: 0,
@@ -62,6 +67,9 @@ impl Journal {
     /// because it needs no write and all earlier appends are durable.
     pub(crate) fn append(&mut self, work: AppendWork, must_sync: bool, now: Moment) -> Option<AppendWork> {
         if let Some(hard_state) = work.hard_state {
+            if hard_state.commit > self.hard_state.commit {
+                self.commit_due.get_or_insert(now + COMMIT_WAIT);
+            }
             self.hard_state = hard_state;
         }
         let only_commits = work.entries.is_empty() && work.snapshot.is_none() && !must_sync;
@@ -85,7 +93,23 @@ impl Journal {
         self.send(AppendWork::default(), true, now);
     }
 
+    /// When [`Journal::write_commit_if_due`] must be called next.
+    pub(crate) fn commit_due(&self) -> Option<Moment> {
+        self.commit_due
+    }
+
+    /// Writes a commit index that no append has taken along in time.
+    pub(crate) fn write_commit_if_due(&mut self, now: Moment) {
+        if self.commit_due.take_if(|due| *due <= now).is_some() {
+            self.is_held = false;
+            self.thread.send(LogJob::WriteCommit(self.hard_state.commit));
+        }
+    }
+
     fn send(&mut self, work: AppendWork, must_sync: bool, now: Moment) {
+        if must_sync {
+            self.commit_due = None;
+        }
         self.is_held = false;
         self.side_has_changed = true;
         self.appends.push_back(now);

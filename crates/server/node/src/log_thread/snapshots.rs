@@ -22,6 +22,10 @@ impl LogThread {
     pub(super) fn run_rare(&mut self, job: LogJob) -> Result<bool, String> {
         match job {
             LogJob::Append { .. } => unreachable!("appends are gathered by the caller"),
+            LogJob::WriteCommit(commit) => {
+                self.held.take_if(|held| held.commit <= commit);
+                self.wal.write_commit(commit).map_err(|e| e.to_string())?;
+            }
             LogJob::Snapshot(snapshot) => self.begin_snapshot(snapshot),
             LogJob::SnapshotRecord { index } => {
                 if let Some(at) = self.unrecorded.iter().position(|snapshot| snapshot.meta.index == index) {

@@ -364,3 +364,91 @@ fn a_failed_sync_of_the_first_start_does_not_cost_the_next_its_log() {
     }
     assert!(failed > 10, "{failed}");
 }
+
+/// The commit index in the log, and the index of its last entry.
+fn logged(disk: &SimDisk) -> (u64, u64) {
+    let log = wal::read(disk, Path::new("/data/member/wal"), None).unwrap();
+    (log.hard_state.commit, log.entries.last().unwrap().index)
+}
+
+/// Lets the time pass. The core only gets the turns that it asks for. Returns the number of I/O calls.
+fn idle(world: &mut World, disk: &SimDisk, millis: u64) -> u64 {
+    let before = disk.io_count();
+    for _ in 0..millis / 10 {
+        world.wait(10);
+        if world.member.next_wake().unwrap() <= world.time.now() {
+            world.settle();
+        }
+    }
+    disk.io_count() - before
+}
+
+#[test]
+fn a_quiet_leader_writes_its_commit_index_once() {
+    let disk = SimDisk::new();
+    let config = Config { backend_batch_age: Config::BATCH_AGE, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    idle(&mut world, &disk, 11_030);
+    put_at_once(&mut world, 1, 1);
+    let (commit, last) = logged(&disk);
+    assert_eq!(commit + 1, last);
+    assert_eq!(idle(&mut world, &disk, 90), 0);
+    assert_eq!(idle(&mut world, &disk, 10), 1, "one write, and no sync");
+    assert_eq!(logged(&disk), (last, last));
+    // The database gets the write, and the side file is synced.
+    idle(&mut world, &disk, 11_000);
+    assert_eq!(idle(&mut world, &disk, 5_000), 0);
+}
+
+#[test]
+fn a_quiet_follower_writes_its_commit_index() {
+    let disk = SimDisk::new();
+    let config = Config { backend_batch_age: Config::BATCH_AGE, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    let leader = world.follow(2);
+    let (_, index) = logged(&disk);
+    let from_leader = Message { from: leader, to: world.own(), term: 2, ..Message::default() };
+    let entries = vec![types::raft::Entry { term: 2, index: index + 1, ..Default::default() }];
+    let append = Message { kind: MessageKind::Append, index, log_term: 1, entries, ..from_leader.clone() };
+    let heartbeat = Message { kind: MessageKind::Heartbeat, commit: index + 1, ..from_leader };
+    for message in [append, heartbeat] {
+        world.member.handle().peer_input(node::PeerInput::Messages(vec![message]));
+        world.settle();
+    }
+    assert_eq!(logged(&disk), (index, index + 1));
+    idle(&mut world, &disk, 100);
+    assert_eq!(logged(&disk), (index + 1, index + 1));
+}
+
+/// Forces a new cluster after a kill that follows a put at once. Returns whether the put's entry is applied, and the
+/// warnings of the start.
+fn forced_after_a_put(initial_cluster: &str) -> (bool, String) {
+    let disk = SimDisk::new();
+    let config = Config { initial_cluster: initial_cluster.into(), ..config() };
+    let mut world = World::with(config.clone(), FakePeers::default(), disk.clone());
+    world.lead();
+    put_at_once(&mut world, 1, 1);
+    let revision = world.member.figures().unwrap().revision;
+    let disk = disk.kill();
+    drop(world);
+    let warnings = Arc::new(std::sync::Mutex::new(String::new()));
+    let written = Arc::clone(&warnings);
+    let sink: telemetry::scope::Sink = Arc::new(move |line| written.lock().unwrap().push_str(line));
+    let is_kept =
+        telemetry::scope::within(Some(telemetry::scope::Scope::new(Some((Level::Warn, sink)))), || {
+            let mut world =
+                World::with(Config { force_new_cluster: true, ..config }, FakePeers::default(), disk);
+            world.lead();
+            world.member.figures().unwrap().revision == revision
+        });
+    (is_kept, warnings.lock().unwrap().clone())
+}
+
+#[test]
+fn a_forced_start_keeps_the_log_of_a_lone_voter_and_counts_what_it_drops() {
+    let (is_kept, warnings) = forced_after_a_put(ALONE);
+    assert!(is_kept && !warnings.contains("dropped-entries"), "{warnings}");
+    let (is_kept, warnings) = forced_after_a_put(&config().initial_cluster);
+    assert!(!is_kept && warnings.contains(r#""dropped-entries":1,"#), "{warnings}");
+}
