@@ -153,13 +153,14 @@ fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
 fn run_hash_kv(call: &Call<Run>) -> Result<String, Failure> {
     let format = format(&call.flags)?;
     let revision = call.flags.get(flag::REV);
-    let found = hashkv::hash_kv(
-        call.args[0].as_ref(),
-        revision,
-        lock_timeout(&call.flags),
-        key(&call.flags)?.as_ref(),
-    )?;
-    print::hash_kv(format, &found)
+    let key = key(&call.flags)?;
+    let found = hashkv::hash_kv(call.args[0].as_ref(), revision, lock_timeout(&call.flags), key.as_ref());
+    if let Some(count) = hashkv::unapplied_entries(call.args[0].as_ref(), key.as_ref()) {
+        complain(&format!(
+            "Warning: the database lacks the last {count} entries of its log, and so does the hash. Start the member and stop it with SIGTERM to include them\n"
+        ));
+    }
+    print::hash_kv(format, &found?)
 }
 
 fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {

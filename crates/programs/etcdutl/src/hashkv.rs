@@ -8,6 +8,7 @@ use snapshots::{
     dbfile::{self, For, LockTimeout},
     keys,
 };
+use types::bucket;
 
 /// Returns the hash over all changes up to `revision`; 0 means the newest one. Only reads the file, whereas
 /// etcdutl opens it for writing.
@@ -31,4 +32,17 @@ pub(crate) fn hash_kv(
     };
     let (mut store, _) = Store::open(db.snapshot()).map_err(failed)?;
     store.hash_at_rest(revision).map_err(failed)
+}
+
+/// The number of entries that the log of a member of Mainstay has beyond its database at `path`. After a kill, that is
+/// up to five seconds of writes. `None` if there are none, or that cannot be told.
+pub(crate) fn unapplied_entries(path: &Path, key: Key<'_>) -> Option<u64> {
+    let wal_dir = dbfile::side_dir(path)?.with_file_name("wal");
+    let file = keys::file(path, key).ok()?;
+    let db = dbfile::open(&file, For::ReadingCopy, None).ok()?;
+    let applied = db.snapshot().get(bucket::META, bucket::meta::CONSISTENT_INDEX).ok()?;
+    let applied = applied.map_or(Some(0), |row| row[..].try_into().ok().map(u64::from_be_bytes))?;
+    let log = wal::read(&**file.disk(), &wal_dir, None).ok()?;
+    let last = log.entries.last().map_or(log.start.index, |entry| entry.index);
+    last.checked_sub(applied).filter(|count| *count > 0)
 }

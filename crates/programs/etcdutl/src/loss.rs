@@ -9,6 +9,8 @@ use types::{Revision, bucket};
 use vfs::Disk;
 use wal::{LostRecord, Recovered, WalError};
 
+use crate::Survivor;
+
 /// Type of the log records that contain entries (contract/semantics.md 14.9).
 const ENTRY: u8 = 2;
 /// Maximum number of gaps that are listed individually.
@@ -18,6 +20,8 @@ const LISTED_MAX: usize = 100;
 pub(crate) struct Loss {
     pub(crate) text: String,
     pub(crate) any: bool,
+    /// What `mainstay recover` can make of the files, if anything.
+    pub(crate) survivor: Option<Survivor>,
 }
 
 /// Reads the log and the database of a member that is not running.
@@ -26,11 +30,14 @@ pub(crate) struct Loss {
 /// When there is nothing to read, or another process has the files open.
 pub(crate) fn read(data_dir: &Path, wal_dir: Option<&Path>, key: Key<'_>) -> Result<Loss, Failure> {
     dbfile::check_data_dir(data_dir)?;
-    let mut loss = Loss { text: String::new(), any: false };
+    let mut loss = Loss { text: String::new(), any: false, survivor: None };
     let member = crate::data_dir::member(data_dir, wal_dir);
     let disk = crate::data_dir::for_reading(&member, key)?;
     let applied = loss.database(&disk, data_dir)?;
-    loss.log(&disk, &member, applied)?;
+    let survivor = Survivor::read_on(&member, Arc::clone(&disk));
+    let reach = survivor.as_ref().map_or(0, |survivor| survivor.last().1);
+    loss.log(&disk, &member, applied, reach)?;
+    loss.outcome(&member, survivor);
     Ok(loss)
 }
 
@@ -86,16 +93,18 @@ impl Loss {
         Ok(applied)
     }
 
+    /// `reach` is the index up to which the files give the state.
     fn log(
         &mut self,
         disk: &Arc<dyn Disk>,
         member: &node::Config,
         applied: Option<u64>,
+        reach: u64,
     ) -> Result<(), Failure> {
         let wal_dir = member.wal_dir();
         self.line(&format!("log {}", wal_dir.display()));
         match dbfile::read_log(&**disk, &member.data_dir, &wal_dir) {
-            Ok(recovered) => self.readable_log(disk, member, &recovered, applied)?,
+            Ok(recovered) => self.readable_log(&recovered, applied, reach),
             Err(error @ WalError::NotFound { .. }) => self.lost(&format!("  all of it is lost: {error}")),
             Err(error @ WalError::Unusable { .. }) => self.lost(&format!("  it cannot be used: {error}")),
             Err(WalError::Damaged { segment, offset, cause, first_lost_index, lost }) => {
@@ -109,38 +118,63 @@ impl Loss {
 
     /// Checks that the log and the database match. Even if both are intact, there can be a gap between them. A server
     /// does not start with such files.
-    fn readable_log(
-        &mut self,
-        disk: &Arc<dyn Disk>,
-        member: &node::Config,
-        log: &Recovered,
-        applied: Option<u64>,
-    ) -> Result<(), Failure> {
+    fn readable_log(&mut self, log: &Recovered, applied: Option<u64>, reach: u64) {
         let start = log.start.index;
-        let entries = log.entries.len();
         let last = log.entries.last().map_or(start, |entry| entry.index);
-        // If the applied index is unknown, everything before the log's start has already been reported as
-        // lost.
-        let applied = applied.unwrap_or(start);
+        let applied = applied.unwrap_or(0);
+        let reach = reach.max(applied);
         if applied > last {
             self.lost(&format!(
                 "  its end is lost: entries {}, which the database holds, and all entries after them",
                 run(last + 1, applied)
             ));
-        } else if start > applied && !has_received(disk, member, start)? {
+        } else if start > reach {
             self.lost(&format!(
-                "  lost from the database: entries {}, which the log does not hold any more",
-                run(applied + 1, start)
+                "  lost from the database: entries {}, which the log cannot replace",
+                run(reach + 1, start)
             ));
         } else {
-            self.line(&format!("  nothing is lost; {entries} entries from {} to {last}", start + 1));
+            self.line(&format!("  nothing is lost; {} entries from {} to {last}", last - start, start + 1));
         }
-        Ok(())
+    }
+
+    /// Says what `mainstay recover` and `--force-new-cluster` make of the files.
+    fn outcome(&mut self, member: &node::Config, survivor: Result<Survivor, Failure>) {
+        self.line("together");
+        let survivor = match survivor {
+            Ok(survivor) => survivor,
+            Err(error) => return self.lost(&format!("  nothing can be recovered: {error}")),
+        };
+        let Survivor { revision, keys, committed, dropped, .. } = survivor;
+        let last = survivor.last().1;
+        self.line(&format!("  they give the log up to index {last}: revision {revision}, with {keys} keys"));
+        if dropped > 0 {
+            self.lost(&format!("  a recovery drops {}: {}", entries(dropped), run(last + 1, last + dropped)));
+        } else if survivor.complete {
+            self.line("  a recovery drops no entry");
+        } else {
+            self.lost("  whether the log had later entries is unknown");
+        }
+        if !survivor.damage.is_empty() {
+            let key = if survivor.encrypted { ", with the flag for the key" } else { "" };
+            let command = member.recover_plan_command();
+            self.line(&format!("  {}: to continue with what is left, run `{command}`{key}", survivor.damage));
+        } else if committed < last {
+            self.line(&format!(
+                "  --force-new-cluster drops {} not known to be committed, which `mainstay recover` keeps: {}",
+                entries(last - committed),
+                run(committed + 1, last)
+            ));
+        }
+        self.survivor = Some(survivor);
     }
 
     fn records(&mut self, lost: &[LostRecord], first_lost: u64, applied: Option<u64>) {
         let entries: BTreeSet<u64> =
             lost.iter().filter(|record| record.kind == ENTRY).map(|record| record.index).collect();
+        if entries.is_empty() && !lost.is_empty() {
+            return self.line("  the side file lists no entry in the damaged part");
+        }
         if entries.is_empty() {
             self.lost(&format!(
                 "  the contents of the damaged part are unknown: entries from index {first_lost} on are lost or in doubt"
@@ -158,10 +192,8 @@ impl Loss {
     }
 }
 
-/// Whether the server would start from a database received from a leader. This is the case if the member's own
-/// database is older than the start of the log.
-fn has_received(disk: &Arc<dyn Disk>, member: &node::Config, start: u64) -> Result<bool, Failure> {
-    Ok(member.received_database(disk, start).map_err(|error| Failure::new(error.to_string()))?.is_some())
+fn entries(count: u64) -> String {
+    if count == 1 { "1 entry".to_owned() } else { format!("{count} entries") }
 }
 
 /// Formats the lost keys of a bucket.

@@ -4,12 +4,14 @@
 //! In raft, the most complete log is the log whose last entry has the highest term, with ties broken by the highest
 //! index. It contains every acknowledged entry that any other survivor has.
 
+mod damaged;
+mod database;
 mod files;
 mod identity;
 mod renew;
 mod salvage;
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use snapshots::{Failure, Key};
@@ -36,7 +38,7 @@ pub struct Survivor {
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.
     pub terms: Vec<(u64, u64)>,
-    /// Highest index that this member knows to be committed.
+    /// Highest index that is certain to be committed. `--force-new-cluster` keeps the log up to here.
     pub committed: u64,
     /// The revision of the keys after the whole log has been applied.
     pub revision: i64,
@@ -49,9 +51,18 @@ pub struct Survivor {
     /// When the log was last written, in seconds since 1970; 0 if that is unknown.
     #[serde(default)]
     pub written: u64,
-    /// Why only part of the log can be used; empty if the log is intact.
+    /// Number of users' keys with a lease. Their holders may have lost them to others later.
+    #[serde(default)]
+    pub claims: u64,
+    /// Why no member can start with the files; empty if they are intact.
     #[serde(default)]
     pub damage: String,
+    /// Number of entries after [`Survivor::last`] that the log has had, and that cannot be used because of the damage.
+    #[serde(default)]
+    pub dropped: u64,
+    /// Whether the files are known to give every entry that the member had.
+    #[serde(default)]
+    pub complete: bool,
     /// Whether the directory is encrypted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypted: bool,
@@ -80,9 +91,15 @@ impl Survivor {
     /// Reads a data directory. Writes nothing.
     ///
     /// # Errors
-    /// When the directory is in use, or has no usable database or no log.
+    /// When the directory is in use, or gives nothing.
     pub fn read(data_dir: &Path, wal_dir: Option<&Path>, key: Key<'_>) -> Result<Survivor, Failure> {
         let (files, state) = Files::open(data_dir, wal_dir, key)?;
+        files.survivor(state)
+    }
+
+    /// Like [`Survivor::read`], on a disk that has the keys.
+    pub(crate) fn read_on(member: &node::Config, disk: Arc<dyn vfs::Disk>) -> Result<Survivor, Failure> {
+        let (files, state) = Files::read(member, disk)?;
         files.survivor(state)
     }
 

@@ -24,6 +24,7 @@ use self::{
 };
 use super::encryption;
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -86,7 +87,7 @@ pub(crate) async fn plan(context: Context) -> Done {
     {
         output::eprint_text(&format!("Warning: {}\n", unclear.what));
     }
-    chosen.into_iter().for_each(|chosen| warn_of_age(&left[chosen]));
+    chosen.into_iter().for_each(|chosen| warn(&left[chosen]));
     let mut rows: Vec<Row> =
         left.iter().enumerate().map(|(at, survivor)| row(survivor, chosen == Some(at))).collect();
     rows.extend(live.iter().map(Live::row));
@@ -100,9 +101,12 @@ pub(crate) async fn plan(context: Context) -> Done {
     Ok(())
 }
 
-fn warn_of_age(survivor: &Survivor) {
+/// Says what a new cluster lacks, or should not have.
+fn warn(survivor: &Survivor) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    if let Some(warning) = steps::age_warning(survivor, now.as_secs()) {
+    for warning in
+        [steps::age_warning(survivor, now.as_secs()), steps::claims_warning(survivor)].into_iter().flatten()
+    {
         output::eprint_text(&format!("Warning: {warning}\n"));
     }
 }
@@ -155,7 +159,7 @@ pub(crate) async fn apply(context: Context) -> Done {
     let wal_dir = wal_dir(&context);
     let key = encryption::key(&context)?;
     let key_flags = encryption::key_flags(&context);
-    let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.get(flag::STATE), key.as_ref())
+    let mut renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.get(flag::STATE), key.as_ref())
         .map_err(|failure| {
             let next = format!("mainstay recover plan {}{key_flags}", quoted(context.arg(0)));
             Failed::from(failure).next(next)
@@ -164,23 +168,34 @@ pub(crate) async fn apply(context: Context) -> Done {
     if let Some(unclear) = check_silence(&context, &survivor).await? {
         return Err(unclear);
     }
-    warn_of_age(&survivor);
+    warn(&survivor);
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let raised_by = if context.flags.get(flag::KEEP_REVISIONS) { 0 } else { RAISED_BY };
     let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_by)?;
     let aside: Vec<String> = aside.iter().map(|path| path.display().to_string()).collect();
     let revision = survivor.revision + i64::try_from(raised_by).unwrap_or_default();
+    let mut goal = Goal::new();
+    if let Err(left) = renewal.verify(revision, key.as_ref()) {
+        let aside = aside.join(" and ");
+        goal.left(
+            format!("{left}. The old files are unchanged, in {aside}"),
+            "move the new files away, give the old ones their names without `.lost-N`, and make the plan again",
+        );
+    }
+    goal.reached()?;
     let row = Row::new(
         [
             ("member", json!(survivor.name)),
             ("keys", json!(survivor.keys)),
             ("revision", json!(revision)),
             ("aside", json!(aside)),
+            ("dropped", json!(survivor.dropped)),
+            ("claims", json!(survivor.claims)),
         ],
         vec![survivor.name.clone()],
     );
     let plain = format!(
-        "{} is now a separate cluster, with {}. The old files are in {}; delete them when all is well.\n\n{}",
+        "{} is now a separate cluster, with {}, at revision {revision}. The old files are in {}; delete them when all is well.\n\n{}",
         judge::label(&survivor.name, &survivor.id),
         count(i64::try_from(survivor.keys).unwrap_or(i64::MAX), "key"),
         aside.join(" and "),

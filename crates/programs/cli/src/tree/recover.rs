@@ -11,7 +11,8 @@ pub(super) static RECOVER: Command<Run> = Command {
     name: "recover",
     short: "Recover from the loss of most members, using a survivor",
     long: "Recover from the loss of most members, using a survivor. `plan` compares what the survivors hold, says which one \
-           has the newest data, and prints the commands for each machine; `apply` is one of those commands. Works with etcd, too.",
+           has the newest data, and prints the commands for each machine; `apply` is one of those commands. \
+           It also brings back a single member whose files are damaged. Works with etcd, too.",
     group: BACKUPS,
     commands: &[&PLAN, &APPLY],
     ..Command::NEW
@@ -42,7 +43,7 @@ static APPLY: Command<Run> = Command {
     usage: "DIRECTORY",
     short: "Turn the survivor in a data directory into a new cluster",
     long: "Turn the survivor in a data directory into a new cluster of one member, with all of its data. The old files stay beside \
-           it, as they were. `mainstay recover plan` prints this command with its flags.",
+           it, as they were. It succeeds only if the new files open with that data. `mainstay recover plan` prints this command with its flags.",
     flags: &[
         flag::STATE.help("the directory's state, as the plan printed it").required(),
         WAL_DIR,

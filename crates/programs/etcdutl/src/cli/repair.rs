@@ -12,7 +12,7 @@ pub(super) static PROGRAM: Program<Run> = Program {
         name: "mainstay repair",
         usage: "--show-loss <data-dir>",
         short: "Shows what a damaged data directory has lost",
-        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it fetches the lost data from the others. A single member refuses to start; restore it from a snapshot (etcdutl snapshot restore).",
+        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more, and what `mainstay recover` gets back. Never writes.\n\nA member of a cluster needs none of this: when it starts, it fetches the lost data from the others. A single member refuses to start: continue with `mainstay recover plan`, or restore a backup.",
         flags: &[
             flag::SHOW_LOSS.help("say what is lost"),
             flag::WAL_DIR.help("where the log is, if not in the data directory"),
@@ -30,7 +30,7 @@ pub(super) static PROGRAM: Program<Run> = Program {
     after_help: "",
 };
 
-/// Runs `mainstay repair`. `words` are the words after it. Returns the exit code: 1 if data is lost or
+/// Runs `mainstay repair`. `words` are the words after it. Returns the exit code: 1 if a part of the files is lost or
 /// nothing can be read.
 pub fn repair(words: &[String]) -> u8 {
     answer(&PROGRAM, words)
@@ -48,9 +48,12 @@ fn run_repair(call: &Call<Run>) -> Result<String, Failure> {
         loss::read(call.args[0].as_ref(), wal_dir.map(AsRef::as_ref), super::key(&call.flags)?.as_ref())?;
     if loss.any {
         print(&loss.text);
-        return Err(Failure::new(
-            "something is lost, see above; a snapshot restores the data as of when it was saved",
-        ));
+        return Err(Failure::new(match loss.survivor {
+            Some(survivor) if survivor.complete => {
+                "the files are damaged, but `mainstay recover` gets every write back; see above"
+            }
+            _ => "something is lost, see above; a snapshot restores the data as of when it was saved",
+        }));
     }
     Ok(loss.text)
 }

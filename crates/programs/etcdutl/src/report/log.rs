@@ -25,13 +25,22 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
             groups.push(log(&recovered, &wal_dir, db.applied, goes_on, remarks));
         }
         Err(WalError::NotFound { .. }) => remarks.blocks(format!(
-            "there is no log in {}: specify it with --wal-dir, or restore the directory from a snapshot",
-            wal_dir.display()
+            "there is no log in {}: specify it with --wal-dir. {}",
+            wal_dir.display(),
+            cure(member)
         )),
-        Err(error) => remarks.blocks(format!("the log cannot be used: {error}")),
+        Err(error) => remarks.blocks(format!("the log cannot be used: {error} {}", cure(member))),
     }
     groups.push(beside(data_dir, remarks));
     groups
+}
+
+/// What to do about files with which no server starts.
+pub(super) fn cure(member: &Config) -> String {
+    format!(
+        "If the files of a stopped member are damaged, `{}` shows what they still hold",
+        member.recover_plan_command()
+    )
 }
 
 /// Collects facts about a log. The database contains the entries up to index `applied`. A starting server resumes after
@@ -47,6 +56,11 @@ fn log(
     let start = recovered.start.index;
     let last = recovered.entries.last().map_or(start, |entry| entry.index);
     let unapplied = applied.map(|applied| last.saturating_sub(applied.max(start)));
+    if let Some(count) = unapplied.filter(|count| *count > 0) {
+        remarks.note(format!(
+            "the database lacks the last {count} entries of the log, which a start applies; the keys and the revision in this report are those of the database alone"
+        ));
+    }
     // Entries that the database already contains are not read again.
     let to_come = |entry: &&Entry| goes_on.is_some_and(|index| entry.index > index);
     let unreadable = recovered.entries.iter().filter(to_come).filter(|entry| !is_readable(entry)).count();
@@ -105,6 +119,9 @@ fn judge_pair(
         }
         Err(error) => {
             remarks.blocks(format!("log and database do not match: {error}"));
+            if error.is_damage() {
+                remarks.note(cure(member));
+            }
             Some(applied)
         }
     }

@@ -1,27 +1,30 @@
-//! Reads the database and the log of a stopped member together, as a starting server would.
+//! Reads the database and the log of a stopped member together, as a starting server would. `recover` and `repair`
+//! both learn here what the files give.
 
 use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, UNIX_EPOCH},
+    time::UNIX_EPOCH,
 };
 
-use bolt::Db;
 use cluster::Member;
 use golang::path_error;
+use keyspace::Class;
 use node::{BootError, DbFacts};
-use snapshots::{
-    Failure, Key, LocalFile,
-    dbfile::{self, For},
-};
-use state::{Settings, State};
+use snapshots::{Failure, Key, dbfile};
+use state::State;
 use types::raft::Entry;
-use vfs::Disk;
-use wal::{Recovered, WalError};
+use vfs::{Disk, File};
+use wal::Recovered;
 
-use super::{Peer, Survivor, identity, salvage};
+use super::{
+    Peer, Survivor,
+    damaged::{self, Damage},
+    database::{self, Database},
+    identity,
+};
 
 /// The open files. While they are open, no member can start with them.
 pub(super) struct Files {
@@ -30,19 +33,19 @@ pub(super) struct Files {
     /// The disk, with the directory's encryption keys if it is encrypted.
     pub(super) disk: Arc<dyn Disk>,
     /// Prevents members from starting.
-    _lock: Db,
-    /// The database that the server would start from: the member's own, or a database received from a leader.
-    pub(super) database: PathBuf,
+    _lock: Option<Arc<dyn File>>,
+    /// The database that the log is applied to: the member's own, or one received from a leader. `None` if the log
+    /// must be applied from its first entry.
+    pub(super) database: Option<PathBuf>,
     pub(super) log: Recovered,
-    /// See [`Survivor::damage`].
-    damage: String,
+    damage: Damage,
 }
 
 impl Files {
     /// Opens the files for reading, and returns them with the state in their database.
     ///
     /// # Errors
-    /// When they are in use, incomplete or damaged. The message says what can still be done.
+    /// When they are in use, or give nothing. The message says what can still be done.
     pub(super) fn open(
         data_dir: &Path,
         wal_dir: Option<&Path>,
@@ -55,58 +58,37 @@ impl Files {
                 _ => error,
             }
         })?;
-        let own = data_dir.join("member/snap/db");
-        dbfile::check_there(&own)?;
-        let disk = crate::data_dir::for_reading(&crate::data_dir::member(data_dir, wal_dir), key)?;
-        let lock = dbfile::open(&LocalFile::on(Arc::clone(&disk), &own), For::Reading, Some(Duration::ZERO))?;
-        let wal_dir = separate_log(data_dir, wal_dir)?;
+        let member = crate::data_dir::member(data_dir, separate_log(data_dir, wal_dir)?.as_deref());
+        Files::read(&member, crate::data_dir::for_reading(&member, key)?)
+    }
+
+    /// Like [`Files::open`], on a disk that has the keys.
+    pub(super) fn read(member: &node::Config, disk: Arc<dyn Disk>) -> Result<(Files, State), Failure> {
         // All other members are removed later, so an outdated member list is harmless.
-        let member =
-            node::Config { force_new_cluster: true, ..crate::data_dir::member(data_dir, wal_dir.as_deref()) };
-        let state = state_in(&disk, &own)?;
-        let pair =
-            dbfile::read_log(&*disk, data_dir, &member.wal_dir()).map_err(BootError::from).and_then(|log| {
-                // The same check as at startup. It also finds the database that the server would use.
-                judge_pair(&disk, &member, &state, &log).map(|(_, received)| (log, received))
-            });
-        let error = match pair {
-            Ok((log, received)) => {
-                let (state, database) = match received {
-                    Some(path) => (state_in(&disk, &path)?, path),
-                    None => (state, own),
-                };
-                return Ok((
-                    Files { member, disk, _lock: lock, database, log, damage: String::new() },
-                    state,
-                ));
+        let member = node::Config { force_new_cluster: true, ..member.clone() };
+        let lock = database::lock(&member)?;
+        let own = Database::read(&disk, &member.snap_dir().join("db"))?;
+        let log = dbfile::read_log(&*disk, &member.data_dir, &member.wal_dir());
+        let (database, log, damage) = match (own, log) {
+            // The same check as at startup. It also finds the database that the server would use.
+            (Ok(own), Ok(log)) => match judge_pair(&disk, &member, &own.state, &log) {
+                Ok((_, None)) => (own, log, Damage::default()),
+                Ok((_, Some(path))) => {
+                    let received = Database::read(&disk, &path)?;
+                    let unusable = |why| Failure::new(format!("{} {why}", path.display()));
+                    (received.map_err(unusable)?, log, Damage::default())
+                }
+                Err(mismatch) => {
+                    check_not_half_renewed(&disk, &member, &own.state)?;
+                    damaged::salvage(&disk, &member, Ok(own), Ok(log), Some(mismatch))?
+                }
+            },
+            (own, log) => {
+                own.iter().try_for_each(|own| check_not_half_renewed(&disk, &member, &own.state))?;
+                damaged::salvage(&disk, &member, own, log, None)?
             }
-            Err(error) => error,
         };
-        let old = old_log(&disk, &member);
-        let damage = match &error {
-            _ if old.is_some() => None,
-            BootError::Wal(WalError::NotFound { .. }) => {
-                return Err(Failure::new(format!(
-                    "there is no log in {}: specify its directory with --wal-dir. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` creates a new member from the database alone",
-                    member.wal_dir().display(),
-                    usertext::escape::shell_path(&own)
-                )));
-            }
-            BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. }) => {
-                Some("its log is damaged")
-            }
-            BootError::LogLost(_) => Some("its log ends before its database"),
-            BootError::Database(_) => Some("its database is older than the start of its log"),
-            _ => None,
-        };
-        match damage
-            .and_then(|damage| Some((damage.to_owned(), salvage::log_after(&*disk, &member, &state)?)))
-        {
-            Some((damage, log)) => {
-                Ok((Files { member, disk, _lock: lock, database: own, log, damage }, state))
-            }
-            None => Err(unusable(&member, &own, &error.to_string(), old)),
-        }
+        Ok((Files { member, disk, _lock: lock, database: database.path, log, damage }, database.state))
     }
 
     /// Describes the contents of these files. `state` is the state read from the database.
@@ -116,6 +98,9 @@ impl Files {
     pub(super) fn survivor(&self, mut state: State) -> Result<Survivor, Failure> {
         let Recovered { metadata, start, hard_state, entries, .. } = &self.log;
         let stored = state.cluster().member(metadata.node_id).cloned();
+        let unapplied = &entries[entries.partition_point(|entry| entry.index <= state.applied())..];
+        let commit = hard_state.commit.max(state.applied());
+        let committed = node::certain_index(state.cluster(), metadata.node_id, unapplied, commit);
         replay(&mut state, entries, u64::MAX, |_| Ok(()))?;
         let mut members: Vec<Peer> = state.cluster().members().map(peer).collect();
         if state.cluster().member(metadata.node_id).is_none() {
@@ -132,19 +117,29 @@ impl Files {
             name: name.unwrap_or_default(),
             cluster: metadata.cluster_id.to_string(),
             members,
-            committed: hard_state.commit.max(start.index),
+            committed,
             revision: state.store().revision(),
             compacted: state.store().compacted(),
             // The row that increases the revision after a restore has an empty key.
             keys: state.store().key_count() - u64::from(state.store().current(b"").is_some()),
             state: state_name(&id, &metadata.cluster_id.to_string(), hard_state.term, last),
             written: last_written(&self.member.wal_dir()).unwrap_or_default(),
-            damage: self.damage.clone(),
+            claims: claims(&state),
+            damage: self.damage.why.clone(),
+            dropped: self.damage.dropped,
+            complete: self.damage.dropped == 0 && !self.damage.is_end_unknown,
             encrypted: cipher::keys_of(&*self.disk).is_some(),
             terms,
             id,
         })
     }
+}
+
+/// See [`Survivor::claims`].
+fn claims(state: &State) -> u64 {
+    let leases = state.leases();
+    let leased = leases.iter().flat_map(|lease| leases.keys(lease.id));
+    leased.filter(|key| Class::of(key, true) == Class::Claim).count() as u64
 }
 
 fn peer(member: &Member) -> Peer {
@@ -166,11 +161,6 @@ fn last_written(wal_dir: &Path) -> Option<u64> {
         .filter_map(|file| file.metadata().ok().filter(fs::Metadata::is_file)?.modified().ok())
         .max()?;
     Some(newest.duration_since(UNIX_EPOCH).ok()?.as_secs())
-}
-
-/// The state in a database file.
-fn state_in(disk: &Arc<dyn Disk>, database: &Path) -> Result<State, Failure> {
-    open_state(&dbfile::open(&LocalFile::on(Arc::clone(disk), database), For::ReadingCopy, None)?)
 }
 
 /// The log's directory, if it is outside the default location. `None` for the default location, even if the user named
@@ -210,31 +200,36 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     Ok(Some(named))
 }
 
-/// The error for files that a member cannot be started from. `old` is the result of [`old_log`].
-fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathBuf>) -> Failure {
-    let mut text = format!("no member can start on {}: {why}", database.display());
-    if let Some(old) = old {
-        let old = old.display();
-        let log_dir = member.wal_dir();
-        let log_dir = log_dir.display();
-        text.push_str(&format!(
-            ". The log of this database is in {old}, where an interrupted `mainstay recover apply` has left it: move {log_dir} away if it exists, rename {old} to {log_dir}, and try again"
-        ));
+/// Refuses a database whose log was renamed. `apply` swaps a separate log directory before the member directory, and
+/// power can fail between the two swaps.
+fn check_not_half_renewed(disk: &Arc<dyn Disk>, member: &node::Config, state: &State) -> Result<(), Failure> {
+    let Some(wal_dir) = &member.wal_dir else { return Ok(()) };
+    if !saved_name(wal_dir, 1).exists() {
+        return Ok(());
     }
-    Failure::new(text)
-}
-
-/// The log that belongs to the member's own database, if it was renamed. `apply` swaps a separate log directory
-/// before the member directory, and power can fail between the two swaps.
-fn old_log(disk: &Arc<dyn Disk>, member: &node::Config) -> Option<PathBuf> {
-    let wal_dir = member.wal_dir.as_ref()?;
-    let state = state_in(disk, &member.snap_dir().join("db")).ok()?;
+    let mut knows_owner = false;
+    // The records before an error are enough.
+    let _ = wal::scan(&**disk, wal_dir, None, |located| {
+        if let wal::Record::Metadata(owner, _) = located.record {
+            knows_owner = state.cluster().member(owner.node_id).is_some();
+        }
+    });
     let names = (1..).map(|number| saved_name(wal_dir, number));
-    names.take_while(|path| path.exists()).find(|path| {
+    let old = names.take_while(|path| path.exists()).find(|path| {
         let with = node::Config { wal_dir: Some(path.clone()), ..member.clone() };
         let log = wal::read(&**disk, path, None);
-        log.is_ok_and(|log| judge_pair(disk, &with, &state, &log).is_ok())
-    })
+        // The log of an earlier, finished recovery belongs to a member that this database lists as removed, and the
+        // database then has the owner of the present log.
+        let is_earlier = |log: &Recovered| state.cluster().is_removed(log.metadata.node_id) && knows_owner;
+        log.is_ok_and(|log| !is_earlier(&log) && judge_pair(disk, &with, state, &log).is_ok())
+    });
+    let Some(old) = old else { return Ok(()) };
+    Err(Failure::new(format!(
+        "no member can start on {}: the log of its database is in {old}, where an interrupted `mainstay recover apply` has left it: move {log_dir} away if it exists, rename {old} to {log_dir}, and try again",
+        member.data_dir.display(),
+        old = old.display(),
+        log_dir = wal_dir.display()
+    )))
 }
 
 /// A name next to `path` under which its old files are saved. Members recognize such names, and ignore the files.
@@ -254,27 +249,6 @@ fn judge_pair(
     member.judge_pair(disk, facts, log)
 }
 
-/// Reads the state from a database.
-///
-/// # Errors
-/// When rows cannot be read.
-pub(super) fn open_state(db: &Db) -> Result<State, Failure> {
-    let defaults = node::Config::new("", "");
-    let settings = Settings {
-        server_version: node::SERVER_VERSION
-            .parse()
-            .map_err(|_| Failure::new("the version of this program cannot be parsed"))?,
-        // The cluster has already enforced its own limit.
-        learners_max: usize::MAX,
-        leases: lease::Config {
-            ttl_secs_min: lease::ttl_min_secs(defaults.election_ticks, defaults.tick),
-            ..lease::Config::default()
-        },
-        lease_checkpoint_persist: false,
-    };
-    State::open(db.snapshot(), settings).map_err(|error| Failure::new(error.to_string()))
-}
-
 /// Applies the entries that a state does not contain yet, up to an index. Calls `applied` after each of them.
 ///
 /// # Errors
@@ -287,7 +261,11 @@ pub(super) fn replay(
 ) -> Result<(), Failure> {
     let from = state.applied();
     for entry in entries.iter().filter(|entry| entry.index > from && entry.index <= index) {
-        state.apply(entry, |_| false).map_err(Failure::new)?;
+        state.apply(entry, |_| false).map_err(|why| {
+            Failure::new(format!(
+                "{why}. Start the release that wrote this log and stop it again, or restore a backup"
+            ))
+        })?;
         applied(state)?;
     }
     Ok(())

@@ -9,6 +9,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use bolt::Db;
@@ -22,11 +23,13 @@ use snapshots::{
     dbfile::{self, For, text_of},
 };
 use state::State;
-use vfs::{Disk, RealDisk};
+use types::{Revision, bucket};
+use vfs::{Disk, File, RealDisk};
 
 use super::{
     Survivor,
-    files::{Files, open_state, replay, saved_name},
+    database::{self, open_state},
+    files::{Files, replay, saved_name},
 };
 
 /// The temporary directory inside the data directory. If a run is interrupted, the next run removes it.
@@ -39,6 +42,8 @@ const COMMIT_WRITES: usize = 50_000;
 pub struct Renewal {
     files: Files,
     survivor: Survivor,
+    /// The lock of the new database. A member that is restarted automatically must wait until it has been checked.
+    new_lock: Option<Arc<dyn File>>,
 }
 
 impl Renewal {
@@ -66,7 +71,7 @@ impl Renewal {
                 survivor.state
             )));
         }
-        Ok(Renewal { files, survivor })
+        Ok(Renewal { files, survivor, new_lock: None })
     }
 
     /// Describes the contents of the directory.
@@ -80,14 +85,20 @@ impl Renewal {
     ///
     /// # Errors
     /// When a file cannot be written. The old files are then still in place, unless only the last sync has failed.
-    pub fn run(self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
+    pub fn run(&mut self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
         let node::Config { data_dir, wal_dir, .. } = &self.files.member;
         let staging = StagingDir::new(data_dir)?;
         let member = self.member(&staging.0, token);
         let database = member.file(staging.0.join("db"));
-        copy(&self.files.database, &database.path)?;
+        match &self.files.database {
+            Some(path) => copy(path, &database.path)?,
+            None => drop(database::create(&database)?),
+        }
         catch_up(&database, &self.files)?;
-        member.start_from(&database, raised_by)?;
+        // A restore counts from the last row, which can be older than the revision, or absent.
+        let behind = u64::try_from(self.survivor.revision - last_row(&database)?).unwrap_or(0);
+        member.start_from(&database, if raised_by == 0 { 0 } else { raised_by.saturating_add(behind) })?;
+        self.new_lock = database::lock(&node::Config::new("", &member.data_dir))?;
         let member_dir = data_dir.join("member");
         let renew = || exchange(&staging.0.join("new/member"), &member_dir);
         let aside = match wal_dir {
@@ -105,6 +116,30 @@ impl Renewal {
         };
         sync_parent(&member_dir)?;
         Ok(aside)
+    }
+
+    /// Opens the directory after [`Renewal::run`], as the next start will, and compares it with the survivor.
+    ///
+    /// # Errors
+    /// How it differs from a cluster of one member that has the survivor's keys, at `revision`.
+    pub fn verify(&self, revision: i64, key: Key<'_>) -> Result<(), String> {
+        let node::Config { data_dir, wal_dir, .. } = &self.files.member;
+        let dir = data_dir.display();
+        let new = Survivor::read(data_dir, wal_dir.as_deref(), key)
+            .map_err(|error| format!("the new files in {dir} cannot be opened: {error}"))?;
+        if !new.damage.is_empty() {
+            return Err(format!("no member can start on {dir}, because {}", new.damage));
+        }
+        if new.cluster == self.survivor.cluster || new.members.len() != 1 {
+            return Err(format!("{dir} does not hold a new cluster of one member"));
+        }
+        if (new.keys, new.revision) != (self.survivor.keys, revision) {
+            return Err(format!(
+                "{dir} has {} keys at revision {}, not {} at revision {revision}",
+                new.keys, new.revision, self.survivor.keys
+            ));
+        }
+        Ok(())
     }
 
     /// The only member of the new cluster. It keeps the survivor's name, addresses and keys.
@@ -177,6 +212,16 @@ pub(super) fn catch_up(database: &LocalFile, files: &Files) -> Result<(), Failur
         if state.dirty_writes() < COMMIT_WRITES { Ok(()) } else { commit(state, &mut db) }
     })?;
     if state.is_dirty() { commit(&mut state, &mut db) } else { Ok(()) }
+}
+
+/// The revision of the last row; 0 if there is none.
+fn last_row(database: &LocalFile) -> Result<i64, Failure> {
+    let failed = |error: bolt::BoltError| Failure::new(text_of(&error));
+    let db = dbfile::open(database, For::ReadingCopy, None)?;
+    let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(failed)?;
+    cursor.seek_last().map_err(failed)?;
+    let last = cursor.prev().map_err(failed)?;
+    Ok(last.and_then(|(key, _)| Revision::decode(&key)).map_or(0, |(revision, _)| revision.main))
 }
 
 fn commit(state: &mut State, db: &mut Db) -> Result<(), Failure> {

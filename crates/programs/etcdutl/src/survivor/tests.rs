@@ -147,9 +147,10 @@ fn append(data_dir: &Path, committed: bool, data: &[(EntryKind, Vec<u8>)]) {
 fn apply_log(data_dir: &Path) {
     let (files, _) = Files::open(data_dir, None, None).unwrap();
     let copy = data_dir.join("copy");
-    fs::copy(&files.database, &copy).unwrap();
+    let database = files.database.as_ref().unwrap();
+    fs::copy(database, &copy).unwrap();
     renew::catch_up(&snapshots::LocalFile::clear(&copy), &files).unwrap();
-    fs::rename(copy, &files.database).unwrap();
+    fs::rename(copy, database).unwrap();
 }
 
 #[test]
@@ -295,4 +296,52 @@ fn a_directory_in_use_is_refused() {
     }
     let none = Survivor::read(dir.path(), None, None).unwrap_err();
     assert!(none.text.ends_with("there is no directory `member` in it"), "{none}");
+}
+
+#[test]
+fn a_renewal_is_verified_by_opening_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let m1 = member(dir.path(), "m1");
+    let old = Survivor::read(&m1, None, None).unwrap();
+    let mut renewal = Renewal::of(&m1, None, &old.state, None).unwrap();
+    assert!(renewal.verify(old.revision, None).unwrap_err().contains("does not hold a new cluster"));
+    renewal.run("new", 1000).unwrap();
+    // The database had no row, so the revision cannot be counted from the last one.
+    assert_eq!(renewal.verify(old.revision + 1000, None), Ok(()));
+    let database = m1.join("member/snap/db");
+    assert!(Db::open(disk(), &database, Options::default()).is_err(), "a member starts before the check");
+    write(&m1, 2, 1, &[("a", "1")]);
+    let left = renewal.verify(old.revision + 1000, None).unwrap_err();
+    assert!(left.contains("has 1 keys at revision 1002, not 0 at revision 1001"), "{left}");
+    fs::write(database, "").unwrap();
+    assert!(renewal.verify(old.revision + 1000, None).unwrap_err().contains("cannot be opened"));
+}
+
+#[test]
+fn the_database_of_a_restored_member_is_not_rebuilt_from_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let m1 = member(dir.path(), "m1");
+    write(&m1, 2, 4, &[("a", "1")]);
+    fs::remove_file(m1.join("member/snap/db")).unwrap();
+    let refused = Survivor::read(&m1, None, None).unwrap_err().text;
+    for part in ["db is missing", "were never in the log", "`mainstay restore --from BACKUP"] {
+        assert!(refused.contains(part), "{refused}");
+    }
+    let _running = Wal::open(disk(), &m1.join("member/wal"), WalOptions::default()).unwrap();
+    assert!(Survivor::read(&m1, None, None).unwrap_err().text.contains("is a member running on it?"));
+}
+
+#[test]
+fn a_damaged_log_of_one_of_several_voters_gives_only_committed_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    let m1 = member(dir.path(), "m1");
+    write(&m1, 2, 4, &[("a", "1"), ("b", "1")]);
+    write(&m1, 2, 5, &[("c", "the last value")]);
+    let segment = m1.join("member/wal/0000000000000000-0000000000000000.wal");
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(8).position(|part| part == b"the last").unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).unwrap();
+    let old = Survivor::read(&m1, None, None).unwrap();
+    assert_eq!((old.keys, old.last(), old.dropped, old.complete), (1, (2, 4), 1, false));
 }

@@ -57,7 +57,7 @@ fn directories(here: &Path, usual: impl Iterator<Item = PathBuf>) -> Vec<String>
     let mut found = Vec::new();
     let mut seen = Vec::new();
     for path in usual.chain(all) {
-        if let Ok(database) = fs::canonicalize(path.join("member/snap/db"))
+        if let Ok(database) = fs::canonicalize(path.join("member/snap"))
             && !seen.contains(&database)
         {
             seen.push(database);

@@ -35,7 +35,7 @@ pub(super) fn voters(left: &[Survivor], live: &[Live]) -> (BTreeSet<String>, BTr
     });
     let all = of_files.or_else(|| live.first().map(|live| live.voters.iter().cloned().collect()));
     let all = all.unwrap_or_default();
-    // A member cannot start with a damaged log.
+    // A member cannot start with damaged files.
     let whole = left.iter().filter(|survivor| survivor.damage.is_empty());
     let present = whole.map(|survivor| &survivor.id).chain(live.iter().map(|live| &live.id));
     let left = present.filter(|id| all.contains(*id)).cloned().collect();

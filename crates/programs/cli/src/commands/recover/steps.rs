@@ -26,8 +26,17 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
         ),
         Verdict::Renew { chosen } => {
             let best = &left[*chosen];
-            let mut text =
-                format!("{here}, but a quorum needs {}. {}\n\n", all.len() / 2 + 1, choice(left, *chosen));
+            let name = label(&best.name, &best.id);
+            let mut text = match all.iter().eq([&best.id]) {
+                true => format!("{name} is the only voting member, and cannot start: {}.", best.damage),
+                false => {
+                    format!("{here}, but a quorum needs {}. {}", all.len() / 2 + 1, choice(left, *chosen))
+                }
+            };
+            if best.complete && !best.damage.is_empty() {
+                text.push_str(&format!(" The files still give every write that {name} had."));
+            }
+            text.push_str("\n\n");
             text.push_str(&format!(
                 "On the machine of {}, with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
                 label(&best.name, &best.id),
@@ -50,8 +59,16 @@ pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
         format!(
             "{name} was removed from the cluster, or had not finished joining it, and has no later writes"
         )
-    } else if !survivor.damage.is_empty() {
-        format!("{name} lacks the latest writes, because {}", survivor.damage)
+    } else if survivor.dropped > 0 {
+        let entries = if survivor.dropped == 1 { "entry" } else { "entries" };
+        format!(
+            "{name} lacks the latest writes, because {}: a recovery drops {} {entries} of the log, from index {} on",
+            survivor.damage,
+            survivor.dropped,
+            survivor.last().1 + 1
+        )
+    } else if !survivor.damage.is_empty() && !survivor.complete {
+        format!("{name} may lack the latest writes, because {}", survivor.damage)
     } else {
         return None;
     };
@@ -66,6 +83,16 @@ pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
     Some(format!(
         "{why}. Its data ends at revision {}, and its log was last written {age}. A backup may be newer: `mainstay backup show --to BACKUP`",
         survivor.revision
+    ))
+}
+
+/// A warning if the new cluster has keys with leases.
+pub(super) fn claims_warning(survivor: &Survivor) -> Option<String> {
+    let keys = count(i64::try_from(survivor.claims).unwrap_or(i64::MAX), "key");
+    (survivor.claims > 0).then(|| format!(
+        "the new cluster has {keys} with a lease. Such a key is a claim of a process, like a lock or a leadership, and may \
+         have ended or changed hands after this data was written. Each lease starts again with its full time to live. Before \
+         programs that elect a leader reconnect, look at `mainstay lease list`, and revoke the leases of former holders"
     ))
 }
 
@@ -201,6 +228,12 @@ mod tests {
         assert_eq!(age_warning(&survivor, 12_000), None);
         survivor.damage = "its log is damaged".into();
         assert!(age_warning(&survivor, 1_001).unwrap().contains("damaged. Its data ends at revision 9"));
+        survivor.complete = true;
+        assert_eq!(age_warning(&survivor, 1_001), None);
+        (survivor.complete, survivor.dropped) = (false, 2);
+        assert!(
+            age_warning(&survivor, 1_001).unwrap().contains("drops 2 entries of the log, from index 21 on")
+        );
         survivor.members[0].outside = true;
         let warning = age_warning(&survivor, 12_000).unwrap();
         assert!(
