@@ -8,7 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -138,6 +141,20 @@ func TestRotationWithMembersDown(t *testing.T) {
 			t.Errorf("a member that runs has the status %+v", now)
 		}
 	}
+
+	// A snapshot that is not read holds up the next rotation, until the quorum is lost.
+	client := last.Client(t)
+	for n := range 8 {
+		_, err := client.KV.Put(harness.Context(t, limit), &pb.PutRequest{Key: []byte{byte(n)}, Value: make([]byte, 1<<20)})
+		must(t, err)
+	}
+	snapshot, err := client.Maintenance.Snapshot(t.Context(), &pb.SnapshotRequest{})
+	must(t, err)
+	_, err = snapshot.Recv()
+	must(t, err)
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() { fails(t, "not done: m2: it still needs its old data key", append(rotate, "m2")...) })
+	reaches(t, last, func(now keyStatus) bool { return now.DataKey == 3 })
 	c.Members[1].Kill()
-	fails(t, "m2: it still needs its old data key", rotate...)
 }
