@@ -22,7 +22,7 @@ pub(crate) mod quota;
 pub(crate) mod recover;
 mod releases;
 mod reports;
-mod space_pages;
+pub(crate) mod space_pages;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod transfer;

@@ -80,7 +80,7 @@ pub(crate) async fn list(context: Context) -> Done {
 }
 
 /// The keys that hold limits.
-pub(super) fn rule_keys() -> pb::RangeRequest {
+pub(crate) fn rule_keys() -> pb::RangeRequest {
     let range = prefix_range(RULES_PREFIX);
     pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() }
 }

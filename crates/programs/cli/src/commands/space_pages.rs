@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The path of the page with the `max` largest children of a prefix.
-pub(super) fn usage_path(prefix: &[u8], max: usize) -> String {
+pub(crate) fn usage_path(prefix: &[u8], max: usize) -> String {
     format!("{}?prefix={}&max={max}", Route::Usage.path(), URL_SAFE_NO_PAD.encode(prefix))
 }
 
@@ -42,14 +42,14 @@ pub(super) async fn at<T: DeserializeOwned>(
 }
 
 /// A page of the first endpoint that has it; `None` if those that answer do not. `keys` is what the page is about.
-pub(super) async fn first<T: DeserializeOwned>(
+pub(crate) async fn first<T: DeserializeOwned>(
     context: &Context,
     client: &Client,
     path: &str,
     keys: pb::RangeRequest,
 ) -> Done<Option<T>> {
     let settings = logged_in(client);
-    let listed = context.flags.get(flag::HTTP_ENDPOINTS);
+    let listed = context.flags.optional(flag::HTTP_ENDPOINTS).unwrap_or_default();
     let addresses = match listed {
         "" => settings.endpoints.clone(),
         _ => endpoint_entries(&[listed.to_owned()]).iter().map(|entry| with_usual_port(entry)).collect(),
@@ -74,6 +74,11 @@ pub(super) async fn first<T: DeserializeOwned>(
     // The error of a call says more than the status of a page, above all about logins and permissions.
     client.range(pb::RangeRequest { count_only: true, serializable: true, ..keys }).await?;
     Err(failed.next("--http-endpoints, if members use --listen-client-http-urls"))
+}
+
+/// All members, with the sizes and quotas of their databases.
+pub(crate) async fn members(client: &Client) -> Done<Vec<Seen>> {
+    super::status::members(client).await
 }
 
 /// The limits according to a member.

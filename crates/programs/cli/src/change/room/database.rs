@@ -1,0 +1,166 @@
+//! Estimates how far writes make the database grow, and compares that with each member's quota.
+
+use doctor::Seen;
+use units::format_size;
+
+use super::{BATCH_KEYS, Shortage, Verdict, with_spare};
+
+const PAGE_BYTES: u64 = 4096;
+const PAGE_HEADER_BYTES: u64 = 16;
+/// New rows fill a page up to here. A page has at least two rows, and grows by whole pages if they are larger.
+const PAGE_FILLED_BYTES: u64 = PAGE_BYTES * 9 / 10;
+/// A member admits a transaction only if it fits between the end of the file and the quota, counting this much more
+/// for each put.
+const PUT_COST: u64 = 256;
+/// The keys and values in one of our transactions, at most, unless it has only one.
+const BATCH_BYTES: u64 = 1 << 20;
+
+/// What writes add to a database.
+#[derive(Debug, Default)]
+pub(super) struct Growth {
+    /// With the unused parts of pages.
+    file_bytes: u64,
+    puts: u64,
+    put_bytes: u64,
+    largest: u64,
+}
+
+/// The share of a row in its pages.
+fn in_pages(row: u64) -> u64 {
+    let rows = (PAGE_FILLED_BYTES / row.max(1)).max(2);
+    (rows * row + PAGE_HEADER_BYTES).next_multiple_of(PAGE_BYTES).div_ceil(rows)
+}
+
+impl Growth {
+    pub(super) fn put(&mut self, row: u64) {
+        self.file_bytes += in_pages(row);
+        self.puts += 1;
+        self.put_bytes += row;
+        self.largest = self.largest.max(row);
+    }
+
+    pub(super) fn delete(&mut self, row: u64) {
+        self.file_bytes += in_pages(row);
+    }
+
+    pub(super) fn has_puts(&self) -> bool {
+        self.puts > 0
+    }
+
+    /// The cost of the largest transaction.
+    fn batch(&self) -> u64 {
+        let bytes = self.put_bytes.min(BATCH_KEYS * self.largest).min(BATCH_BYTES.max(self.largest));
+        bytes + self.puts.min(BATCH_KEYS) * PUT_COST
+    }
+
+    /// Every member counts, also a learner: the alarm of one stops the writes of all.
+    pub(super) fn check(&self, members: &[Seen], verdict: &mut Verdict) {
+        let mut has_alarm = false;
+        for member in members {
+            let title = member.title();
+            let mut unknown = |why: &str| {
+                verdict.not_checked.push(format!("the room in the database of {title}: {why}"));
+            };
+            let status = match &member.status {
+                Ok(status) => status,
+                Err(why) => {
+                    unknown(why);
+                    continue;
+                }
+            };
+            has_alarm |= status.errors.iter().any(|error| error.contains("NOSPACE"));
+            let Ok(quota) = u64::try_from(status.db_size_quota) else { continue };
+            if quota == 0 {
+                unknown("it does not report its quota");
+                continue;
+            }
+            let [size, in_use] = [status.db_size, status.db_size_in_use].map(i64::unsigned_abs);
+            // Free pages are used first.
+            let batch = self.batch();
+            let needed_when_packed = in_use + self.file_bytes + self.puts.min(BATCH_KEYS) * PUT_COST;
+            let needed = needed_when_packed.max(size + batch);
+            if needed < quota {
+                continue;
+            }
+            let raise = format!("restart {title} with --quota-backend-bytes {}", with_spare(needed));
+            let [has, more, max] = [size, needed - size, quota].map(format_size);
+            verdict.shortages.push(Shortage {
+                what: format!(
+                    "the database of {title} has {has}, and needs {more} more, but its quota is {max}"
+                ),
+                cure: match needed_when_packed < quota {
+                    true => format!("mainstay etcdctl defrag --cluster, which keeps the history; or {raise}"),
+                    false => raise,
+                },
+            });
+        }
+        if has_alarm {
+            verdict.shortages.push(Shortage {
+                what: "the cluster has the alarm NOSPACE, and takes no puts".to_owned(),
+                cure: "once there is room: mainstay etcdctl alarm disarm".to_owned(),
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb as pb;
+
+    use super::*;
+
+    const MB: i64 = 1_000_000;
+
+    #[test]
+    fn pages_have_unused_parts() {
+        assert_eq!([100, 1100, 2100, 100_000].map(in_pages), [114, 1366, 4096, 100_352]);
+    }
+
+    #[test]
+    fn every_member_needs_room() {
+        let mut growth = Growth::default();
+        (0..10_000).for_each(|_| growth.put(1100));
+        let check = |status: Result<(i64, i64, i64, &str), &str>| {
+            let member = |id, status: Result<(i64, i64, i64, &str), &str>| Seen {
+                id,
+                name: format!("m{id}"),
+                learner: id == 2,
+                endpoint: String::new(),
+                status: status.map_err(str::to_owned).map(|(size, in_use, quota, error)| {
+                    pb::StatusResponse {
+                        db_size: size * MB,
+                        db_size_in_use: in_use * MB,
+                        db_size_quota: quota * MB,
+                        errors: vec![error.to_owned()],
+                        ..Default::default()
+                    }
+                }),
+            };
+            let mut verdict = Verdict::default();
+            growth.check(&[member(1, Ok((1, 1, 100, ""))), member(2, status)], &mut verdict);
+            let cures: Vec<String> = verdict.shortages.into_iter().map(|shortage| shortage.cure).collect();
+            (cures.join(" | "), verdict.not_checked.len())
+        };
+        for (status, cure, not_checked) in [
+            (Ok((50, 50, 64, "")), "", 0),
+            (Ok((60, 40, 64, "")), "", 0),
+            (Ok((52, 52, 64, "")), "restart member m2 with --quota-backend-bytes 73MB", 0),
+            (
+                Ok((64, 10, 64, "")),
+                "mainstay etcdctl defrag --cluster, which keeps the history; or restart member m2 with \
+                 --quota-backend-bytes 71MB",
+                0,
+            ),
+            (
+                Ok((1, 1, 64, "memberID:2 alarm:NOSPACE")),
+                "once there is room: mainstay etcdctl alarm disarm",
+                0,
+            ),
+            (Ok((900, 900, -1, "")), "", 0),
+            (Ok((900, 900, 0, "")), "", 1),
+            (Err("permission denied"), "", 1),
+        ] {
+            assert_eq!(check(status), (cure.to_owned(), not_checked), "{status:?}");
+        }
+    }
+}
