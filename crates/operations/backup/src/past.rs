@@ -1,6 +1,7 @@
 //! An earlier state of all keys, from a backup or a snapshot file. Nothing is left on disk: the state of a backup is an
 //! encrypted file without a name, and a snapshot is read in place.
 
+mod cluster;
 mod loaded;
 
 use std::{
@@ -23,9 +24,12 @@ use snapshots::{
 };
 use types::{KeyRange, Revision, bucket};
 
-pub use self::loaded::Loaded;
+pub use self::{
+    cluster::{End, Live},
+    loaded::Loaded,
+};
 use crate::{
-    Archive, Full, Target, Time, Until,
+    Full, Target, Time, Until,
     database::{self, compare::Extent},
     decide::names::Form,
     error::{Error, Result, file},
@@ -89,50 +93,6 @@ impl Source {
                 blocking(move || of_snapshot(&path, until), &|| report(Progress::Read(0))).await
             }
         }
-    }
-
-    /// Like [`Source::state`], for a state that is to be written into the cluster that has sent `live`.
-    ///
-    /// # Errors
-    /// Also `Misused`, unless the state is an earlier one of that cluster.
-    pub async fn state_of(
-        &self,
-        live: &pb::ResponseHeader,
-        until: Until,
-        report: &dyn Fn(Progress),
-    ) -> Result<State> {
-        let target = match self {
-            Source::Backup { target, .. } => target,
-            Source::Snapshot(path) => {
-                return Err(Error::Misused(format!(
-                    "{} is a snapshot, which does not say which cluster it is from. If it is the right one, add \
-                     --other-cluster",
-                    path.display()
-                )));
-            }
-        };
-        let foreign = |why: String| {
-            Error::Misused(format!(
-                "the backup at {} seems to belong to another cluster: {why}. Check --from and --endpoints; \
-                 --other-cluster compares them anyway",
-                target.url()
-            ))
-        };
-        let own = target.clone();
-        let archive = blocking(move || Archive::read(&own), &|| report(Progress::Read(0))).await?;
-        let lineages = &archive.catalogue.lineages;
-        if !lineages.is_empty() && lineages.iter().all(|history| history.lineage.cluster.0 != live.cluster_id)
-        {
-            return Err(foreign(format!("it has nothing from the cluster {:x}", live.cluster_id)));
-        }
-        let state = self.state(until, report).await?;
-        if live.revision < state.revision {
-            return Err(foreign(format!(
-                "the cluster is at revision {}, behind the backup's revision {}",
-                live.revision, state.revision
-            )));
-        }
-        Ok(state)
     }
 }
 

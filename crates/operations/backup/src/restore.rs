@@ -19,6 +19,8 @@ use crate::{
     location::Target,
 };
 
+pub(crate) use self::plan::RAISED_BY;
+
 /// The state to restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {

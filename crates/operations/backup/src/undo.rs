@@ -10,24 +10,30 @@ mod compare;
 mod earlier;
 mod journal;
 mod sealing;
+mod verify;
 mod write;
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use bytes::Bytes;
 use client::Client;
+use keyspace::Own;
 use proto::etcdserverpb as pb;
 use types::KeyRange;
 
-pub use self::earlier::not_in_history;
+pub(crate) use self::compare::range_of;
+pub use self::{
+    earlier::not_in_history,
+    write::{commit, is_rate_limit},
+};
 use self::{
     earlier::{Copied, Earlier},
-    journal::{Header, Journal},
+    journal::{Entry, Header, Journal},
 };
 use crate::{
     Time, Until,
     error::{Error, Result},
-    past::{self, Source},
+    past::{self, Live, Source, State},
     private::Private,
 };
 
@@ -82,6 +88,22 @@ pub enum Outcome {
     LeaseLost,
     /// Skipped: the server refuses a request of this size.
     TooLarge,
+    /// Skipped: the caller has [held it back](Changes::hold_back). The journal does not store this, so a resumed undo
+    /// decides again.
+    HeldBack,
+}
+
+/// A write that is not done yet.
+#[derive(Clone, Debug)]
+pub struct Pending {
+    /// The key.
+    pub key: Bytes,
+    /// `None` if the key is deleted.
+    pub value: Option<Bytes>,
+    /// Whether the key does not exist now.
+    pub is_new: bool,
+    /// Whether it is written with a lease.
+    pub is_leased: bool,
 }
 
 /// A key that differs.
@@ -97,7 +119,7 @@ pub struct Change {
 
 /// The number of differences for each action and outcome.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Totals([[u64; journal::OUTCOMES.len()]; journal::ACTIONS.len()]);
+pub struct Totals([[u64; Outcome::HeldBack as usize + 1]; journal::ACTIONS.len()]);
 
 impl Totals {
     /// The number with this action and outcome.
@@ -126,8 +148,14 @@ pub struct Changes {
     pub revision: i64,
     /// The last time at which that revision was the newest, if known.
     pub time: Option<Time>,
+    /// The kinds of Mainstay's own keys that differ, and that only a prefix of their own would undo.
+    pub own_left_out: BTreeSet<Own>,
     earlier: Earlier,
     journal: Journal,
+    /// The positions of the entries that are [`Outcome::HeldBack`].
+    held_back: BTreeSet<u64>,
+    /// The position of the first entry that this process writes.
+    first_written: u64,
 }
 
 impl Undo {
@@ -136,15 +164,11 @@ impl Undo {
     /// # Errors
     /// `Misused` if the backup belongs to another cluster; the errors of a restore; `Cluster`.
     pub async fn compare(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
-        let live = self.header(client).await?;
         let private = Private::open()?;
         let reading = |progress| report(Progress::Reading(progress));
         let (lineage, revision, time, earlier) = match (&self.source, self.until) {
             (Some(source), until) => {
-                let state = match self.other_cluster {
-                    true => source.state(until, &reading).await?,
-                    false => source.state_of(&live, until, &reading).await?,
-                };
+                let state = source.state_for(self.live(client), self.other_cluster, until, &reading).await?;
                 let lineage = state.lineage.clone().unwrap_or_else(|| OF_SNAPSHOT.to_owned());
                 (lineage, state.revision, state.time, Earlier::Stored(Box::new(state)))
             }
@@ -161,14 +185,16 @@ impl Undo {
         let header = Header { lineage, revision, live_revision: live.revision, data_key_bytes: 0 };
         let mut draft = Journal::draft(&private, self.journal(&private, &live), header, self.key.as_ref())?;
         let mut compared = 0;
+        let mut own_left_out = BTreeSet::new();
         for prefix in self.disjoint_prefixes() {
             let mut count = |keys| {
                 compared += keys;
                 report(Progress::Compared(compared));
             };
-            compare::compare(self, prefix, &earlier, client, &mut draft, &mut count).await?;
+            own_left_out
+                .extend(compare::compare(self, prefix, &earlier, client, &mut draft, &mut count).await?);
         }
-        Ok(Changes { revision, time, earlier, journal: draft.finish()? })
+        Ok(Changes { time, own_left_out, ..Changes::new(earlier, draft.finish()?) })
     }
 
     /// The prefixes in their order, without those that another one covers.
@@ -229,7 +255,7 @@ impl Undo {
         let source = match (&self.source, lineage.as_str()) {
             (None, OF_CLUSTER) => {
                 let earlier = copy_pending(client, &journal).await?;
-                return Ok(Changes { revision, time: None, earlier, journal });
+                return Ok(Changes::new(earlier, journal));
             }
             (Some(snapshot @ Source::Snapshot(_)), OF_SNAPSHOT) => snapshot.clone(),
             (Some(Source::Backup { target, .. }), name) if ![OF_SNAPSHOT, OF_CLUSTER].contains(&name) => {
@@ -239,18 +265,15 @@ impl Undo {
         };
         let state =
             source.state(Until::Revision(revision), &|progress| report(Progress::Reading(progress))).await?;
-        let earlier = Earlier::Stored(Box::new(state));
-        Ok(Changes { revision, time: None, earlier, journal })
+        Ok(Changes::new(Earlier::Stored(Box::new(state)), journal))
     }
 
-    /// Gets a response header with a read inside the prefix, because the user may have no other read permission.
+    fn live<'a>(&'a self, client: &'a Client) -> Live<'a> {
+        Live { client, prefix: self.prefixes.first().map_or(&[], Vec::as_slice) }
+    }
+
     async fn header(&self, client: &Client) -> Result<pb::ResponseHeader> {
-        let request = pb::RangeRequest {
-            key: compare::range_of(self.prefixes.first().map_or(&[], Vec::as_slice)).key,
-            count_only: true,
-            ..Default::default()
-        };
-        Ok(client.range(request).await?.header.unwrap_or_default())
+        self.live(client).header().await
     }
 }
 
@@ -273,13 +296,85 @@ async fn copy_pending(client: &Client, journal: &Journal) -> Result<Earlier> {
 }
 
 impl Changes {
+    fn new(earlier: Earlier, journal: Journal) -> Changes {
+        Changes {
+            revision: journal.header.revision,
+            time: None,
+            own_left_out: BTreeSet::new(),
+            earlier,
+            journal,
+            held_back: BTreeSet::new(),
+            first_written: u64::MAX,
+        }
+    }
+
+    /// All keys of the earlier state; `None` if it is in the cluster's history.
+    pub fn state(&self) -> Option<&State> {
+        match &self.earlier {
+            Earlier::Stored(state) => Some(state),
+            Earlier::Copied(_) => None,
+        }
+    }
+
+    fn entries(&self) -> impl Iterator<Item = Result<Entry>> {
+        self.journal.entries().map(|entry| {
+            let entry = entry?;
+            let is_held = self.held_back.contains(&entry.at);
+            Ok(if is_held { Entry { outcome: Outcome::HeldBack, ..entry } } else { entry })
+        })
+    }
+
+    fn pending_entries(&self) -> impl Iterator<Item = Result<Entry>> {
+        self.entries().filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.outcome != Outcome::Pending))
+    }
+
+    fn write_of(&self, entry: &Entry) -> Result<Pending> {
+        let (key, value) = match entry.action {
+            Action::Delete => (entry.key.clone(), None),
+            Action::BringBack | Action::ChangeBack => {
+                let pair = self.earlier.pair(&entry.key, entry.row)?;
+                (pair.key, Some(pair.value))
+            }
+        };
+        Ok(Pending { key, value, is_new: entry.shown == 0, is_leased: entry.lease != 0 })
+    }
+
+    /// The writes that are not done yet, in the order of their keys.
+    pub fn pending(&self) -> impl Iterator<Item = Result<Pending>> {
+        self.pending_entries().map(|entry| self.write_of(&entry?))
+    }
+
+    /// Leaves out the pending writes that `is_held` selects.
+    ///
+    /// # Errors
+    /// `File` and `Damaged`.
+    pub fn hold_back(&mut self, is_held: impl Fn(&Pending) -> bool) -> Result<()> {
+        let mut held = Vec::new();
+        for entry in self.pending_entries() {
+            let entry = entry?;
+            if is_held(&self.write_of(&entry)?) {
+                held.push(entry.at);
+            }
+        }
+        self.held_back.extend(held);
+        Ok(())
+    }
+
+    fn change_of(&self, entry: Entry) -> Result<Change> {
+        let key = match entry.key.is_empty() {
+            true => self.earlier.pair(&entry.key, entry.row)?.key,
+            false => entry.key,
+        };
+        Ok(Change { key, action: entry.action, outcome: entry.outcome })
+    }
+
     /// Counts the differences.
     ///
     /// # Errors
     /// `File` and `Damaged`, for the journal.
     pub fn totals(&self) -> Result<Totals> {
         let mut totals = Totals::default();
-        for entry in self.journal.entries() {
+        for entry in self.entries() {
             let entry = entry?;
             totals.0[entry.action as usize][entry.outcome as usize] += 1;
         }
@@ -288,14 +383,7 @@ impl Changes {
 
     /// The differences, in the order of their keys.
     pub fn iter(&self) -> impl Iterator<Item = Result<Change>> {
-        self.journal.entries().map(|entry| {
-            let entry = entry?;
-            let key = match entry.key.is_empty() {
-                true => self.earlier.pair(&entry.key, entry.row)?.key,
-                false => entry.key,
-            };
-            Ok(Change { key, action: entry.action, outcome: entry.outcome })
-        })
+        self.entries().map(|entry| self.change_of(entry?))
     }
 
     /// Stores the journal, so that [`Undo::resume`] finds it until [`Changes::finish`] is called.
@@ -310,8 +398,24 @@ impl Changes {
     ///
     /// # Errors
     /// `Cluster`, `File` and `Damaged`. The undo can be resumed after any of them, or if the future is dropped.
-    pub async fn write(&self, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
-        write::write(&self.journal, &self.earlier, client, report).await
+    pub async fn write(&mut self, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
+        let first = self.pending_entries().next().transpose()?;
+        self.first_written = first.map_or(u64::MAX, |entry| entry.at);
+        write::write(self, client, report).await
+    }
+
+    /// Reads the keys that [`Changes::write`] has written, and calls `lost` for each that is missing again, or that
+    /// exists again after its deletion. A key that has another value since is in use, and not lost.
+    ///
+    /// # Errors
+    /// `Cluster`, `File` and `Damaged`.
+    pub async fn verify(&self, client: &Client, lost: &mut dyn FnMut(Change)) -> Result<()> {
+        // A key with a lease may end at any time.
+        let is_checked = |entry: &Entry| {
+            entry.outcome == Outcome::Written && entry.at >= self.first_written && entry.lease == 0
+        };
+        let entries = self.entries().filter(|entry| entry.as_ref().map_or(true, is_checked));
+        verify::verify(entries.map(|entry| self.change_of(entry?)), client, lost).await
     }
 
     /// Removes the stored journal.

@@ -5,6 +5,7 @@ use cmdline::typed::{Bool, Int, List, Period, Repeated, Size, Text};
 pub(crate) const ACCEPT_LOSS: Bool = Bool("accept-loss");
 pub(crate) const ADD: Bool = Bool("add");
 pub(crate) const ANONYMOUS: Bool = Bool("anonymous");
+pub(crate) const ASSUME_READABLE: Repeated = Repeated("assume-readable");
 /// Also for `mainstay apiserver`.
 pub const AT: Text = Text("at");
 pub(crate) const BYTES: Text = Text("bytes");
@@ -25,6 +26,7 @@ pub(crate) const DISCOVERY: Bool = Bool("discovery");
 pub(crate) const DRY_RUN: Bool = Bool("dry-run");
 pub(crate) const DURATION: Period = Period("duration");
 pub(crate) const EACH: Bool = Bool("each");
+pub(crate) const ENCRYPTION_PROVIDER_CONFIG: Text = Text("encryption-provider-config");
 pub(crate) const ENCRYPT_TO: Text = Text("encrypt-to");
 pub(crate) const ENDPOINTS: List = List("endpoints");
 pub(crate) const ETCD_PREFIX: Text = Text("etcd-prefix");

@@ -20,6 +20,24 @@ const CBOR: &[u8] = b"\xd9\xd9\xf7";
 /// The fields of a Secret that are hidden. Tools such as `kubectl apply` copy the data into annotations.
 const SECRET_FIELDS: [&str; 3] = ["/data", "/stringData", "/metadata/annotations"];
 
+/// The path of the CRDs.
+pub(crate) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+
+/// Splits a key without the API server's prefix into the path of its resource and the rest. A path has two segments if the first is an API group or
+/// `services`.
+pub(crate) fn split(id: &str) -> (&str, &str) {
+    let Some((first, rest)) = id.split_once('/') else { return (id, "") };
+    if !first.contains('.') && first != "services" {
+        return (first, rest);
+    }
+    rest.split_once('/').map_or((id, ""), |(second, rest)| (&id[..=first.len() + second.len()], rest))
+}
+
+/// Whether a value has a binary format that only the API server writes.
+pub(crate) fn is_binary_object(value: &[u8]) -> bool {
+    codec::is_sealed(value) || value.starts_with(PROTOBUF) || value.starts_with(CBOR)
+}
+
 /// What a value is.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Decoded {

@@ -113,6 +113,11 @@ func (c *cluster) caughtUp() {
 
 // startAPI starts an API server, "kube-apiserver" or "mainstay", and writes "config" for it.
 func (c *cluster) startAPI(program string) *starter.Process {
+	return c.startAPIWith(program, encryption)
+}
+
+// startAPIWith starts an API server with this encryption file.
+func (c *cluster) startAPIWith(program, encryption string) *starter.Process {
 	key := must(rsa.GenerateKey(rand.Reader, 2048))
 	c.write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	c.write("tokens.csv", token+",admin,admin,system:masters\n")

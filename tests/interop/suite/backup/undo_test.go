@@ -454,6 +454,7 @@ func TestUndoRefusals(t *testing.T) {
 	}
 	other.refuses(2, "another cluster", revision, "--yes")
 	other.has(map[string]string{"app/own": "v@0"})
+	other.refuses(0, "app/large is larger than the server's --max-request-bytes", revision, "--dry-run", "--other-cluster")
 	equal(t, other.undo(4, revision, "--yes", "--other-cluster").other(), "app/large bring_back too_large")
 	other.has(map[string]string{"app/small": "v@0"})
 

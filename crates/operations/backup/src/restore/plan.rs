@@ -17,7 +17,7 @@ use crate::{
 
 /// How far revisions are raised above the newest backed-up revision. No cluster writes this many revisions after its
 /// last backup.
-const RAISED_BY: i64 = 1_000_000_000;
+pub(crate) const RAISED_BY: i64 = 1_000_000_000;
 /// Value of `--plan` for a new plan.
 const ANOTHER: &str = "new";
 

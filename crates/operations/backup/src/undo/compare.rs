@@ -2,10 +2,11 @@
 //!
 //! Each page is read at the newest revision. A common revision is not needed, because each write checks its own key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use client::Client;
+use keyspace::{Class, Included, Own, Selection};
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use types::{KeyRange, Revision};
 
@@ -16,8 +17,6 @@ use super::{
 };
 use crate::error::Result;
 
-/// Prefix of the keys that backups write themselves. Restoring an earlier lock or owner would stop the backup.
-const OWN: &[u8] = b"mainstay/backup/";
 /// Number of keys in the first page, and the maximum for later ones.
 const PAGE_KEYS_FIRST: usize = 16;
 const PAGE_KEYS_MAX: usize = 500;
@@ -27,7 +26,7 @@ const PAGE_BYTES: usize = 4 << 20;
 const LEASES_MAX: usize = 10_000;
 
 /// The keys with a prefix. The empty key does not exist.
-pub(super) fn range_of(prefix: &[u8]) -> KeyRange {
+pub(crate) fn range_of(prefix: &[u8]) -> KeyRange {
     let first = if prefix.is_empty() { &[0] } else { prefix };
     KeyRange::new(first.to_vec(), client::prefix_end(prefix))
 }
@@ -37,7 +36,7 @@ fn after(key: &[u8]) -> Bytes {
 }
 
 /// Adds all differences below a prefix to the journal, in the order of their keys. Calls `count` with the number of keys
-/// in each page.
+/// in each page. Returns the kinds of Mainstay's own keys that differ, and that a prefix of their own would undo.
 pub(super) async fn compare(
     undo: &Undo,
     prefix: &[u8],
@@ -45,7 +44,8 @@ pub(super) async fn compare(
     client: &Client,
     journal: &mut Draft,
     count: &mut dyn FnMut(u64),
-) -> Result<()> {
+) -> Result<BTreeSet<Own>> {
+    let mut left_out = BTreeSet::new();
     let KeyRange { key: first, end } = range_of(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
     let mut next = Some(first);
@@ -80,7 +80,11 @@ pub(super) async fn compare(
             both.1 = Some(pair);
         }
         count(keys.len() as u64);
-        for (key, (row, live)) in keys.into_iter().filter(|(key, _)| !key.starts_with(OWN)) {
+        for (key, (row, live)) in keys {
+            let own = Own::of(&key).filter(|own| !is_named(*own, &key, &undo.prefixes));
+            if own.is_some_and(|own| own.rules().undo == Included::Never) {
+                continue;
+            }
             let old = match row {
                 None => None,
                 Some(row) => {
@@ -89,13 +93,26 @@ pub(super) async fn compare(
                     Some(Old { row, has_expired: !is_same && leases.has_expired(pair.lease).await?, pair })
                 }
             };
-            let entry = difference(old.as_ref(), live.as_ref(), undo.include_leased);
-            if let Some(entry) = entry.filter(|entry| undo.actions.contains(&entry.action)) {
-                journal.add(&if earlier.finds_by_key() { Entry { key, ..entry } } else { entry })?;
+            let claims = Selection { prefix, with_leased: undo.include_leased };
+            let with_claims = Class::Claim.is_included(|rules| rules.undo, claims);
+            let entry = difference(old.as_ref(), live.as_ref(), with_claims);
+            match (entry.filter(|entry| undo.actions.contains(&entry.action)), own) {
+                (None, _) => {}
+                (Some(_), Some(own)) => _ = left_out.insert(own),
+                (Some(entry), None) => {
+                    journal.add(&if earlier.finds_by_key() { Entry { key, ..entry } } else { entry })?;
+                }
             }
         }
     }
-    Ok(())
+    Ok(left_out)
+}
+
+/// Whether one of the user's prefixes selects a key of Mainstay's own in a way that lets an undo change it.
+fn is_named(own: Own, key: &[u8], prefixes: &[Vec<u8>]) -> bool {
+    prefixes.iter().filter(|prefix| key.starts_with(prefix)).any(|prefix| {
+        Class::Own(own).is_included(|rules| rules.undo, Selection { prefix, with_leased: false })
+    })
 }
 
 /// A key in the backup.

@@ -1,25 +1,24 @@
 //! Writes the differences in a journal, in transactions that compare each key with its revision in the journal.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
-use client::{Client, Reason};
+use client::{Client, Code, Reason};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request, response_op::Response},
     mvccpb::KeyValue,
 };
 
-use super::{
-    Action, Outcome,
-    earlier::Earlier,
-    journal::{Entry, Journal},
-};
+use super::{Changes, Outcome, Pending, journal::Entry};
 use crate::error::{Error, Result};
 
 /// Transaction limits that servers accept by default. Servers do not report their limits, so these values are halved
 /// when a server rejects a transaction.
-const BATCH_KEYS: usize = 128;
+pub(super) const BATCH_KEYS: usize = 128;
 const BATCH_BYTES: usize = 1 << 20;
+/// How often a transaction is sent again that exceeds the write rate of a prefix, and the pause before each time.
+const RATE_RETRIES: usize = 1200;
+const RATE_PAUSE: Duration = Duration::from_millis(250);
 
 /// A write that is not settled yet.
 struct Write {
@@ -36,15 +35,8 @@ enum Refusal {
     LeaseLost,
 }
 
-pub(super) async fn write(
-    journal: &Journal,
-    earlier: &Earlier,
-    client: &Client,
-    report: &mut dyn FnMut(usize),
-) -> Result<()> {
-    let mut pending = journal
-        .entries()
-        .filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.outcome != Outcome::Pending));
+pub(super) async fn write(changes: &Changes, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
+    let mut pending = changes.pending_entries();
     let mut keys_max = BATCH_KEYS;
     let mut bytes_max = BATCH_BYTES;
     // Batches that must be tried again, the next one first.
@@ -58,7 +50,7 @@ pub(super) async fn write(
             while batch.len() < keys_max
                 && let Some(entry) = pending.next()
             {
-                let write = Write::new(entry?, earlier)?;
+                let write = Write::new(entry?, changes)?;
                 bytes += write.size();
                 if bytes > bytes_max && !batch.is_empty() {
                     carried = Some(write);
@@ -93,7 +85,7 @@ pub(super) async fn write(
         for (write, outcome) in batch.into_iter().zip(outcomes) {
             match outcome {
                 Outcome::Pending => rest.push(write),
-                settled => journal.settle(write.entry.at, settled)?,
+                settled => changes.journal.settle(write.entry.at, settled)?,
             }
         }
         report(keys - rest.len());
@@ -117,6 +109,33 @@ fn refusal(error: &Error) -> Option<Refusal> {
     }
 }
 
+/// Sends a transaction that may be repeated. While the write rate of a prefix refuses it, waits for up to five minutes.
+///
+/// # Errors
+/// Those of the last attempt.
+pub async fn commit(
+    client: &Client,
+    request: pb::TxnRequest,
+) -> std::result::Result<pb::TxnResponse, client::Error> {
+    for _ in 0..RATE_RETRIES {
+        match client.txn_repeatable(request.clone()).await {
+            Err(client::Error::Refused(status))
+                if status.code() == Code::FailedPrecondition && is_rate_limit(status.message()) =>
+            {
+                tokio::time::sleep(RATE_PAUSE).await;
+            }
+            done => return done,
+        }
+    }
+    client.txn_repeatable(request).await
+}
+
+/// Whether this message of a member refuses a write for the write rate of its prefix. All limits have the same code.
+#[must_use]
+pub fn is_rate_limit(message: &str) -> bool {
+    message.contains("quota exceeded: ") && message.contains("/s; try again later, ")
+}
+
 /// Writes all keys of a batch, or none. If any key has changed, the unchanged keys stay pending.
 async fn attempt(client: &Client, batch: &[Write]) -> Result<Vec<Outcome>> {
     let operations = |of: fn(&Write) -> Request| {
@@ -124,7 +143,7 @@ async fn attempt(client: &Client, batch: &[Write]) -> Result<Vec<Outcome>> {
     };
     let compare = batch.iter().map(Write::condition).collect();
     let request = pb::TxnRequest { compare, success: operations(Write::operation), failure: Vec::new() };
-    if client.txn_repeatable(request).await?.succeeded {
+    if commit(client, request).await?.succeeded {
         return Ok(vec![Outcome::Written; batch.len()]);
     }
     let reply = client
@@ -139,14 +158,9 @@ async fn attempt(client: &Client, batch: &[Write]) -> Result<Vec<Outcome>> {
 }
 
 impl Write {
-    fn new(entry: Entry, earlier: &Earlier) -> Result<Write> {
-        Ok(match entry.action {
-            Action::Delete => Write { key: entry.key.clone(), value: None, entry },
-            Action::BringBack | Action::ChangeBack => {
-                let KeyValue { key, value, .. } = earlier.pair(&entry.key, entry.row)?;
-                Write { key, value: Some(value), entry }
-            }
-        })
+    fn new(entry: Entry, changes: &Changes) -> Result<Write> {
+        let Pending { key, value, .. } = changes.write_of(&entry)?;
+        Ok(Write { entry, key, value })
     }
 
     /// The key counts twice, because it is also in the comparison.

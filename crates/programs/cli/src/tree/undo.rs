@@ -10,6 +10,7 @@ pub(super) static UNDO: Command<Run> = Command {
     short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
     long: "Compare the keys below a prefix with an earlier state, show what differs, ask for confirmation, and write \
            that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4. \
+           Nothing is written without room under the limits and the quota, and no object that the API server may be unable to read. \
            The state comes from a backup, or without --from from the cluster's own history. With --namespace, the objects of a namespace of Kubernetes \
            are written in an order that its controllers accept; without a time, as they were just before the deletion.",
     example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
@@ -20,7 +21,9 @@ pub(super) static UNDO: Command<Run> = Command {
         flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated").or_empty(),
         flag::NAMESPACE.help("undo the objects of this namespace of Kubernetes"),
         flag::RESOURCE.help("with --namespace, only these objects and those they own, such as deployments/web or secrets"),
-        flag::ETCD_PREFIX.help("with --namespace, the --etcd-prefix of the API server").default("/registry"),
+        flag::ETCD_PREFIX.help("the --etcd-prefix of the API server").default("/registry"),
+        flag::ENCRYPTION_PROVIDER_CONFIG.help("the API server's file of that name, which says what it can read; only the names in it are used"),
+        flag::ASSUME_READABLE.help("write objects under this key of the API server without evidence that it still has it, such as aescbc:key1, or identity for plain ones. It can be repeated"),
         flag::AT.help("go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
         flag::REVISION.help("go back to a revision"),
         past::LINEAGE,
@@ -43,6 +46,7 @@ pub(super) static UNDO: Command<Run> = Command {
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
+        encryption::HTTP_ENDPOINTS,
         YES,
     ],
     positional: Positional::Never,

@@ -16,7 +16,7 @@ use crate::{
 const PREVIEW_KEYS: u64 = 20;
 const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
 /// The outcomes of keys whose planned write was skipped.
-const SKIPPED: [Outcome; 3] = [Outcome::Conflict, Outcome::LeaseLost, Outcome::TooLarge];
+const SKIPPED: [Outcome; 4] = [Outcome::Conflict, Outcome::LeaseLost, Outcome::TooLarge, Outcome::HeldBack];
 /// The outcomes of keys that were excluded from the start.
 const LEFT_OUT: [Outcome; 2] = [Outcome::LeaseExpired, Outcome::Leased];
 
@@ -50,6 +50,7 @@ fn outcome_name(outcome: Outcome) -> (&'static str, &'static str) {
         Outcome::Conflict => ("conflict", "it was changed after it was shown"),
         Outcome::LeaseLost => ("lease_lost", "its lease expired after it was shown"),
         Outcome::TooLarge => ("too_large", "it is larger than the server's --max-request-bytes"),
+        Outcome::HeldBack => ("unreadable", "the API server may be unable to read it"),
     }
 }
 
@@ -69,14 +70,23 @@ fn state(changes: &Changes) -> String {
 /// What is still to be written, in one line.
 pub(super) fn summary(changes: &Changes, totals: &Totals) -> String {
     let part = |action| format!("{} to {}", totals.of(action, Outcome::Pending), action_name(action));
-    format!("back to {}: {}", state(changes), ACTIONS.map(part).join(", "))
+    let held = match totals.with(Outcome::HeldBack) {
+        0 => String::new(),
+        some => format!(", {some} cannot return"),
+    };
+    format!("back to {}: {}{held}", state(changes), ACTIONS.map(part).join(", "))
 }
 
-fn about_leases(totals: &Totals) -> String {
-    match left_out(totals) {
+/// What differs and stays, with the flags that would write it.
+fn about_left_out(changes: &Changes, totals: &Totals) -> String {
+    let mut lines = match left_out(totals) {
         0 => String::new(),
         some => format!("{} left out because of leases; --include-leased writes them, too\n", keys(some)),
+    };
+    for own in &changes.own_left_out {
+        lines.push_str(&format!("{} stay as they are; --prefix {} undoes them\n", own.title(), own.prefix()));
     }
+    lines
 }
 
 /// Shows the first keys of each kind on standard error, where the prompt follows.
@@ -100,7 +110,7 @@ pub(super) fn preview(changes: &Changes, totals: &Totals) -> Done {
             ));
         }
     }
-    output::eprint_text(&about_leases(totals));
+    output::eprint_text(&about_left_out(changes, totals));
     Ok(())
 }
 
@@ -131,7 +141,7 @@ fn plain(changes: &Changes, totals: &Totals, is_dry: bool) -> Done {
         }
     }
     if is_dry {
-        output::eprint_text(&format!("{}dry run: {}\n", about_leases(totals), summary(changes, totals)));
+        output::eprint_text(&about_left_out(changes, totals));
         return Ok(());
     }
     let [brought, changed, deleted] = ACTIONS.map(|action| totals.of(action, Outcome::Written));

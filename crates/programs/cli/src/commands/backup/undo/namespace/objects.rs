@@ -11,11 +11,11 @@ use kube_model::{
 use proto::mvccpb::KeyValue;
 
 use crate::kubernetes::{self, Decoded};
+pub(super) use crate::kubernetes::{DEFINITIONS, split};
 
 pub(super) const NAMESPACES: &str = "namespaces";
 pub(super) const SERVICES: &str = "services/specs";
 pub(super) const CLAIMS: &str = "persistentvolumeclaims";
-pub(super) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 
 /// The keys of one namespace.
 #[derive(Debug)]
@@ -38,16 +38,6 @@ impl Layout {
     pub(super) fn namespace_id(&self) -> String {
         format!("{NAMESPACES}/{}", self.namespace)
     }
-}
-
-/// Splits an id into the path of its resource and the rest. A path has two segments if the first is an API group or
-/// `services`.
-pub(super) fn split(id: &str) -> (&str, &str) {
-    let Some((first, rest)) = id.split_once('/') else { return (id, "") };
-    if !first.contains('.') && first != "services" {
-        return (first, rest);
-    }
-    rest.split_once('/').map_or((id, ""), |(second, rest)| (&id[..=first.len() + second.len()], rest))
 }
 
 /// Objects by their ids.

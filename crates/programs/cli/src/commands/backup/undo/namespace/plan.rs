@@ -21,12 +21,15 @@ use super::{
 use crate::fail::{Done, Failed};
 
 /// What the user has asked for.
-pub(super) struct Request<'a> {
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a, 'r> {
     pub(super) namespace: &'a str,
     pub(super) selection: &'a Selection,
     pub(super) actions: &'a [Action],
     pub(super) catalog: &'a Catalog,
     pub(super) now: Moment,
+    /// Why the API server may be unable to read a value; `None` if it can.
+    pub(super) refusal: &'r dyn Fn(&Put) -> Option<String>,
 }
 
 /// What becomes of an object that differs.
@@ -66,10 +69,12 @@ pub(super) struct Plan<'a> {
     pub(super) steps: Vec<Step<'a>>,
     /// The indexes of the pending steps, in the order of writing. The steps of a group are written together.
     pub(super) groups: Vec<Vec<usize>>,
+    /// The number of changed objects that stay, because they were not asked for.
+    pub(super) kept: usize,
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn new(request: &Request<'a>, states: &'a States) -> Done<Plan<'a>> {
+    pub(super) fn new(request: &Request<'a, '_>, states: &'a States) -> Done<Plan<'a>> {
         let namespace = check_namespace(request.namespace, states)?;
         let selected = select(request, states)?;
         let mut steps = Vec::new();
@@ -78,6 +83,7 @@ impl<'a> Plan<'a> {
                 verdict.map_or_else(|outcome| (outcome, Vec::new()), |puts| (Outcome::Pending, puts));
             steps.push(Step { object, kind: object.kind(request.catalog), action, outcome, puts });
         };
+        let mut kept = 0;
         let wants = |action| request.actions.contains(&action);
         for object in selected {
             match (states.earlier.get(&object.id), states.live.get(&object.id)) {
@@ -86,6 +92,7 @@ impl<'a> Plan<'a> {
                 }
                 (Some(_), Some(live)) => match rules::compare(object, live) {
                     Some((action, verdict)) if wants(action) => add(object, action, verdict),
+                    Some((Action::ChangeBack, Ok(_))) => kept += 1,
                     _ => {}
                 },
                 (None, _) if wants(Action::Delete) && object.owners().is_empty() => {
@@ -97,9 +104,21 @@ impl<'a> Plan<'a> {
         if !states.live.contains_key(&namespace.id) && wants(Action::BringBack) {
             add(namespace, Action::BringBack, rules::bring_back(namespace, states, request.now));
         }
+        leave_out_unreadable(&mut steps, request)?;
         leave_out_orphans(&mut steps, states);
         let groups = order::groups(&steps);
-        Ok(Plan { steps, groups })
+        Ok(Plan { steps, groups, kept })
+    }
+
+    /// The writes that are not done yet.
+    pub(super) fn puts(&self) -> impl Iterator<Item = &Put> {
+        self.steps.iter().filter(|step| step.outcome == Outcome::Pending).flat_map(|step| &step.puts)
+    }
+
+    /// The writes of the objects that cannot return because the API server may be unable to read them.
+    pub(super) fn refused(&self) -> impl Iterator<Item = &Put> {
+        let is_refused = |step: &&Step<'_>| matches!(step.outcome, Outcome::Blocked(Obstacle::KeyMissing(_)));
+        self.steps.iter().filter(is_refused).flat_map(|step| &step.puts)
     }
 
     pub(super) fn pending(&self) -> usize {
@@ -141,7 +160,7 @@ fn check_namespace<'a>(name: &str, states: &'a States) -> Done<&'a Object> {
 
 /// The objects in the namespace that the user has named, with their dependents: as they were, or as they are if they
 /// are new.
-fn select<'a>(request: &Request<'_>, states: &'a States) -> Done<Vec<&'a Object>> {
+fn select<'a>(request: &Request<'_, '_>, states: &'a States) -> Done<Vec<&'a Object>> {
     let new = states.live.values().filter(|object| !states.earlier.contains_key(&object.id));
     let all = states.earlier.values().chain(new).filter(|object| object.namespace() == request.namespace);
     let mut rest: Vec<&Object> = all.collect();
@@ -172,6 +191,22 @@ fn select<'a>(request: &Request<'_>, states: &'a States) -> Done<Vec<&'a Object>
             return Ok(selected);
         }
     }
+}
+
+/// Leaves out the objects that the API server may be unable to read.
+fn leave_out_unreadable(steps: &mut [Step<'_>], request: &Request<'_, '_>) -> Done {
+    for step in steps.iter_mut() {
+        let Some(reason) = step.puts.iter().find_map(request.refusal) else { continue };
+        let object = step.object;
+        if object.path() == NAMESPACES {
+            return Err(Failed::new(format!("the namespace {} cannot return, because {reason}", object.name()))
+                .next("--encryption-provider-config with the API server's file, once that has the provider identity"));
+        }
+        let is_automatic =
+            step.action == Action::BringBack && rules::AUTOMATIC.contains(&(object.path(), object.name()));
+        step.outcome = if is_automatic { Outcome::Recreated } else { Obstacle::KeyMissing(reason).into() };
+    }
+    Ok(())
 }
 
 /// Leaves out the objects that the garbage collector would delete again, because none of their owners will exist.

@@ -85,7 +85,7 @@ impl Writer<'_> {
         if needs_namespace {
             request.compare.push(condition(&layout.namespace_id(), compare::CompareResult::Greater, 0));
         }
-        match self.client.txn_repeatable(request).await {
+        match backup::undo::commit(self.client, request).await {
             Ok(reply) if reply.succeeded => return Ok(Outcome::Written),
             Ok(_) => {}
             Err(error) if matches!(error.reason(), Some(Reason::TooLarge | Reason::TooManyOperations)) => {

@@ -46,10 +46,19 @@ pub(in crate::commands) struct Put {
 /// Why an object cannot return.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Obstacle {
-    AddressTaken { address: String, holder: String },
-    PortTaken { port: i64, holder: String },
+    AddressTaken {
+        address: String,
+        holder: String,
+    },
+    PortTaken {
+        port: i64,
+        holder: String,
+    },
     VolumeGone(String),
-    VolumeTaken { volume: String, holder: String },
+    VolumeTaken {
+        volume: String,
+        holder: String,
+    },
     DefinitionGone(String),
     VersionGone(String),
     OwnerGone(String),
@@ -57,6 +66,10 @@ pub(in crate::commands) enum Obstacle {
     IsDeleting,
     Fixed,
     Unreadable,
+    /// An object has its name and another value, and one of the two cannot be read.
+    Incomparable,
+    /// Why the API server may be unable to read it.
+    KeyMissing(String),
     Unwritable(String),
 }
 
@@ -74,7 +87,10 @@ impl Obstacle {
             Obstacle::Replaced => "replaced",
             Obstacle::IsDeleting => "is_deleting",
             Obstacle::Fixed => "fixed",
-            Obstacle::Unreadable | Obstacle::Unwritable(_) => "unreadable",
+            Obstacle::Unreadable
+            | Obstacle::Incomparable
+            | Obstacle::KeyMissing(_)
+            | Obstacle::Unwritable(_) => "unreadable",
         }
     }
 }
@@ -102,6 +118,10 @@ impl fmt::Display for Obstacle {
             Obstacle::Unreadable => {
                 f.write_str("it is encrypted or of an unknown version, so it cannot be checked")
             }
+            Obstacle::Incomparable => f.write_str(
+                "one with its name exists, and is encrypted: it may be the same object, brought back before, or another",
+            ),
+            Obstacle::KeyMissing(why) => f.write_str(why),
             Obstacle::Unwritable(why) => write!(f, "it cannot be encoded: {why}"),
         }
     }
@@ -265,7 +285,8 @@ pub(super) fn compare(earlier: &Object, live: &Object) -> Option<(Action, Verdic
                 value: earlier.pair.value.clone(),
                 shown: live.pair.mod_revision,
             }]),
-            true => return Some((Action::BringBack, Err(Obstacle::Replaced.into()))),
+            // An object that was brought back has a new first revision, too.
+            true => return Some((Action::BringBack, Err(Obstacle::Incomparable.into()))),
             false => Err(Obstacle::Unreadable.into()),
         };
         return Some((Action::ChangeBack, verdict));

@@ -52,6 +52,7 @@ fn with_plan<T>(states: &States, resources: &[&str], look: impl FnOnce(&Plan<'_>
         actions: &ALL,
         catalog: &catalog,
         now: Moment::now(),
+        refusal: &|put| put.value.ends_with(b"retired").then(String::new),
     };
     Plan::new(&request, states).map(|plan| look(&plan)).map_err(|failed| failed.what)
 }
@@ -183,7 +184,12 @@ fn what_cannot_return_is_found() {
         (vec![encrypted("secrets/a/s", "1", 2)], vec![], "Pending"),
         (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "1", 9)], "none"),
         (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 2)], "Pending"),
-        (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 9)], "replaced"),
+        (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 9)], "unreadable"),
+        (vec![encrypted("secrets/a/s", "retired", 2)], vec![], "unreadable"),
+        (vec![encrypted("secrets/a/s", "retired", 2)], vec![encrypted("secrets/a/s", "2", 2)], "unreadable"),
+        (vec![encrypted("configmaps/a/kube-root-ca.crt", "retired", 2)], vec![], "Recreated"),
+        (vec![owned("roles/a/r", &["s"]), encrypted("secrets/a/s", "1", 2)], vec![], "Pending"),
+        (vec![owned("roles/a/r", &["s"]), encrypted("secrets/a/s", "retired", 2)], vec![], "owner_gone"),
         (vec![encrypted("services/specs/a/s", "1", 2)], vec![], "unreadable"),
     ] {
         let case = format!("{earlier:?}\n{live:?}");

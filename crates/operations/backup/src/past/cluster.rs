@@ -1,0 +1,261 @@
+//! How a backup relates to the cluster into which one of its states is to be written: whether it is that cluster's, and
+//! how far it is behind. A backup's newest state is not the present.
+
+use std::time::Duration;
+
+use client::{Client, Reason};
+use keyspace::Own;
+use proto::etcdserverpb as pb;
+use tokio::time::{Instant, sleep};
+
+use super::{Progress, Source, State, blocking};
+use crate::{
+    Archive, Target, Time, Until,
+    error::{Error, Result},
+    history::{self, Event, Since},
+    restore::RAISED_BY,
+    undo::range_of,
+};
+
+/// How long a backup is waited for. One in a bucket is up to ten seconds behind.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+/// The interval between two listings of a backup that is waited for.
+const LIST_EVERY: Duration = Duration::from_millis(500);
+/// The writer notes the revision once a second, so a state may be this many milliseconds older than a time.
+const NOTED_EVERY: u64 = 1500;
+/// The number of the cluster's keys that are looked for in a backup, to recognise a restored cluster.
+const SAMPLE_KEYS: i64 = 32;
+
+/// A running cluster.
+#[derive(Clone, Copy)]
+pub struct Live<'a> {
+    /// Its client.
+    pub client: &'a Client,
+    /// A prefix that the user may read. The user may have no other permission.
+    pub prefix: &'a [u8],
+}
+
+/// Where a lineage of a backup ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct End {
+    /// The newest revision that can be restored.
+    pub revision: i64,
+    /// Whether the cluster itself has written this lineage, and no later one.
+    pub is_own: bool,
+}
+
+impl End {
+    /// A revision of the cluster, as the lineage would count it. A restore raises all revisions, and nothing happens in
+    /// those that it skips.
+    #[must_use]
+    pub fn without_skipped(self, revision: i64) -> i64 {
+        let is_raised = !self.is_own && revision.saturating_sub(self.revision) > RAISED_BY / 2;
+        if is_raised { revision - RAISED_BY } else { revision }
+    }
+}
+
+impl Live<'_> {
+    /// The cluster's id and revision.
+    ///
+    /// # Errors
+    /// `Cluster`.
+    pub async fn header(self) -> Result<pb::ResponseHeader> {
+        let request =
+            pb::RangeRequest { key: range_of(self.prefix).key, count_only: true, ..Default::default() };
+        Ok(self.client.range(request).await?.header.unwrap_or_default())
+    }
+}
+
+async fn list(target: &Target, report: &dyn Fn(Progress)) -> Result<Archive> {
+    let target = target.clone();
+    blocking(move || Archive::read(&target), &|| report(Progress::Read(0))).await
+}
+
+fn foreign(target: &Target, why: &str) -> Error {
+    Error::Misused(format!(
+        "the backup at {} seems to belong to another cluster: {why}. Check --from and --endpoints; \
+         --other-cluster compares them anyway",
+        target.url()
+    ))
+}
+
+impl Source {
+    /// Like [`Source::state`], for a state that is to be written into a cluster. If a time is asked for that the backup
+    /// has not reached, it is waited for.
+    ///
+    /// # Errors
+    /// Also `Misused`, unless the state is an earlier one of that cluster, or `may_be_foreign` is set.
+    pub async fn state_for(
+        &self,
+        live: Live<'_>,
+        may_be_foreign: bool,
+        until: Until,
+        report: &dyn Fn(Progress),
+    ) -> Result<State> {
+        if !may_be_foreign {
+            self.check_owner(live, report).await?;
+        }
+        let Source::Backup { target, lineage } = self else { return self.state(until, report).await };
+        if let Until::Time(time) = until {
+            wait_for_time(target, lineage.as_deref(), live, time, report).await?;
+        }
+        let state = self.state(until, report).await?;
+        let revision = live.header().await?.revision;
+        if !may_be_foreign && revision < state.revision {
+            let why = format!(
+                "the cluster is at revision {revision}, behind the backup's revision {}",
+                state.revision
+            );
+            return Err(foreign(target, &why));
+        }
+        Ok(state)
+    }
+
+    /// Checks that the cluster has written this backup, or was restored from it.
+    ///
+    /// # Errors
+    /// `Misused` if not, and for a snapshot; `Cluster`, and the errors of a restore.
+    pub async fn check_owner(&self, live: Live<'_>, report: &dyn Fn(Progress)) -> Result<()> {
+        let target = match self {
+            Source::Backup { target, .. } => target,
+            Source::Snapshot(path) => {
+                return Err(Error::Misused(format!(
+                    "{} is a snapshot, which does not say which cluster it is from. If it is the right one, add \
+                     --other-cluster",
+                    path.display()
+                )));
+            }
+        };
+        let header = live.header().await?;
+        let lineages = list(target, report).await?.catalogue.lineages;
+        let is_writer = lineages.iter().any(|history| history.lineage.cluster.0 == header.cluster_id);
+        // A restored cluster has a new id, and the backup knows it only after the next full backup. Among the backup's
+        // own keys is a random secret. Other keys may be equal by chance, so they count only after raised revisions.
+        if lineages.is_empty()
+            || is_writer
+            || self.shares_a_row(Live { prefix: Own::Backup.prefix().as_bytes(), ..live }, report).await?
+            || header.revision >= RAISED_BY && self.shares_a_row(live, report).await?
+        {
+            return Ok(());
+        }
+        let hint = if header.revision >= RAISED_BY { ", unless that was just restored from it" } else { "" };
+        Err(foreign(target, &format!("it has nothing from the cluster {:x}{hint}", header.cluster_id)))
+    }
+
+    /// Whether the backup has one of the first keys of the prefix with the same value and revisions. A restore keeps
+    /// those, and a copy does not.
+    async fn shares_a_row(&self, live: Live<'_>, report: &dyn Fn(Progress)) -> Result<bool> {
+        let range = range_of(live.prefix);
+        let request = pb::RangeRequest {
+            key: range.key,
+            range_end: range.end,
+            limit: SAMPLE_KEYS,
+            ..Default::default()
+        };
+        let pairs = match live.client.range(request).await {
+            Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(false),
+            read => read?.kvs,
+        };
+        let Some((first, last)) = pairs.first().zip(pairs.last()) else { return Ok(false) };
+        let (key, end) = (first.key.clone(), [&last.key[..], &[0]].concat());
+        let source = self.clone();
+        let search = move || {
+            let mut is_shared = false;
+            history::read::<Error>(&source, &key, &end, Since::Revision(i64::MAX), &mut |event| {
+                is_shared |= matches!(event, Event::Version(version) if pairs.contains(&version.pair));
+                Ok(())
+            })?;
+            Ok(is_shared)
+        };
+        blocking(search, &|| report(Progress::Read(0))).await
+    }
+
+    /// The end of the chosen lineage, or of the newest. If it is before the cluster's `revision`, it is waited for some
+    /// seconds.
+    ///
+    /// # Errors
+    /// `Misused` for a snapshot or an unknown lineage; `Missing`, `Target` and `Cluster`.
+    pub async fn end(&self, live: Live<'_>, revision: i64, report: &dyn Fn(Progress)) -> Result<End> {
+        let (target, lineage) = match self {
+            Source::Backup { target, lineage } => (target, lineage),
+            Source::Snapshot(path) => return Err(super::no_times(path)),
+        };
+        let cluster = live.header().await?.cluster_id;
+        let deadline = Instant::now() + WAIT_MAX;
+        loop {
+            let archive = list(target, report).await?.without_noted_damage();
+            let newest = archive.catalogue.restorable().ok_or_else(|| archive.nothing())?;
+            let history = match lineage {
+                Some(text) => archive.catalogue.lineage(text).map_err(Error::Misused)?,
+                None => newest,
+            };
+            let is_own = history.lineage == newest.lineage && history.lineage.cluster.0 == cluster;
+            let end = End { revision: history.newest().unwrap_or(0), is_own };
+            if end.revision >= end.without_skipped(revision) || Instant::now() >= deadline {
+                return Ok(end);
+            }
+            sleep(LIST_EVERY).await;
+        }
+    }
+}
+
+/// Waits until the backup knows what the cluster had at a time. Its newest state may lack the last writes before that
+/// time, and an undo would take them back, too.
+async fn wait_for_time(
+    target: &Target,
+    lineage: Option<&str>,
+    live: Live<'_>,
+    time: Time,
+    report: &dyn Fn(Progress),
+) -> Result<()> {
+    let header = live.header().await?;
+    let deadline = Instant::now() + WAIT_MAX;
+    loop {
+        let (target, lineage) = (target.clone(), lineage.map(str::to_owned));
+        let look = move || {
+            let archive = Archive::read(&target)?;
+            // Reading the state reports a time that the backup does not cover.
+            let Ok((found, choice)) = archive.at_time(time, lineage.as_deref()) else { return Ok(None) };
+            Ok(archive.catalogue.history(choice.full.name.lineage).cloned().map(|history| (found, history)))
+        };
+        let Some((found, history)) = blocking(look, &|| report(Progress::Read(0))).await? else {
+            return Ok(());
+        };
+        let is_behind = history.lineage.cluster.0 == header.cluster_id
+            && history.newest() == Some(found.revision)
+            && found.revision < header.revision
+            && time.since(found.time) > NOTED_EVERY;
+        if !is_behind {
+            return Ok(());
+        }
+        let text = format!(
+            "the backup ends at {}, before {time}, with revision {}, and the cluster has later writes",
+            found.time.rounded_up(),
+            found.revision
+        );
+        // Single full backups have only their own moments.
+        if history.state.is_none_or(|state| state.ended) {
+            report(Progress::Warning(text));
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            return Err(Error::Missing(format!(
+                "{text}; try again when it has caught up, or go back to its end with --revision {}",
+                found.revision
+            )));
+        }
+        sleep(LIST_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_restored_cluster_has_skipped_revisions() {
+        let restored = End { revision: 70, is_own: false };
+        assert_eq!([90, RAISED_BY + 70].map(|revision| restored.without_skipped(revision)), [90, 70]);
+        assert_eq!(End { is_own: true, ..restored }.without_skipped(RAISED_BY + 70), RAISED_BY + 70);
+    }
+}
