@@ -147,7 +147,8 @@ impl Loss {
         };
         let Survivor { revision, keys, committed, dropped, .. } = survivor;
         let last = survivor.last().1;
-        self.line(&format!("  they give the log up to index {last}: revision {revision}, with {keys} keys"));
+        let keys = if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") };
+        self.line(&format!("  they give the log up to index {last}: revision {revision}, with {keys}"));
         if dropped > 0 {
             self.lost(&format!("  a recovery drops {}: {}", entries(dropped), run(last + 1, last + dropped)));
         } else if survivor.complete {

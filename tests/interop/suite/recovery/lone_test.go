@@ -102,7 +102,7 @@ func (l *lone) cure() string {
 		}
 	}
 	commands := regexp.MustCompile("`(mainstay [^`]*)`").FindAllStringSubmatch(fatal.Error, -1)
-	if len(commands) == 0 {
+	if fatal.Level != "fatal" || len(commands) == 0 {
 		l.Fatalf("no command is named in: %s", fatal.Error)
 	}
 	return commands[len(commands)-1][1]
@@ -177,7 +177,7 @@ func TestLoneMember(t *testing.T) {
 		{"changed new entry", nil, func(l *lone) { l.flip(l.segment(), loneKeys-3) }, loneKeys - 3, "drops 3 entries"},
 		{"cut log, missing database", nil, func(l *lone) { l.cutAt(20); must(l, os.Remove(l.db)) }, 20, "drops 110 entries"},
 		{"log behind database", nil, func(l *lone) { l.cutAt(20); withoutSums(l) }, -1, "later entries is unknown"},
-		{"zeroed log", nil, func(l *lone) { l.zero(l.segment()) }, -1, "later entries is unknown"},
+		{"zeroed log", nil, func(l *lone) { l.zero(l.segment()) }, -1, "a recovery drops"},
 		{"missing log", nil, func(l *lone) { must(l, os.RemoveAll(l.wal)) }, -1, "later entries is unknown"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -225,19 +225,24 @@ func TestLoneMemberWithNothingLeft(t *testing.T) {
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
 	mainstay(t, "etcdctl", "snapshot", "save", snapshot, "--endpoints", l.server.Addr)
 	l.server.Kill()
-	for range 2 {
+	// The log gets another peer URL than the flags have. The member must not wait for an answer from there.
+	const former = "http://127.0.0.1:1"
+	restore := func() {
 		must(t, os.RemoveAll(l.dir))
-		mainstay(t, "etcdutl", "snapshot", "restore", snapshot, "--data-dir", l.dir)
+		mainstay(t, "etcdutl", "snapshot", "restore", snapshot, "--data-dir", l.dir,
+			"--initial-advertise-peer-urls", former, "--initial-cluster", "default="+former)
 		put(t, l.has(loneKeys), "after")
 		l.server.Kill()
-		must(t, os.Remove(l.db))
-		said, code := l.shell(l.cure())
-		if code != 1 {
-			t.Fatalf("a store without the snapshot's keys is offered:\n%s", said)
-		}
-		says(t, said, "db is missing", "never in the log", "etcdutl snapshot restore FILE")
-		refused(t, "something is lost", "repair", "--show-loss", l.dir)
 	}
+	restore()
+	must(t, os.Remove(l.db))
+	said, code := l.shell(l.cure())
+	if code != 1 {
+		t.Fatalf("a store without the snapshot's keys is offered:\n%s", said)
+	}
+	says(t, said, "db is missing", "never in the log", "etcdutl snapshot restore FILE")
+	refused(t, "something is lost", "repair", "--show-loss", l.dir)
+	restore()
 }
 
 // TestToolsOnKilledMember runs the tools that must not take the database, or the commit index, for

@@ -111,8 +111,10 @@ pub(super) fn lock(member: &node::Config) -> Result<Option<Arc<dyn File>>, Failu
 }
 
 fn last_segment(wal_dir: &Path) -> Option<PathBuf> {
-    let names = dbfile::disk().list(wal_dir).ok()?.into_iter().map(|entry| entry.name);
-    names.filter(|name| SegmentName::parse(name).is_some()).max().map(|name| wal_dir.join(name))
+    // An encrypted log has a directory with the name of a segment.
+    let files = dbfile::disk().list(wal_dir).ok()?.into_iter().filter(|entry| !entry.is_dir);
+    let segments = files.map(|entry| entry.name).filter(|name| SegmentName::parse(name).is_some());
+    segments.max().map(|name| wal_dir.join(name))
 }
 
 /// Reads the state from a database.

@@ -8,7 +8,11 @@
 //! - **Anything else**, above all a log whose hard state is lost: the member does not start. With its old id
 //!   it could contradict votes and acknowledgements that it has forgotten, so it must be replaced.
 
-use std::{collections::BTreeSet, path::Path, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+};
 
 use bolt::Db;
 use cluster::InitialCluster;
@@ -17,7 +21,10 @@ use prost::Message;
 use proto::raftpb;
 use state::OpenError;
 use telemetry::log;
-use types::raft::{Entry, EntryKind, Snapshot, SnapshotMeta};
+use types::{
+    MemberId,
+    raft::{Entry, EntryKind, Snapshot, SnapshotMeta},
+};
 use vfs::Disk;
 use wal::{LostRecord, Metadata, Record, RecordKind, Recovered, SnapshotRecord, Spare, Wal, WalError, snap};
 
@@ -290,19 +297,26 @@ impl Repair<'_> {
         let mut urls: BTreeSet<String> = BTreeSet::new();
         let named = self.config.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
         urls.extend(named.map(|(_, url)| url.trim().to_owned()));
+        let mut logged: BTreeMap<MemberId, Vec<String>> = BTreeMap::new();
         // If the damage is in the log, the scan ends there with an error, which is expected.
         let _ = wal::scan(&**self.disk, &self.config.wal_dir(), None, |located| match located.record {
             Record::Metadata(found, _) => metadata = Some(found),
             Record::Entry(entry) if entry.kind == EntryKind::ConfChange => {
-                let change = raftpb::ConfChange::decode(entry.data).ok();
-                let change = change.and_then(|wire| cluster::ConfChange::from_wire(&wire).ok());
-                urls.extend(change.iter().flat_map(|change| change.peer_urls()).cloned());
+                let Ok(wire) = raftpb::ConfChange::decode(entry.data) else { return };
+                let Ok(change) = cluster::ConfChange::from_wire(&wire) else { return };
+                logged.entry(change.node_id).or_default().extend_from_slice(change.peer_urls());
+                if wire.r#type == Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32) {
+                    logged.remove(&change.node_id);
+                }
             }
             _ => {}
         });
         let Some(metadata) = metadata else {
             return Err(Unrepaired::Why("the log no longer contains the member id and cluster id".into()));
         };
+        // A lone member would wait in vain for removed members, and for its own former addresses.
+        logged.remove(&metadata.node_id);
+        urls.extend(logged.into_values().flatten());
         for own in &self.config.advertise_peer_urls {
             urls.remove(own);
         }
