@@ -334,3 +334,36 @@ func TestForcedAfterQuietWrite(t *testing.T) {
 		forced.Kill()
 	}
 }
+
+// TestRebuiltDatabase applies a whole log of transactions, deletions, leases and compactions, also
+// one of etcd. The keys must have the hash that they had in the lost database.
+func TestRebuiltDatabase(t *testing.T) {
+	t.Parallel()
+	ours := target(t)
+	for _, bin := range []harness.Binary{harness.MustEtcd(t, "3.5"), harness.MustEtcd(t, "3.7"), ours} {
+		t.Run(bin.Label, func(t *testing.T) {
+			ctx := harness.Context(t, limit)
+			server := harness.Start(t, bin, harness.Options{Args: []string{"--snapshot-count=50"}})
+			c := server.Client(t)
+			writer := files.NewWriter(c, 1)
+			must(t, writer.Grant(ctx, 7, 3600))
+			for n := range 300 {
+				must(t, writer.Write(ctx))
+				if n%100 == 50 {
+					must(t, writer.Compact(ctx, 10))
+				}
+			}
+			before, err := c.Maintenance.HashKV(ctx, &pb.HashKVRequest{})
+			must(t, err)
+			server.Kill()
+			must(t, os.Remove(filepath.Join(server.DataDir, "member/snap/db")))
+			apply := strings.Fields(printed(mainstay(t, "recover", "plan", server.DataDir))[0])[1:]
+			mainstay(t, append(apply, "--keep-revisions")...)
+			c = harness.Start(t, ours, harness.Options{DataDir: server.DataDir}).Client(t)
+			until(t, "the same hash", func(ctx context.Context) bool {
+				after, err := c.Maintenance.HashKV(ctx, &pb.HashKVRequest{})
+				return err == nil && after.Hash == before.Hash && after.Header.Revision == before.Header.Revision
+			})
+		})
+	}
+}
