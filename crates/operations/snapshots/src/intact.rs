@@ -1,6 +1,7 @@
 //! Checks a database file that has no checksum: its structure, and that etcd can read its rows.
 
 use bolt::{Problem, Snapshot};
+use mvcc::KeyValue;
 use types::{Revision, bucket};
 
 use crate::{dbfile::text_of, failure::Failure};
@@ -35,6 +36,14 @@ pub fn line_of(problem: &Problem) -> String {
 /// # Errors
 /// Names the row that cannot be read.
 pub fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
+    check_and_visit_rows(snapshot, |_| {})
+}
+
+/// Like [`check_rows`], and shows each row of a key to `visit`, the oldest first. A tombstone has only its key.
+pub(crate) fn check_and_visit_rows(
+    snapshot: &Snapshot,
+    mut visit: impl FnMut(&KeyValue<'_>),
+) -> Result<(), Failure> {
     let broken = |what: String| Failure::new(format!("snapshot file integrity check failed: {what}"));
     let mut cursor = snapshot.cursor(bucket::KEY).map_err(|e| broken(text_of(&e)))?;
     let mut last = None;
@@ -45,9 +54,10 @@ pub fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
         if last.is_some_and(|last| revision <= last) {
             return Err(broken(format!("bucket key: revision {revision} is repeated or out of order")));
         }
-        if mvcc::KeyValue::decode(row).is_none() {
+        let Some(pair) = KeyValue::decode(row) else {
             return Err(broken(format!("bucket key: the row of revision {revision} cannot be read")));
-        }
+        };
+        visit(&pair);
         last = Some(revision);
     }
     crate::small_state::small_state(snapshot).map(drop).map_err(broken)

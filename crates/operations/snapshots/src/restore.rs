@@ -12,10 +12,12 @@ mod resolve;
 
 pub use member::NewMember;
 
-use std::{fs, io, path::Path};
+use std::{collections::BTreeSet, fs, io, path::Path};
 
 use cluster::{InitialCluster, Member, parse_urls};
 use golang::{join, quote_bytes};
+use keyspace::Class;
+use mvcc::KeyValue;
 
 use crate::{
     digest::SnapshotFile,
@@ -86,8 +88,21 @@ impl Restore {
         let snapshot = keys::file(Path::new(&self.snapshot), key)?;
         let disk =
             keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
-        let checked = self.check_snapshot(&snapshot)?;
+        let mut claims = BTreeSet::new();
+        let checked = self.check_and_visit(&snapshot, |pair| {
+            if Class::of(pair.key, pair.lease != 0) == Class::Claim {
+                claims.insert(pair.key.to_vec());
+            } else {
+                claims.remove(pair.key);
+            }
+        })?;
         build::build(self, &members, Some((&snapshot, checked)), &disk, log)?;
+        if !claims.is_empty() {
+            log.warn(
+                "restored keys with leases; a lock among them returns to its former holder, unless its lease is revoked before clients connect",
+                &[("leased-keys", claims.len().into())],
+            );
+        }
         self.log_step(log, "restored snapshot");
         Ok(())
     }
@@ -152,6 +167,14 @@ impl Restore {
 
     /// Checks the snapshot and returns the digest of its database.
     pub fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
+        self.check_and_visit(snapshot, |_| {})
+    }
+
+    fn check_and_visit(
+        &self,
+        snapshot: &LocalFile,
+        visit: impl FnMut(&KeyValue<'_>),
+    ) -> Result<[u8; 32], Failure> {
         let path = &snapshot.path;
         let file = SnapshotFile::open_to_restore(snapshot)?;
         if !file.has_digest && !self.skip_hash_check {
@@ -163,7 +186,7 @@ impl Restore {
             true => file.digest(path, progress)?,
             false => file.verify(path, progress)?,
         };
-        check_database(snapshot, file.db_len)?;
+        check_database(snapshot, file.db_len, visit)?;
         Ok(digest)
     }
 }

@@ -29,17 +29,22 @@ pub fn check_whole(snapshot: &LocalFile) -> Result<Whole, Failure> {
         return Err(Failure::new(kind::explain("snapshot missing hash", path)));
     }
     let sha256 = file.verify(path, &mut Progress::new("checking", file.db_len))?;
-    check_database(snapshot, file.db_len)?;
+    check_database(snapshot, file.db_len, |_| {})?;
     Ok(Whole { database_bytes: file.db_len, sha256 })
 }
 
-/// Checks the pages and rows of the database in a file, which has `db_len` bytes without its digest.
-pub(crate) fn check_database(snapshot: &LocalFile, db_len: u64) -> Result<(), Failure> {
+/// Checks the pages and rows of the database in a file, which has `db_len` bytes without its digest. `visit` sees
+/// each row of a key.
+pub(crate) fn check_database(
+    snapshot: &LocalFile,
+    db_len: u64,
+    visit: impl FnMut(&mvcc::KeyValue<'_>),
+) -> Result<(), Failure> {
     let db = dbfile::open(snapshot, For::ReadingCopy, None)?;
     let snapshot = db.snapshot();
     if snapshot.size() > db_len {
         return Err(Failure::new("snapshot file integrity check failed: the file ends before its last page"));
     }
     intact::check_pages(&snapshot)?;
-    intact::check_rows(&snapshot)
+    intact::check_and_visit_rows(&snapshot, visit)
 }

@@ -118,6 +118,8 @@ var (
 	logLine = regexp.MustCompile(`^20\d\d-\S+Z\t(\w+)\t(?:bbolt\t)?\S+:\d+\t`)
 	// Log lines of bbolt's library for each file, which contain memory addresses.
 	libraryLine = regexp.MustCompile(`^20\d\d-\S+Z\t\w+\tbbolt\t`)
+	// Our count of restored keys with leases (contract/deviations.tsv, 13.3 leases).
+	leasesLine = regexp.MustCompile(`^20\d\d-\S+Z\twarn\t\S+\trestored keys with leases;`)
 	// Stack traces in the log, and goroutines after a panic.
 	traceLine = regexp.MustCompile(`^(\t|goroutine |created by |(go\.etcd\.io|go\.uber\.org|github\.com|main|runtime)[./])`)
 	took      = regexp.MustCompile(`"took": "[^"]*"`)
@@ -137,7 +139,7 @@ func (r result) normalised(c call) result {
 	}
 	var kept []string
 	for _, line := range strings.SplitAfter(r.stderr, "\n") {
-		if libraryLine.MatchString(line) || traceLine.MatchString(line) {
+		if libraryLine.MatchString(line) || leasesLine.MatchString(line) || traceLine.MatchString(line) {
 			continue
 		}
 		kept = append(kept, took.ReplaceAllString(logLine.ReplaceAllString(line, "$1\t"), `"took": TIME`))
