@@ -63,6 +63,7 @@ restore:
   secret: ""         # backup.secret when empty
   keySecret: ""      # a Secret whose entry `key` is the private key of an encrypted backup
   at: ""             # a time; the newest state when empty
+  exact: false       # also restore locks that have ended since, and no later limits or removals of members
 
 # Serves the page at /ui/ of the port for clients.
 ui: false

@@ -28,7 +28,7 @@
 {{- fail "backup.encryptTo is not a whole public key: use the one that `mainstay backup new-key` prints" }}
 {{- end }}
 {{- end }}
-{{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).keySecret (.Values.restore).secret) }}
+{{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).exact (.Values.restore).keySecret (.Values.restore).secret) }}
 {{- fail "restore.from is missing: without it, the cluster would start empty" }}
 {{- end }}
 {{- range $value, $location := dict "backup.to" (.Values.backup).to "restore.from" (.Values.restore).from }}

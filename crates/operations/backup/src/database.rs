@@ -8,7 +8,7 @@ use std::{path::Path, sync::Arc};
 
 use bolt::{BoltError, Db, Lock, Options};
 use bytes::Bytes;
-use mvcc::{MvccError, Store};
+use mvcc::{KeyValue, MvccError, Store};
 use snapshots::LocalFile;
 use types::{KeyRange, LeaseId, Revision, bucket};
 
@@ -45,9 +45,26 @@ impl Keys {
         Ok(Keys { store, leases })
     }
 
-    /// Number of existing keys, not counting the empty key, which a restore writes when it raises revisions.
-    pub(crate) fn count(&self) -> u64 {
-        self.store.key_count() - u64::from(self.store.current(b"").is_some())
+    pub(crate) fn has(&self, key: &[u8]) -> bool {
+        self.store.current(key).is_some()
+    }
+
+    /// The revision of the current row of a key.
+    pub(crate) fn written_at(&self, key: &[u8]) -> Option<Revision> {
+        self.store.current(key).map(|row| row.rev)
+    }
+
+    pub(crate) fn value(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        let row = self.store.current(key).map(|row| self.store.fetch(&row)).transpose().map_err(broken)?;
+        Ok(row.map(|row| KeyValue::decode(&row).unwrap_or_default().value.to_vec()))
+    }
+
+    /// The keys that have a lease, each with only its lease and its create revision.
+    pub(crate) fn leased(&self) -> impl Iterator<Item = KeyValue<'_>> {
+        self.leases.iter().map(|(lease, key)| {
+            let create_revision = self.store.current(key).map_or(0, |row| row.create_revision);
+            KeyValue { key, lease: lease.0, create_revision, ..KeyValue::default() }
+        })
     }
 
     /// The current rows of all existing keys, in key order.

@@ -13,8 +13,8 @@
 //!
 //! - **backup**: `mainstay_server::backups`, or `mainstay backup run` → `backup::run`: a lock in the cluster, a
 //!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
-//!   `backup::restore` builds a database from a full backup and deltas, and `snapshots::NewMember` makes the
-//!   directory.
+//!   `backup::restore` builds a database from a full backup and deltas; `decide::later` says which keys the later
+//!   changes take out or carry forward; `snapshots::NewMember` makes the directory, and `Restored::check` opens it.
 //! - **the past**: `backup::past` builds the database of a moment in a temporary file, or loads its keys into memory.
 //!   `backup::history` scans full backups and deltas for the versions of some keys, and builds nothing.
 //! - **undo**: `backup::undo` compares such a state, or one from the cluster's own history, with the cluster, lists the
@@ -53,11 +53,12 @@ pub mod undo;
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
 pub use decide::{
-    catalogue::{Catalogue, Drill, FORMAT, Full, History, Plan, Pruning, Seal, State},
+    catalogue::{Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Seal, State},
     chain::Link,
     coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
     delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},
     fork::Fork,
+    later::Fate,
     names::Lineage,
     retention::Retention,
     schedule::Schedule,
@@ -67,6 +68,6 @@ pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Packing, Target};
 pub use published::{publish, published};
-pub use restore::{Restore, Restored, Until, restore};
+pub use restore::{Amendment, Restore, Restored, Until, restore};
 pub use run::{Event, Report, Settings, now, run};
 pub use source::now as clock;

@@ -1,16 +1,22 @@
 //! Creates a data directory from a backup.
 
+mod amend;
 mod build;
+mod check;
 pub(crate) mod fit;
+mod later;
 mod plan;
 pub(crate) mod rows;
+#[cfg(test)]
+mod tests;
 mod users;
 
 use std::path::{Path, PathBuf};
 
 use snapshots::{LocalFile, NewMember};
 
-use self::{build::Built, fit::OldRevisions, plan::Chosen};
+pub use self::amend::Amendment;
+use self::{build::Built, check::Contents, fit::OldRevisions, plan::Chosen};
 use crate::{
     Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
@@ -45,6 +51,8 @@ pub struct Restore {
     /// Keeps the old revision numbers instead of raising them by a large amount. Clients that have seen later revisions
     /// then do not notice the restore.
     pub keep_revisions: bool,
+    /// Restores the state as it was, without an [`Amendment`]. `keep_revisions` implies it.
+    pub exact: bool,
     /// The plan that was printed when the first member was restored, or `new` for a new plan.
     pub plan: Option<String>,
     /// The member to create. If its cluster token is empty, a unique one is generated.
@@ -63,6 +71,10 @@ pub struct Restored {
     pub plan_id: Option<String>,
     /// Number of restored keys.
     pub keys: u64,
+    /// Number of restored keys that have a lease, without Mainstay's own.
+    pub leased: u64,
+    /// How the keys differ from those of the moment; `None` if the later changes were not looked at.
+    pub amendment: Option<Amendment>,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
     /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
@@ -78,6 +90,15 @@ pub struct Restored {
     pub bytes: u64,
     /// The quota of the old cluster; see [`Seal::quota`](crate::Seal::quota).
     pub quota: Option<i64>,
+    contents: Contents,
+}
+
+/// What a database is built for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Member,
+    /// To read its keys.
+    View,
 }
 
 /// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
@@ -96,10 +117,10 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let staging = StagingDir::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
-    let (mut chosen, built) = gather(restore, &database, report)?;
+    let (mut chosen, built) = gather(restore, Purpose::Member, &database, report)?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
-    let fitted = fit::fit(built.file, chosen.choice.revision, old, built.quota, report)?;
-    let plan_id = chosen.finish(restore, built.users_time);
+    let fitted = fit::fit(built.file, built.settled, old, built.quota, report)?;
+    let plan_id = chosen.finish(restore, built.users_time, built.amendment.as_ref());
     let raised_by = match chosen.plan.raised_to {
         None => 0,
         Some(to) => {
@@ -117,7 +138,10 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
         plan: chosen.plan,
         plan_id,
-        keys: built.keys,
+        keys: built.contents.keys,
+        contents: built.contents,
+        leased: built.leased,
+        amendment: built.amendment,
         time: chosen.time,
         until: chosen.time.or(built.time),
         compared: built.compared,
@@ -146,15 +170,20 @@ pub(crate) fn database(
     report: &dyn Fn(&str),
 ) -> Result<Database> {
     let member = NewMember::default();
-    let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
+    let restore = Restore { target, until, lineage, keep_revisions: true, exact: true, plan: None, member };
     let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
-    let (Chosen { plan, time, .. }, built) = gather(&restore, &database, report)?;
+    let (Chosen { plan, time, .. }, built) = gather(&restore, Purpose::View, &database, report)?;
     Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
 
 /// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
 /// object is damaged and other objects can restore the same state.
-fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
+fn gather(
+    restore: &Restore,
+    purpose: Purpose,
+    database: &LocalFile,
+    report: &dyn Fn(&str),
+) -> Result<(Chosen, Built)> {
     let mut tries = 1;
     let mut damaged = Vec::new();
     // The revision that was chosen before any damage was found, and the damage that was found last.
@@ -173,7 +202,7 @@ fn gather(restore: &Restore, database: &LocalFile, report: &dyn Fn(&str)) -> Res
                 Some(_) => {}
                 None => wanted = state,
             }
-            build(restore, &archive, chosen?, database, report).map_err(|error| match error {
+            build(restore, purpose, &archive, chosen?, database, report).map_err(|error| match error {
                 Error::Forked(fork) => archive.ask_for_side(*fork),
                 error => error,
             })
@@ -212,6 +241,7 @@ fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> E
 
 fn build(
     restore: &Restore,
+    purpose: Purpose,
     archive: &Archive,
     chosen: Chosen,
     database: &LocalFile,
@@ -241,7 +271,7 @@ fn build(
     }
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
-    let mut built = build::build(archive, &chosen.choice, chosen.users, database, report)?;
+    let mut built = build::build(archive, &chosen, purpose, database, report)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());

@@ -30,6 +30,7 @@ pub(crate) const ENCRYPTION_PROVIDER_CONFIG: Text = Text("encryption-provider-co
 pub(crate) const ENCRYPT_TO: Text = Text("encrypt-to");
 pub(crate) const ENDPOINTS: List = List("endpoints");
 pub(crate) const ETCD_PREFIX: Text = Text("etcd-prefix");
+pub(crate) const EXACT: Bool = Bool("exact");
 /// For `mainstay demo`.
 pub const FOR: Period = Period("for");
 pub(crate) const FOR_USER: Text = Text("for-user");

@@ -42,6 +42,9 @@ spec:
             {{- with $restore.at }}
             - {{ printf "--at=%s" . | quote }}
             {{- end }}
+            {{- if $restore.exact }}
+            - --exact
+            {{- end }}
             {{- if or (.Values.backup).instanceCredentials (eq (toString (get (.Values.env | default dict) "ETCD_BACKUP_INSTANCE_CREDENTIALS")) "true") }}
             - --instance-credentials
             {{- end }}

@@ -152,6 +152,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"backup: {schedule: '0 * * * *'}": "schedule",
 		"backup: {encryptTo: age1}":       "backup.to",
 		"restore: {at: 1h ago}":           "restore.from",
+		"restore: {exact: true}":          "restore.from",
 
 		"backup: {schedule: every day}":                                         "schedule",
 		"backup: {keep: 30d}":                                                   "keep",

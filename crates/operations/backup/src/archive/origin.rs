@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use keyspace::Own;
 use mvcc::KeyValue;
 
 use super::Archive;
@@ -17,8 +18,6 @@ const EQUAL: usize = 3;
 /// Restores and recoveries raise revisions by twice this number, so a cluster must be at least this far ahead of the
 /// backup. Without that check, a new cluster that was set up by the same script could match, because it has equal rows.
 const RAISED: i64 = 500_000_000;
-/// Prefix of the keys that backups write themselves. They are short-lived.
-const OWN: &[u8] = b"mainstay/backup/";
 
 /// A revision, and the row that it wrote for a key.
 type Put = (i64, Vec<u8>);
@@ -85,7 +84,8 @@ fn add_keys(records: &[Record<'_>], keys: &mut BTreeSet<Vec<u8>>) {
     for record in records {
         let Record::Revision { rows, .. } = *record else { continue };
         for (tombstone, row) in rows {
-            let Some(fields) = KeyValue::decode(row).filter(|fields| !fields.key.starts_with(OWN)) else {
+            // A restore leaves out some of Mainstay's own keys, and writes others anew.
+            let Some(fields) = KeyValue::decode(row).filter(|fields| Own::of(fields.key).is_none()) else {
                 continue;
             };
             // Deleted keys sort last, because they only exist in clusters that were restored to an earlier time.

@@ -6,12 +6,13 @@ use std::{
 };
 
 use bolt::{BoltError, Db};
+use keyspace::Class;
 use prost::Message;
 use proto::leasepb;
 use snapshots::LocalFile;
 use types::{LeaseId, Revision, Write, bucket, bucket::meta};
 
-use super::{rows, users};
+use super::{Purpose, amend::Amendment, check::Contents, later, plan::Chosen, rows, users};
 use crate::{
     HashRecord, Record, Time,
     archive::Archive,
@@ -25,11 +26,20 @@ use crate::{
 const LEASE_SECS: i64 = 3600;
 /// Maximum number of deltas after the restored revision that are searched for TTLs.
 const AHEAD_MAX: usize = 128;
+/// Maximum number of leases without a known TTL that are named.
+const NAMED_MAX: usize = 10;
 
 /// A database that a new member can start from.
 pub(super) struct Built {
     pub(super) file: LocalFile,
-    pub(super) keys: u64,
+    /// What the member must have. It is not computed for a view.
+    pub(super) contents: Contents,
+    /// See [`super::Restored::leased`].
+    pub(super) leased: u64,
+    /// See [`super::Restored::amendment`].
+    pub(super) amendment: Option<Amendment>,
+    /// The revision up to which a compaction leaves only the restored keys.
+    pub(super) settled: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
     /// The time of the full backup from which the users were restored.
@@ -43,16 +53,17 @@ pub(super) struct Built {
 /// Builds the database in a file.
 pub(super) fn build(
     archive: &Archive,
-    choice: &Choice,
-    wanted: users::Wanted,
+    chosen: &Chosen,
+    purpose: Purpose,
     to: &LocalFile,
     report: &dyn Fn(&str),
 ) -> Result<Built> {
+    let choice = &chosen.choice;
     let path = &to.path;
     fetch(archive, choice, to)?;
     let mut db = database::open(to, true)?;
     let mut metadata = rows::add(archive, choice, &mut db)?;
-    let users = users::choose(archive, choice, &mut metadata, wanted, report)?;
+    let users = users::choose(archive, choice, &mut metadata, chosen.users, report)?;
     if users != choice.full {
         users::replace(archive, &users, &mut db, to)?;
     }
@@ -60,8 +71,7 @@ pub(super) fn build(
     let keys = Keys::read(&db)?;
     let extent = Extent::of(&db)?;
     let hash = metadata.hash.filter(|hash| hash.compacted >= extent.compacted);
-    let missing = missing_leases(&db, &keys, path)?;
-    let mut writes = leases(archive, choice, &missing, std::mem::take(&mut metadata.granted), report);
+    let mut writes = Vec::new();
     // The cluster may have been compacted after the full backup, but before the hash was taken. The restored member
     // needs the same compacted revision to return the same hash.
     if let Some(hash) = hash.or(choice.full.seal.hash).filter(|hash| hash.compacted > extent.compacted) {
@@ -76,6 +86,32 @@ pub(super) fn build(
             equal => equal.map(|_| *hash),
         },
     };
+    let mut granted = std::mem::take(&mut metadata.granted);
+    let look = |horizon| later::find(archive, choice, horizon, &keys, to, &mut granted, report);
+    let amendment = chosen.horizon.map(look).transpose()?;
+    let exact = Amendment::default();
+    let changes = amendment.as_ref().unwrap_or(&exact);
+    chosen.check_agrees(changes)?;
+    let emptied = changes.emptied_leases(&keys);
+    let mut missing = missing_leases(&db, &keys, path)?;
+    missing.retain(|id| !emptied.contains(id));
+    writes.extend(leases(archive, choice, &missing, granted, report));
+    writes.extend(emptied.iter().map(|id| Write::delete(bucket::LEASE, id.to_be_bytes().to_vec())));
+    // No client sees this revision: an amended state always has its revisions raised.
+    let amended_at = choice.revision.saturating_add(1);
+    writes.extend(changes.writes(amended_at));
+    let mut contents = match purpose {
+        Purpose::Member => Contents::of(&db, &keys, |key| !changes.replaces(key))?,
+        Purpose::View => Contents::default(),
+    };
+    changes
+        .rows(amended_at)
+        .filter(|(is_tombstone, _)| !is_tombstone)
+        .for_each(|(_, row)| contents.add(&row));
+    let is_claim = |key: &[u8]| Class::of(key, true) == Class::Claim && !changes.replaces(key);
+    let leased = keys.leases.iter().filter(|(_, key)| is_claim(key)).count() as u64;
+    // A compaction keeps the tombstones of its own revision.
+    let settled = if changes.is_empty() { choice.revision } else { amended_at.saturating_add(1) };
     let broken = damaged(path);
     for write in &writes {
         db.apply(write).map_err(&broken)?;
@@ -85,7 +121,10 @@ pub(super) fn build(
     Ok(Built {
         quota: fulls.iter().rev().find_map(|full| full.seal.quota),
         file: to.clone(),
-        keys: keys.count(),
+        contents,
+        leased,
+        amendment,
+        settled,
         compared,
         users_time: users.time(),
         time: metadata.time,
@@ -128,7 +167,7 @@ fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
 }
 
 /// The leases that keys refer to, but that the full backup lacks.
-fn missing_leases(db: &Db, keys: &Keys, path: &Path) -> Result<Vec<i64>> {
+pub(super) fn missing_leases(db: &Db, keys: &Keys, path: &Path) -> Result<Vec<i64>> {
     let named: BTreeSet<LeaseId> = keys.leases.iter().map(|(lease, _)| *lease).collect();
     let mut missing = Vec::new();
     for LeaseId(id) in named {
@@ -165,8 +204,15 @@ fn leases(
             Ok(())
         });
     }
-    if let unknown @ 1.. = missing.iter().filter(|id| !granted.contains_key(id)).count() {
-        report(&format!("leases that get a TTL of one hour, because the backup lacks theirs: {unknown}"));
+    let unknown: Vec<&i64> = missing.iter().filter(|id| !granted.contains_key(id)).collect();
+    if let count @ 1.. = unknown.len() {
+        report(&format!("leases that get a TTL of one hour, because the backup lacks theirs: {count}"));
+        let ids: Vec<String> = unknown.iter().take(NAMED_MAX).map(|id| format!("{id:x}")).collect();
+        let more = if count > NAMED_MAX { " ..." } else { "" };
+        report(&format!(
+            "  if their holders are gone, `mainstay lease revoke` ends them: {}{more}",
+            ids.join(" ")
+        ));
     }
     let write = |id: &i64| {
         let lease =

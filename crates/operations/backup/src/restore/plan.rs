@@ -7,11 +7,14 @@ use std::hash::{BuildHasher, RandomState};
 use ring::digest::{SHA256, digest};
 
 use self::text::Word;
-use super::{Restore, Until, users::Wanted};
+use super::{Amendment, Restore, Until, users::Wanted};
 use crate::{
-    Plan, Time,
+    Horizon, LookAhead, Plan, Time,
     archive::Archive,
-    decide::catalogue::{Choice, FORMAT},
+    decide::{
+        catalogue::{Choice, FORMAT},
+        later::route,
+    },
     error::{Error, Result},
 };
 
@@ -29,6 +32,8 @@ pub(super) struct Chosen {
     id: Option<String>,
     pub(super) time: Option<Time>,
     pub(super) users: Wanted,
+    /// How far the later changes count; `None` for the exact state.
+    pub(super) horizon: Option<Horizon>,
 }
 
 /// Follows the given plan, or creates one.
@@ -39,6 +44,11 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         return Err(Error::Misused(what.to_owned()));
     }
     let plan = if text::is_word(id) { read(restore, archive, id)? } else { stored(restore, archive, id)? };
+    let horizon = plan.look_ahead.map(|look_ahead| look_ahead.horizon);
+    if restore.exact && horizon.is_some() {
+        let what = "the plan is not for the exact state: omit --exact, or restore all members with it";
+        return Err(Error::Misused(what.to_owned()));
+    }
     let url = restore.target.url();
     let history = archive.catalogue.lineage(&plan.lineage).map_err(Error::Missing)?;
     let full = history
@@ -53,7 +63,7 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         ))
     })?;
     let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfFull);
-    Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users })
+    Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users, horizon })
 }
 
 fn gone(url: &str, time: Time) -> Error {
@@ -81,6 +91,7 @@ fn read(restore: &Restore, archive: &Archive, id: &str) -> Result<Plan> {
         full_time: word.full_time,
         users_time: Some(word.users_time),
         raised_to: word.raised_to,
+        look_ahead: word.look_ahead,
         initial_cluster: cluster.clone(),
         token: word.cluster_token(),
     })
@@ -137,21 +148,44 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         full_time: choice.full.time(),
         users_time: None,
         raised_to,
+        look_ahead: None,
         initial_cluster: restore.member.initial_cluster.clone(),
         token: restore.member.initial_cluster_token.clone(),
     };
     let users = Wanted::OfMoment(if let Until::Time(time) = restore.until { Some(time) } else { None });
-    Ok(Chosen { choice, plan, id: None, time, users })
+    let is_exact = restore.exact || restore.keep_revisions;
+    let horizon = (!is_exact).then(|| route::horizon(&archive.catalogue, choice.full.name.lineage));
+    Ok(Chosen { choice, plan, id: None, time, users, horizon })
 }
 
 impl Chosen {
-    /// Completes a new plan once the users are chosen. Returns the encoded plan if the cluster has other members.
-    pub(super) fn finish(&mut self, restore: &Restore, users_time: Time) -> Option<String> {
+    /// Fails if the plan was given, and the first member has found another amendment.
+    pub(super) fn check_agrees(&self, amendment: &Amendment) -> Result<()> {
+        if self.plan.look_ahead.is_none_or(|look_ahead| look_ahead.digest == amendment.digest()) {
+            return Ok(());
+        }
+        Err(Error::Missing(format!(
+            "this member would get other keys than the first: the changes after revision {} are not those that the plan has seen, \
+             because they were pruned, not copied, or cannot be read. Start this member empty with --join, or restore all members again",
+            self.plan.revision
+        )))
+    }
+
+    /// Completes a new plan once the users and the amendment are known. Returns the encoded plan if the cluster has other members.
+    pub(super) fn finish(
+        &mut self,
+        restore: &Restore,
+        users_time: Time,
+        amendment: Option<&Amendment>,
+    ) -> Option<String> {
         if self.id.is_some() {
             return self.id.clone();
         }
         let plan = &mut self.plan;
         plan.users_time = Some(users_time);
+        // Without changes it is a plan for the exact state, which needs no later objects.
+        let amended = amendment.filter(|amendment| !amendment.is_empty()).map(Amendment::digest);
+        plan.look_ahead = self.horizon.zip(amended).map(|(horizon, digest)| LookAhead { horizon, digest });
         let is_alone = !plan.initial_cluster.contains(',');
         if is_alone && !plan.token.is_empty() {
             return None;

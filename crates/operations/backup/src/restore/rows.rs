@@ -113,7 +113,7 @@ impl OneHistory<'_> {
     }
 }
 
-fn row_key(at: Revision, tombstone: bool) -> Vec<u8> {
+pub(super) fn row_key(at: Revision, tombstone: bool) -> Vec<u8> {
     if tombstone { at.encode_tombstone().to_vec() } else { at.encode().to_vec() }
 }
 

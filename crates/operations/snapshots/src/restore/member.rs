@@ -1,15 +1,23 @@
 //! Restores members for other tools.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use cipher::Keys;
+use cluster::Member;
+use wal::snap::{self, SnapName};
 
 use super::{Restore, build};
 use crate::{
+    dbfile::{self, For},
     failure::Failure,
+    intact,
     keys::{self, Key},
     local::LocalFile,
     logs::Log,
+    small_state::small_state,
 };
 
 /// A member of a new cluster, with the paths of its files. The fields correspond to the flags of `snapshot
@@ -68,6 +76,33 @@ impl NewMember {
         let members = restore.members(Log::Silent)?;
         restore.check_targets()?;
         build::build(&restore, &members, None, database.disk(), Log::Silent)
+    }
+
+    /// Checks the files that [`NewMember::start_from`] has made, as they are on the disk, and returns the database.
+    ///
+    /// # Errors
+    /// What is missing or damaged, or belongs to another member.
+    pub fn check_made(&self) -> Result<LocalFile, Failure> {
+        let restore = self.restore("", 0);
+        let members = restore.members(Log::Silent)?;
+        let database = self.file(dbfile::db_path(&restore.data_dir()));
+        let disk = &**database.disk();
+        let wal_dir = restore.wal_dir();
+        let log = dbfile::read_log(disk, restore.data_dir().as_ref(), wal_dir.as_ref())
+            .map_err(|error| Failure::new(format!("its log in {wal_dir} cannot be read: {error}")))?;
+        let is_local = |member: &Member| member.name == self.name && member.id == log.metadata.node_id;
+        if !members.iter().any(is_local) || log.start.index != members.len() as u64 {
+            return Err(Failure::new(format!("the log in {wal_dir} is not that of the new member")));
+        }
+        let snap_dir = restore.snap_dir();
+        let name = SnapName { term: log.start.term, index: log.start.index };
+        snap::read(disk, &Path::new(&snap_dir).join(name.file_name()))
+            .map_err(|error| Failure::new(error.to_string()))?;
+        dbfile::check_there(&database.path)?;
+        let db = dbfile::open(&database, For::ReadingCopy, None)?;
+        intact::check_pages(&db.snapshot())?;
+        small_state(&db.snapshot()).map_err(Failure::new)?;
+        Ok(database)
     }
 
     fn restore(&self, snapshot: &str, bump_revision: u64) -> Restore {

@@ -13,7 +13,8 @@ pub(super) static RESTORE: Command<Run> = Command {
     name: "restore",
     short: "Make a data directory from a backup: the newest state, or an earlier one",
     long: "Make the data directory of a new cluster from a backup: the newest state, or the state at a time or a revision. Run it \
-           once for each member; the first run prints the command for the others. With --certs-dir, the member gets the \
+           once for each member; the first run prints the command for the others. Keys with a lease that ended or changed hands \
+           later are left out, so that no lock returns to a former holder. With --certs-dir, the member gets the \
            name and the https:// peer URL that a server with that directory has.",
     example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
     group: BACKUPS,
@@ -26,7 +27,8 @@ pub(super) static RESTORE: Command<Run> = Command {
         flag::REVISION.help("the state at a revision"),
         flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
         flag::SIDE.help("which history to restore, if a lineage holds two; without it, the error lists them"),
-        flag::KEEP_REVISIONS.help("continue at the restored revision; watchers and caches then do not notice the restore"),
+        flag::EXACT.help("restore the keys as they were: also locks that have ended since, and no later limits or removals of members"),
+        flag::KEEP_REVISIONS.help("continue at the restored revision, with its exact keys; watchers and caches then do not notice the restore"),
         flag::PLAN.help("the plan that the first member's restore printed, to restore the same state; \"new\" starts a separate cluster"),
         flag::NAME.help("name of the member").default("default"),
         flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),

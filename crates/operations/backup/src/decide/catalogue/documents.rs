@@ -119,10 +119,33 @@ pub struct Plan {
     pub users_time: Option<Time>,
     /// The revision with which the new cluster begins; `None` if revisions are not raised.
     pub raised_to: Option<i64>,
+    /// `None` for the exact state. Stored plans never have it: earlier releases would ignore it.
+    #[serde(skip)]
+    pub look_ahead: Option<LookAhead>,
     /// The members, in the format of `--initial-cluster`.
     pub initial_cluster: String,
     /// `--initial-cluster-token`.
     pub token: String,
+}
+
+/// The later changes by which a plan amends the state of its moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LookAhead {
+    /// Where they end.
+    pub horizon: Horizon,
+    /// A hash of the amendment. It differs if objects before the horizon have been pruned in a way that matters.
+    pub digest: u64,
+}
+
+/// The end of a backup at some time. What is stored afterwards lies beyond it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Horizon {
+    /// The number of the last lineage.
+    pub lineage: u32,
+    /// The last revision of that lineage.
+    pub revision: i64,
+    /// The time of the newest full backup. A later one may have the same revision, but fewer leases.
+    pub full_time: Time,
 }
 
 /// The cluster that owns a target.

@@ -256,6 +256,7 @@ mod tests {
             full_time: Time(DAY),
             users_time: None,
             raised_to: None,
+            look_ahead: None,
             initial_cluster: String::new(),
             token: String::new(),
         };

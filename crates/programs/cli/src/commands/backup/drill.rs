@@ -175,6 +175,7 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         lineage: None,
         // Revision numbers are not raised, so that the hashes can be compared with those of the cluster.
         keep_revisions: true,
+        exact: true,
         plan: None,
         member: NewMember {
             name: NAME.to_owned(),

@@ -1,12 +1,15 @@
 //! `restore`: makes the data directory of a member from a backup.
 
-use backup::{Access, Restore};
+mod amended;
+
+use backup::{Access, Amendment, Restore, Restored};
 use cmdline::typed;
 use serde_json::json;
 use snapshots::NewMember;
 
 use super::{access, bytes, certified, past, side, span, target, until};
 use crate::{
+    change::Goal,
     commands::encryption,
     context::Context,
     fail::Done,
@@ -42,6 +45,7 @@ pub(crate) async fn run(context: Context) -> Done {
         until: until(&context)?,
         lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
         keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
+        exact: context.flags.get(flag::EXACT),
         plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
         member: NewMember {
             data_dir: text(flag::DATA_DIR),
@@ -56,6 +60,14 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     let begun = std::time::Instant::now();
     let restored = past::with_progress("restoring", |print| backup::restore(&restore, print))?;
+    past::with_progress("checking the directory", |_| check(&restored, &restore.member))?;
+    let unchanged = Amendment::default();
+    let amendment = restored.amendment.as_ref().unwrap_or(&unchanged);
+    if let Some(warning) =
+        amended::warning(restored.leased, restored.plan.revision, restored.amendment.as_ref())
+    {
+        output::eprint_text(&warning);
+    }
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [
@@ -66,6 +78,9 @@ pub(crate) async fn run(context: Context) -> Done {
             ("safe_until", json!(restored.until.map(|time| time.to_string()))),
             ("compared", json!(restored.compared.map(|hash| hash.revision))),
             ("plan", json!(restored.plan_id)),
+            ("leased", json!(restored.leased)),
+            ("left_out", amended::left_out(amendment)),
+            ("carried_forward", amended::carried(amendment)),
         ],
         vec![restored.plan.revision.to_string()],
     );
@@ -76,8 +91,11 @@ pub(crate) async fn run(context: Context) -> Done {
     if let Some(until) = restored.until.filter(|_| restored.time.is_none()) {
         plain.push_str(&format!("it has every write until {until}\n"));
     }
+    plain.push_str(&amended::text(amendment));
+    let wal_dir = &restore.member.wal_dir;
+    let wal_flag = if wal_dir.is_empty() { String::new() } else { format!(" --wal-dir {}", quoted(wal_dir)) };
     plain.push_str(&format!(
-        "start it:  mainstay server --name {} --data-dir {}{certs_flag}{} ...\n",
+        "start it:  mainstay server --name {} --data-dir {}{wal_flag}{certs_flag}{} ...\n",
         quoted(&name),
         quoted(&restore.member.data_dir),
         encryption::key_flags(&context)
@@ -94,6 +112,20 @@ pub(crate) async fn run(context: Context) -> Done {
         ));
     }
     output::one(context.format, row, plain)
+}
+
+/// Fails unless a member can start from the directory, with the state of the plan.
+fn check(restored: &Restored, member: &NewMember) -> Done {
+    let mut goal = Goal::new();
+    if let Err(flaw) = restored.check(member) {
+        let dir = quoted(&member.data_dir);
+        let and_log = if member.wal_dir.is_empty() { "" } else { " and the directory of its log" };
+        goal.left(
+            format!("{dir} does not hold revision {}: {flaw}", restored.plan.revision),
+            format!("do not start a member from it; remove it{and_log}, and restore again to another place"),
+        );
+    }
+    goal.reached()
 }
 
 #[cfg(test)]
