@@ -11,6 +11,7 @@ mod own;
 
 use std::{
     collections::BTreeMap,
+    env,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -35,6 +36,13 @@ use crate::{
 
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_secs(10);
+/// With this variable, tests shorten [`INTERVAL`].
+const INTERVAL_VARIABLE: &str = "MAINSTAY_TEST_CHECK_MILLIS";
+
+fn interval() -> Duration {
+    let millis = env::var(INTERVAL_VARIABLE).ok().and_then(|text| text.parse().ok());
+    millis.map_or(INTERVAL, Duration::from_millis).min(INTERVAL)
+}
 
 /// The findings of one member.
 pub(crate) struct Findings {
@@ -73,7 +81,7 @@ impl Findings {
         loop {
             let named = self.named(found);
             lock(&self.announced).update(named, Instant::now());
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(interval()).await;
             self.examine(&mut own, &port).await;
             found = self.of_cluster(&site.seen().await);
         }

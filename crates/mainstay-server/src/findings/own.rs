@@ -16,8 +16,8 @@ use vfs::{Disk, RealDisk};
 
 use crate::peer_port::Exposure;
 
-/// A disk is judged by the last one or two of these periods, so that its finding ends after it has recovered.
-const DISK_PERIOD: Duration = Duration::from_secs(300);
+/// A disk is judged by the last one or two periods of this many checks, so that its finding ends after it has recovered.
+const DISK_PERIOD_CHECKS: u32 = 30;
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;
 /// Raft needs no clock. Backups call a minute late.
@@ -74,7 +74,7 @@ impl Own {
     fn recent_metrics(&mut self) -> Metrics {
         let metrics = Metrics::read(&telemetry::page());
         let of_disks = metrics.of_disks();
-        if self.current_since.elapsed() >= DISK_PERIOD {
+        if self.current_since.elapsed() >= super::interval() * DISK_PERIOD_CHECKS {
             self.previous = Some(std::mem::replace(&mut self.current, metrics.of_disks()));
             self.current_since = Instant::now();
         }

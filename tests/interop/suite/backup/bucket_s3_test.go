@@ -336,10 +336,11 @@ func (s stores) slowCompletion(t *testing.T) {
 	}
 	s.minio.use(t, mock(t, func(r *http.Request, body []byte) *answer {
 		if isCompletion(r) {
-			time.Sleep(20 * time.Second)
+			time.Sleep(2 * shortSilence)
 		}
 		return s.minio.pass(r, body)
 	}))
+	shortenSilence(t)
 	s.large.roundTrip(t, "s3://backups/slow")
 }
 

@@ -36,7 +36,7 @@ type bucket struct {
 	lock   sync.Mutex
 	random *rand.Rand
 	// stalls is the number of requests that are still to be delayed for longer than the client's
-	// timeout. BACKUP_STALLS sets it. Each delay takes about 17 seconds.
+	// timeout. BACKUP_STALLS sets it.
 	stalls int
 	// lists contains earlier listings, which may be returned again.
 	lists    map[string]*answer
@@ -80,6 +80,9 @@ func startBucket(t testing.TB, faulty bool) *bucket {
 	proxy := httptest.NewServer(b)
 	t.Cleanup(proxy.Close)
 	isolate(t)
+	if faulty && b.stalls > 0 {
+		shortenSilence(t)
+	}
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID":     key,
 		"AWS_SECRET_ACCESS_KEY": secret,
@@ -89,6 +92,13 @@ func startBucket(t testing.TB, faulty bool) *bucket {
 		t.Setenv(name, value)
 	}
 	return b
+}
+
+const shortSilence = 3 * time.Second
+
+// shortenSilence makes commands give up on a silent server after [shortSilence].
+func shortenSilence(t testing.TB) {
+	t.Setenv("MAINSTAY_TEST_SILENCE_MILLIS", fmt.Sprint(shortSilence.Milliseconds()))
 }
 
 // fault randomly chooses the fault to inject into a request.
@@ -136,7 +146,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if fault == "stalled" {
 		// By this time, the client has given up and repeated the request, so the old request is
 		// executed last.
-		time.Sleep(17 * time.Second)
+		time.Sleep(2 * shortSilence)
 	}
 	got, err := b.pass(r, body)
 	if err == nil && fault == "twice" {

@@ -130,7 +130,7 @@ func TestFindings(t *testing.T) {
 	clusters := "clusters: [{name: shop-cluster, endpoints: ['https://localhost:2379'], cacert: certs/ca.crt, cert: certs/root.crt, key: certs/root.key}]"
 	s.check(os.WriteFile(filepath.Join(s.dir, "clusters.yaml"), []byte(clusters), 0o600))
 	server := exec.Command(target.Path, "server", "--certs-dir=certs", "--data-dir=data", "--ui")
-	server.Dir = s.dir
+	server.Dir, server.Env = s.dir, append(os.Environ(), "MAINSTAY_TEST_CHECK_MILLIS=2000")
 	s.member = starter.Run(t, server)
 	s.check(s.member.Await(t.Context(), time.Minute, starter.Listens("tcp", "localhost:2379")))
 	if out := s.run("put a 1 --user shop --timeout 1m"); strings.Contains(out, "Error") {

@@ -17,7 +17,7 @@ const (
 	checkInterval = 15 * time.Second
 	// alertTimeout is ten times what an alert takes: a check, a scrape, and the 20 seconds of its rule.
 	alertTimeout = 6 * time.Minute
-	// rareTimeout is for the findings that are announced only after minutes.
+	// rareTimeout is longer than the five minutes after its start in which a member does not judge its disk.
 	rareTimeout = 8 * time.Minute
 	// roundsMax is how often the operator takes advice before giving up. One cure may reveal the next problem.
 	roundsMax = 4

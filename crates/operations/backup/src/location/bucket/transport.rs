@@ -38,6 +38,8 @@ const CONNECT: Duration = Duration::from_secs(10);
 const CONNECT_LOCAL: Duration = Duration::from_secs(2);
 /// Maximum time without received data.
 const SILENCE: Duration = Duration::from_secs(15);
+/// With this variable, tests shorten [`SILENCE`].
+const SILENCE_VARIABLE: &str = "MAINSTAY_TEST_SILENCE_MILLIS";
 /// Maximum time without received data while the server joins the parts of an upload.
 const SILENCE_COMPLETING: Duration = Duration::from_secs(600);
 /// Minimum speed in bytes per second. Slower connections count as stalled.
@@ -52,6 +54,11 @@ const PROXIES: [[&str; 4]; 2] = [
     ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"],
     ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"],
 ];
+
+fn silence() -> Duration {
+    let millis = std::env::var(SILENCE_VARIABLE).ok().and_then(|text| text.parse().ok());
+    millis.map_or(SILENCE, Duration::from_millis).min(SILENCE)
+}
 
 /// Provider-specific processing of the requests and responses of `object_store`.
 #[async_trait]
@@ -251,7 +258,7 @@ impl Transport {
         let is_completion = is_completion(&request);
         self.hook.prepare(&mut request).await?;
         let mut response =
-            self.exchange(request, if is_completion { SILENCE_COMPLETING } else { SILENCE }).await?;
+            self.exchange(request, if is_completion { SILENCE_COMPLETING } else { silence() }).await?;
         self.hook.inspect(&mut response)?;
         // Completing an upload can fail after the server has sent the status. The error is then in the body.
         let is_late = is_completion && response.body().windows(7).any(|part| part == b"<Error>");
