@@ -145,7 +145,10 @@ impl Config {
                     "--{name} does not apply to an embedded member: {advice}"
                 )));
             }
-            args.push(format!("--{name}={value}"));
+            // A program passes the peers that it knows, and the first member has none.
+            if name != "join" || !value.is_empty() {
+                args.push(format!("--{name}={value}"));
+            }
         }
         let sources = Sources {
             args: &args,

@@ -113,6 +113,7 @@ mod tests {
         assert_eq!(settings(&typed), settings(&untyped));
         let joining = Config::new("d").join(["a:1", "b:2"]);
         assert_eq!(joining.load().unwrap().1.cluster.join, ["a:1", "b:2"]);
+        assert!(Config::new("d").join([""; 0]).load().unwrap().1.cluster.join.is_empty());
     }
 
     #[test]
