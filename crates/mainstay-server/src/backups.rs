@@ -31,6 +31,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_EVERY: Duration = Duration::from_secs(3600);
 /// Maximum time to store the last changes when the member stops.
 const STOP: Duration = Duration::from_secs(5);
+/// Maximum time that the start of a new cluster waits for the location.
+const FIRST_LOOK: Duration = Duration::from_secs(3);
 /// Time after which the same error is logged again.
 const AGAIN: Duration = Duration::from_secs(60);
 /// Maximum size of a credentials file, in bytes.
@@ -90,15 +92,14 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     Ok(Some(Plan { settings: planned, known, publishes: !settings.listeners.client_http.is_empty() }))
 }
 
-/// Refuses a doubtful location for a new cluster. An existing cluster may rely on it, and gets a finding instead.
+/// Refuses a doubtful location for a new cluster. An existing cluster may rely on it, and gets a finding instead. So does
+/// a location that is slow to answer: a file server that is away must not keep a member from starting.
 fn check_meant(settings: &Settings, target: &Target) -> Result<()> {
-    let Some(doubt) = target.doubt() else { return Ok(()) };
-    let is_new = settings.cluster.state == ClusterState::New
-        && !settings.member.data_dir.join("member").exists()
-        && !target.directory().is_some_and(Path::exists);
-    anyhow::ensure!(!is_new, "--backup-to is not a safe location: {doubt}");
-    log!(Warn, "--backup-to is not a safe location", "target" => target.url(), "reason" => doubt);
-    Ok(())
+    if settings.cluster.state != ClusterState::New || settings.member.data_dir.join("member").exists() {
+        return Ok(());
+    }
+    let doubt = target.doubt_within(FIRST_LOOK).filter(|doubt| !doubt.exists);
+    doubt.map_or(Ok(()), |doubt| Err(anyhow!("--backup-to is not a safe location: {}", doubt.reason)))
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {
@@ -191,7 +192,12 @@ fn hear(known: &Known, logged: &Logged, event: Event) {
     match event {
         Event::Waits => log!(Info, "another member writes the backup"),
         Event::Ends => known.set_writes(false),
-        Event::Inspected(inspection) => known.set_inspection(inspection),
+        Event::Inspected(inspection) => {
+            if let Some(reason) = known.new_doubt(&inspection.coverage) {
+                log!(Warn, "--backup-to is not a safe location", "target" => known.target(), "reason" => reason);
+            }
+            known.set_inspection(inspection);
+        }
         Event::CaughtUp { revision } => {
             log!(Info, "stored the last changes without a quorum", "revision" => revision);
         }
@@ -206,7 +212,7 @@ fn hear(known: &Known, logged: &Logged, event: Event) {
         }
         Event::Safe { time, .. } => known.set_stored(time),
         Event::Pruned(objects) => log!(Info, "removed old backups", "objects" => objects),
-        Event::Trouble(error) => {
+        Event::Trouble(error) | Event::Unfinished(error) => {
             metrics.backup_failures_total.inc();
             known.note(&error, backup::clock());
             if is_news(logged, &error) {

@@ -108,6 +108,18 @@ impl Known {
         self.change(|state| state.inspection = Some(inspection));
     }
 
+    pub(super) fn target(&self) -> &str {
+        &self.target
+    }
+
+    /// Why the location is misplaced, unless the last inspection has found the same.
+    pub(super) fn new_doubt<'a>(&self, coverage: &'a Coverage) -> Option<&'a str> {
+        let is_known =
+            self.state().inspection.as_ref().is_some_and(|last| last.coverage.error == coverage.error);
+        let has_contents = ![Verdict::Unknown, Verdict::Foreign].contains(&coverage.verdict);
+        coverage.error.as_deref().filter(|_| has_contents && !is_known)
+    }
+
     /// Records an error.
     pub(super) fn note(&self, what: &str, now: Time) {
         remember(&mut self.state().troubles, what, now);

@@ -28,7 +28,7 @@ use crate::{
         follow::RevisionSum,
         names::{DeltaName, Name},
     },
-    error::{Error, Result, file},
+    error::{Error, ReadFailure, Result, file},
     location::{Draft, Target},
 };
 
@@ -72,11 +72,39 @@ impl Archive {
     }
 
     /// The same archive, marked as partly unreadable for this reason. Such an archive is never pruned.
-    pub(crate) fn with_unread(mut self, reason: Option<&String>) -> Archive {
-        if let Some(reason) = reason {
-            Arc::make_mut(&mut self.listing).unread = Some(reason.clone());
+    pub(crate) fn with_unread(mut self, failure: Option<&ReadFailure>) -> Archive {
+        if let Some(failure) = failure {
+            let listing = Arc::make_mut(&mut self.listing);
+            listing.unread = Some(failure.clone());
+            listing.blocks_pruning = Some(failure.clone());
+            listing.obstacle = failure.obstacle.clone().or(listing.obstacle.take());
         }
         self
+    }
+
+    /// Why objects could not be read.
+    pub(crate) fn obstacle(&self) -> Option<&crate::Obstacle> {
+        self.listing.obstacle.as_ref()
+    }
+
+    /// The names of all objects.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.listing.objects.iter().map(|(_, object)| object.name.as_str())
+    }
+
+    /// Checks that a restore finds a full backup that was just stored, and that its bytes are those that were sent.
+    ///
+    /// # Errors
+    /// `Missing`, `Object` and `Target`.
+    pub fn check_stored(&self, full: &Full) -> Result<()> {
+        let name = full.object();
+        if self.catalogue.fulls().any(|listed| listed == full) {
+            return crate::full::verify(&self.target, full, false);
+        }
+        let damaged = &self.catalogue.damaged;
+        let reason = damaged.get(&Name::Seal(full.name)).or(damaged.get(&name));
+        let reason = reason.map_or("the location does not list it with its seal", String::as_str);
+        Err(Error::Missing(format!("{name}: {reason}")))
     }
 
     /// Whether a document could not be read.
@@ -249,9 +277,8 @@ impl Archive {
 
     /// The error for a target without a full backup.
     pub(crate) fn nothing(&self) -> Error {
-        if let Some(reason) = self.listing.unread.clone() {
-            let url = self.target.url().to_owned();
-            return Error::Target { url, action: "no full backup can be read".to_owned(), reason };
+        if let Some(failure) = self.listing.unread.clone() {
+            return failure.prevents(self.target.url(), "no full backup can be read");
         }
         let broken = match self.catalogue.broken.len() {
             0 => String::new(),
@@ -374,7 +401,8 @@ mod tests {
         quiet(&target);
         let mut archive = Archive::read(&target).unwrap();
         assert!(archive.pruning(Retention::default(), Time(0)).unwrap().names().is_empty());
-        archive = archive.with_unread(Some(&"the disk is gone".to_owned()));
+        archive =
+            archive.with_unread(Some(&ReadFailure { reason: "the disk is gone".to_owned(), obstacle: None }));
         archive.accepting_loss().unwrap_err();
         let error = archive.pruning(Retention::default(), Time(0)).unwrap_err().to_string();
         assert!(error.ends_with("nothing is removed: the disk is gone"), "{error}");
@@ -389,6 +417,7 @@ mod tests {
             url: String::new(),
             action: "a".to_owned(),
             reason: "access denied".to_owned(),
+            obstacle: None,
         };
         let listing = Listing::new(target.list().unwrap(), &mut |_| Err(refused()));
         let error = Archive::new(&target, listing).newest().unwrap_err().to_string();

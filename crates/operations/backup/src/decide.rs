@@ -15,6 +15,7 @@ pub(crate) mod later;
 pub(crate) mod leases;
 pub(crate) mod memory;
 pub(crate) mod names;
+pub(crate) mod obstacle;
 pub(crate) mod retention;
 pub(crate) mod rival;
 pub(crate) mod schedule;

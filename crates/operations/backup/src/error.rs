@@ -1,5 +1,7 @@
 //! Errors of this crate.
 
+use crate::{Cause, Obstacle};
+
 /// An error. The variants differ in what the caller can do about it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -13,6 +15,8 @@ pub enum Error {
         action: String,
         /// The reason.
         reason: String,
+        /// The kind of error, if the location has caused it.
+        obstacle: Option<Obstacle>,
     },
     /// An object no longer exists. Since it was listed, it may have been merged into another one, or removed.
     #[error("the backup at {url}: {action}: {reason}")]
@@ -70,6 +74,19 @@ pub enum Error {
 }
 
 impl Error {
+    /// The error of the location, if this is one.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<&Obstacle> {
+        match self {
+            Error::Target { obstacle, .. } => obstacle.as_ref(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_caused_by(&self, cause: Cause) -> bool {
+        self.obstacle().is_some_and(|obstacle| obstacle.cause == cause)
+    }
+
     /// The error message without the target's URL.
     pub(crate) fn reason(&self) -> String {
         match self {
@@ -78,6 +95,28 @@ impl Error {
             }
             other => other.to_string(),
         }
+    }
+}
+
+/// Why an object could not be read. It may be intact.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ReadFailure {
+    /// See [`Error::reason`].
+    pub(crate) reason: String,
+    pub(crate) obstacle: Option<Obstacle>,
+}
+
+impl From<&Error> for ReadFailure {
+    fn from(error: &Error) -> ReadFailure {
+        ReadFailure { reason: error.reason(), obstacle: error.obstacle().cloned() }
+    }
+}
+
+impl ReadFailure {
+    /// The error of an action that needed the object.
+    pub(crate) fn prevents(self, url: &str, action: &str) -> Error {
+        let ReadFailure { reason, obstacle } = self;
+        Error::Target { url: url.to_owned(), action: action.to_owned(), reason, obstacle }
     }
 }
 

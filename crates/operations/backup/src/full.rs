@@ -15,6 +15,7 @@ use crate::{
         catalogue::{FORMAT, Full, Seal},
         feed::PROOF,
         names::{Form, Name},
+        obstacle::Operation,
         stamp::Stamp,
         users::UsersVersion,
     },
@@ -194,11 +195,8 @@ pub(crate) fn compare(target: &Target, full: &Full, mut stored: impl Read) -> Re
         stored.by_ref().take(DIGEST_LEN + 1).read_to_end(&mut end)?;
         Ok((sha256, packing::hexadecimal(&end)))
     };
-    let (sha256, end) = found().map_err(|error| Error::Target {
-        url: target.url().to_owned(),
-        action: format!("{name} cannot be read"),
-        reason: error.to_string(),
-    })?;
+    let (sha256, end) =
+        found().map_err(|error| target.failed(Operation::Read, &format!("{name} cannot be read"), &error))?;
     let known = &full.seal.sha256;
     match (sha256 == *known, end == *known) {
         (true, true) => Ok(()),

@@ -11,7 +11,7 @@ use std::{
 
 use self::read::{Finding, Reading};
 use crate::{
-    Archive, Coverage, Expected, Fork, Retention, Time, Verdict,
+    Archive, Cause, Coverage, Expected, Fork, Obstacle, Retention, Time, Verdict,
     archive::{Comparisons, Listing},
     decide::{
         catalogue::{Damage, DamagedObject, FORMAT},
@@ -20,7 +20,7 @@ use crate::{
         memory::{KnownFull, Lost},
         names::Name,
     },
-    error::{Error, Result},
+    error::{Error, ReadFailure, Result},
     full::write_document,
     location::{Listed, Target},
 };
@@ -183,8 +183,7 @@ impl Inspector {
 
     /// Like [`Inspector::look`], but reports an error as the verdict.
     pub fn answer(&mut self, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
-        let failed =
-            |error: Error| Inspection { coverage: Coverage::unknown(error.to_string(), now), archive: None };
+        let failed = |error: Error| Inspection::failed(error.to_string(), error.obstacle().cloned(), now);
         self.look(depth, expected, now, &|_, _, _| {}).unwrap_or_else(failed)
     }
 
@@ -269,12 +268,17 @@ impl Inspector {
             match read::object(archive, name, depth)? {
                 // The object was also missing after the previous listing.
                 Reading::Gone if *finding == Finding::Gone => {
-                    *finding = Finding::Failed("it is listed, but cannot be read".to_owned());
+                    let reason = "it is listed, but cannot be read".to_owned();
+                    *finding = Finding::Failed(ReadFailure { reason, obstacle: None });
                 }
                 Reading::Gone => (*finding, is_settled) = (Finding::Gone, false),
+                // Any number of old objects can be archived while the location works.
+                Reading::Failed(error) if error.is_caused_by(Cause::Archived) => {
+                    *finding = Finding::Failed((&error).into());
+                }
                 Reading::Failed(error) if failures == FAILURES_MAX => return Err(error),
                 Reading::Failed(error) => {
-                    (*finding, failures) = (Finding::Failed(error.reason()), failures + 1);
+                    (*finding, failures) = (Finding::Failed((&error).into()), failures + 1);
                 }
                 Reading::Done(found) => *finding = found,
             }
@@ -288,7 +292,7 @@ impl Inspector {
         let mut contents = BTreeMap::new();
         for (name, (_, finding)) in &self.findings {
             match (finding, name) {
-                (Finding::Damaged(reason) | Finding::Failed(reason), _) => {
+                (Finding::Damaged(reason) | Finding::Failed(ReadFailure { reason, .. }), _) => {
                     damaged.push((name.clone(), reason.clone()));
                 }
                 (Finding::Intact(found), Name::Delta(delta)) => match archive.check_origin(*delta, found) {
@@ -299,7 +303,7 @@ impl Inspector {
             }
         }
         let failure = self.findings.values().find_map(|(_, finding)| match finding {
-            Finding::Failed(reason) => Some(reason),
+            Finding::Failed(failure) => Some(failure),
             _ => None,
         });
         let archive = archive.without(damaged).with_unread(failure);
@@ -320,8 +324,9 @@ impl Inspector {
         };
         let unreadable = archive.catalogue.damaged.keys().filter(is_unreadable);
         coverage.set_unreadable(&Vec::from_iter(unreadable.map(ToString::to_string)));
-        if let Some(reason) = self.target.doubt() {
-            coverage.set_misplaced(reason);
+        coverage.obstacle = archive.obstacle().filter(|_| !coverage.unreadable.is_empty()).cloned();
+        if let Some(doubt) = self.target.doubt() {
+            coverage.set_misplaced(&doubt.reason);
         }
         Inspection { coverage, archive: Some(archive) }
     }
@@ -425,6 +430,11 @@ impl Inspector {
 }
 
 impl Inspection {
+    /// The result for a target that cannot be read.
+    pub(crate) fn failed(error: String, obstacle: Option<Obstacle>, now: Time) -> Inspection {
+        Inspection { coverage: Coverage { obstacle, ..Coverage::unknown(error, now) }, archive: None }
+    }
+
     /// Describes what is wrong, with object names and error texts. `None` if the only problem is that the backup is
     /// late, or that the last restore drill failed.
     #[must_use]

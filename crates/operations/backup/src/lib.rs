@@ -23,7 +23,7 @@
 //!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
 //!   which `status`, `doctor` and `fleet` read. `MemberAnswer::of_cluster` lets the other members confirm the
-//!   writer's answer.
+//!   writer's answer. An error of the location travels with the answer as an `Obstacle`, and chooses the advice.
 //! - **one history**: `decide::chain` links each object to the revisions before it, and `decide::fork` finds objects
 //!   that disagree. `run::rival` refuses a second live writer. `decide::memory` compares the location with what the
 //!   cluster remembers of it.
@@ -60,13 +60,14 @@ pub use decide::{
     fork::Fork,
     later::Fate,
     names::Lineage,
+    obstacle::{Cause, Obstacle},
     retention::Retention,
     schedule::Schedule,
     time::Time,
 };
 pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
-pub use location::{Access, Packing, Target};
+pub use location::{Access, Doubt, Packing, Target};
 pub use published::{publish, published};
 pub use restore::{Amendment, Restore, Restored, Until, restore};
 pub use run::{Event, Report, Settings, now, run};

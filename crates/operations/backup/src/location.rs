@@ -3,8 +3,10 @@
 #[cfg(feature = "object-stores")]
 mod bucket;
 mod directory;
+pub(crate) mod errors;
 pub(crate) mod packing;
 mod scratch;
+mod sharing;
 mod spelling;
 
 use std::{
@@ -13,7 +15,9 @@ use std::{
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
+        mpsc,
     },
+    thread,
     time::Duration,
 };
 
@@ -25,6 +29,7 @@ use snapshots::{LocalFile, Stream};
 use crate::{
     decide::{
         names::{Form, Name},
+        obstacle::{Cause, Obstacle, Operation},
         stamp::{Origin, Stamp},
     },
     error::{Error, Result},
@@ -40,6 +45,18 @@ const COPY_BYTES: usize = 256 << 10;
 /// back.
 fn is_left(about: &fs::Metadata) -> bool {
     about.modified().ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age > LEFT)
+}
+
+/// Marks the error of a file outside the location, so that the location is not blamed for it.
+fn elsewhere(error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), error)
+}
+
+/// Runs work that may hang on a thread of its own. `None` if it has not ended in time; it then goes on unobserved.
+fn in_time<T: Send + 'static>(limit: Duration, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let (ends, ended) = mpsc::channel();
+    thread::Builder::new().name("backup-path".into()).spawn(move || drop(ends.send(work()))).ok()?;
+    ended.recv_timeout(limit).ok()
 }
 
 /// An unfinished file. Unless it was stored, it is removed on drop, so that it does not waste space on a full disk.
@@ -86,6 +103,8 @@ pub trait Store: Send + Sync {
     fn draft(&self) -> io::Result<LocalFile>;
     /// Removes the unfinished files of killed writers.
     fn tidy(&self) -> io::Result<()>;
+    /// Lets the other users of a shared store read and replace what this user has stored privately.
+    fn share(&self) {}
     /// Milliseconds between two writes of changes. Stores with expensive writes use a longer interval.
     fn pace(&self) -> u64;
     /// The directory in which the objects are files, if there is one.
@@ -117,8 +136,19 @@ pub struct Target {
     pub(crate) origin: Option<Origin>,
     /// See [`Target::on_side`].
     pub(crate) side: Option<usize>,
-    /// See [`Target::doubt`].
-    doubt: Option<String>,
+    /// What is odd about the spelling of the path.
+    slip: Option<String>,
+    /// See [`Target::outside_of`].
+    data_dir: Option<PathBuf>,
+}
+
+/// Why a directory is probably not the location that was meant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Doubt {
+    /// The reason, with the likely spelling.
+    pub reason: String,
+    /// Whether the directory exists, so that an earlier release may have made a backup there.
+    pub exists: bool,
 }
 
 impl fmt::Debug for Target {
@@ -197,12 +227,12 @@ impl Target {
                 return open_bucket(scheme, name, access).or_else(|reason| misused(&reason));
             }
         };
-        let doubt = spelling::slip(path);
+        let slip = spelling::slip(path);
         let path = std::path::absolute(path).map_err(crate::error::file(Path::new(path)))?;
         // Removes a trailing slash: the name of the writers' lock depends on the path.
         let path: PathBuf = path.components().collect();
         Ok(Target {
-            doubt,
+            slip,
             ..Target::new(format!("file://{}", path.display()), Arc::new(Directory::new(path)))
         })
     }
@@ -219,7 +249,8 @@ impl Target {
             claim: Arc::default(),
             origin: None,
             side: None,
-            doubt: None,
+            slip: None,
+            data_dir: None,
         }
     }
 
@@ -231,21 +262,28 @@ impl Target {
 
     /// The same target, with a [doubt](Target::doubt) if it is lost together with a member's data directory.
     #[must_use]
-    pub fn outside_of(mut self, data_dir: &Path) -> Target {
-        if self.directory().is_some_and(|directory| spelling::is_inside(directory, data_dir)) {
-            self.doubt.get_or_insert_with(|| {
-                "it is inside the data directory, and would be lost with it; use a directory on another disk or machine"
-                    .to_owned()
-            });
-        }
-        self
+    pub fn outside_of(self, data_dir: &Path) -> Target {
+        Target { data_dir: Some(data_dir.to_owned()), ..self }
     }
 
     /// Why this directory is probably not the location that was meant, with the likely spelling. Such a target works,
     /// because earlier releases accepted it, but its verdict is `misplaced`. Callers refuse it if it is new.
+    ///
+    /// This looks at the directory, so it blocks while a file server is away.
     #[must_use]
-    pub fn doubt(&self) -> Option<&str> {
-        self.doubt.as_deref()
+    pub fn doubt(&self) -> Option<Doubt> {
+        const INSIDE: &str = "it is inside the data directory, and would be lost with it; use a directory on another disk or machine";
+        let directory = self.directory()?;
+        let is_inside = || self.data_dir.as_ref().is_some_and(|data| spelling::is_inside(directory, data));
+        let reason = self.slip.clone().or_else(|| is_inside().then(|| INSIDE.to_owned()))?;
+        Some(Doubt { reason, exists: directory.exists() })
+    }
+
+    /// Like [`Target::doubt`], but `None` if the directory does not answer within `limit`.
+    #[must_use]
+    pub fn doubt_within(&self, limit: Duration) -> Option<Doubt> {
+        let target = self.clone();
+        in_time(limit, move || target.doubt())?
     }
 
     /// Stands for the target in the names of etcd keys. It must be the same in all releases.
@@ -284,32 +322,62 @@ impl Target {
         self.calls.load(Ordering::Relaxed) > 0
     }
 
-    fn call<T>(&self, what: &str, work: impl FnOnce(&dyn Store) -> io::Result<T>) -> Result<T> {
+    fn call<T>(
+        &self,
+        operation: Operation,
+        what: &str,
+        work: impl FnOnce(&dyn Store) -> io::Result<T>,
+    ) -> Result<T> {
         let _call = Call::new(&self.calls);
-        work(&*self.store).map_err(|error| {
-            let url = self.url.clone();
-            let action = what.to_owned();
-            let reason = error.to_string();
-            match error.kind() {
-                io::ErrorKind::NotFound => Error::Gone { url, action, reason },
-                _ => Error::Target { url, action, reason },
+        work(&*self.store).map_err(|error| self.failed(operation, what, &error))
+    }
+
+    /// The error for a failed operation of the store.
+    pub(crate) fn failed(&self, operation: Operation, what: &str, error: &io::Error) -> Error {
+        let url = self.url.clone();
+        let action = what.to_owned();
+        let mut reason = error.to_string();
+        if error.kind() == io::ErrorKind::NotFound {
+            return Error::Gone { url, action, reason };
+        }
+        let Some(directory) = self.directory() else {
+            return Error::Target { url, action, reason, obstacle: errors::of_store(operation, error) };
+        };
+        let obstacle = errors::of_directory(operation, error);
+        if obstacle.as_ref().is_some_and(|obstacle| obstacle.cause == Cause::PermissionDenied)
+            && let Some(sharing::Sharing { group, .. }) = sharing::Sharing::of(directory)
+        {
+            let path = usertext::escape::shell_path(directory);
+            reason += &format!(
+                "; this user must be in the group {group}, and that needs access: chgrp -R {group} {path} && chmod -R g+rwX {path}"
+            );
+        }
+        Error::Target { url, action, reason, obstacle }
+    }
+
+    /// The obstacle behind an error of a writer, which also writes its full backups to unfinished files of a directory.
+    pub(crate) fn obstacle_to_writing(&self, error: &Error) -> Option<Obstacle> {
+        match error {
+            Error::File { path, source } if Path::new(path).starts_with(self.directory()?) => {
+                errors::of_directory(Operation::Write, source)
             }
-        })
+            other => other.obstacle().cloned(),
+        }
     }
 
     pub(crate) fn list(&self) -> Result<Vec<Listed>> {
-        self.call("it cannot be listed", |store| store.list())
+        self.call(Operation::List, "it cannot be listed", |store| store.list())
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>> {
-        self.call(&format!("{name} cannot be read"), |store| store.read(name))
+        self.call(Operation::Read, &format!("{name} cannot be read"), |store| store.read(name))
     }
 
     /// Opens an object for reading. A remote object is first copied to a temporary file.
     pub(crate) fn open_object(&self, name: &str) -> Result<Stream> {
         let action = format!("{name} cannot be read");
         if let Some(directory) = self.directory() {
-            return self.call(&action, |_| LocalFile::clear(directory.join(name)).open());
+            return self.call(Operation::Read, &action, |_| LocalFile::clear(directory.join(name)).open());
         }
         let copy = self.scratch()?;
         self.fetch(name, &copy.0)?;
@@ -317,31 +385,34 @@ impl Target {
     }
 
     pub(crate) fn fetch(&self, name: &str, to: &LocalFile) -> Result<()> {
-        self.call(&format!("{name} cannot be copied to {}", to.path.display()), |store| store.fetch(name, to))
+        let action = format!("{name} cannot be copied to {}", to.path.display());
+        self.call(Operation::Read, &action, |store| store.fetch(name, to))
     }
 
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<()> {
-        self.call(&format!("{name} cannot be written"), |store| store.write(name, bytes))
+        self.call(Operation::Write, &format!("{name} cannot be written"), |store| store.write(name, bytes))
     }
 
     /// Returns whether the object now exists with these contents.
     pub(crate) fn create(&self, name: &str, bytes: &[u8]) -> Result<bool> {
-        self.call(&format!("{name} cannot be written"), |store| match store.create(name, bytes) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-            done => done.map(|()| true),
+        self.call(Operation::Write, &format!("{name} cannot be written"), |store| {
+            match store.create(name, bytes) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+                done => done.map(|()| true),
+            }
         })
     }
 
     pub(crate) fn take(&self, name: &str, file: &LocalFile) -> Result<()> {
-        self.call(&format!("{name} cannot be written"), |store| store.take(name, file))
+        self.call(Operation::Write, &format!("{name} cannot be written"), |store| store.take(name, file))
     }
 
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
-        self.call(&format!("{name} cannot be removed"), |store| store.remove(name))
+        self.call(Operation::Remove, &format!("{name} cannot be removed"), |store| store.remove(name))
     }
 
     pub(crate) fn draft(&self) -> Result<Draft> {
-        self.call("cannot create a temporary file", |store| store.draft().map(Draft))
+        self.call(Operation::Write, "cannot create a temporary file", |store| store.draft().map(Draft))
     }
 
     /// Like [`Target::draft`], but for the plaintext snapshot. If `form` is encrypted, the file is kept outside the
@@ -352,16 +423,21 @@ impl Target {
 
     /// An unused, encrypted file outside the target, which may be read-only.
     pub(crate) fn scratch(&self) -> Result<Draft> {
-        self.call("cannot create a temporary file", |_| self.scratch.draft().map(Draft))
+        self.call(Operation::Write, "cannot create a temporary file", |_| self.scratch.draft().map(Draft))
     }
 
     pub(crate) fn tidy(&self) -> Result<()> {
-        self.call("unfinished files cannot be removed", |store| {
+        self.call(Operation::Remove, "unfinished files cannot be removed", |store| {
             if self.form().age {
-                scratch::sweep()?;
+                scratch::sweep().map_err(elsewhere)?;
             }
             store.tidy()
         })
+    }
+
+    /// See [`Store::share`].
+    pub(crate) fn share(&self) {
+        self.store.share();
     }
 
     pub(crate) fn pace(&self) -> u64 {

@@ -39,7 +39,8 @@ async fn publish_in_session(
     while tokio::time::timeout(PAUSE, session.expired()).await.is_err() {
         let Some(mut answer) = answer() else { continue };
         // Each put is a change that must be backed up, so only a new verdict is written, without times that pass.
-        let essence = Some((answer.writes, answer.summary.verdict, answer.summary.lineage));
+        let cause = answer.summary.obstacle.as_ref().map(|obstacle| obstacle.cause);
+        let essence = Some((answer.writes, answer.summary.verdict, answer.summary.lineage, cause));
         let key = Bytes::from(format!("{KEYS}{:x}", session.lease()));
         if checked.elapsed() >= CHECK_EVERY {
             checked = Instant::now();

@@ -6,6 +6,7 @@ mod holder;
 mod lock;
 mod memory;
 mod monitor;
+mod obstacles;
 mod owner;
 mod resume;
 mod rival;
@@ -117,6 +118,8 @@ pub enum Event {
     },
     /// This many objects were removed under the retention policy.
     Pruned(usize),
+    /// The writer has stopped without storing the last changes that it had received, for this reason.
+    Unfinished(String),
     /// An operation failed, and will be retried.
     Trouble(String),
 }

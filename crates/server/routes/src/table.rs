@@ -71,7 +71,7 @@ table! {
     Authorities: Member [Client] "GET" "/mainstay/authorities" => Anyone,
         "the authorities that the member trusts, and those that have signed its certificate and its clients'";
     Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,
-        "whether the backup can be restored, without its location and errors";
+        "whether the backup can be restored, without its location and the full texts of errors";
     Encryption: Member [Client] "GET" "/mainstay/encryption" => Anyone,
         "the id of the key in use, and the progress of a rotation";
     Rotate: Member [Client] "POST" "/mainstay/encryption/rotate" => Root,

@@ -3,12 +3,13 @@
 use serde::de::DeserializeOwned;
 
 use crate::{
+    Cause,
     decide::{
-        catalogue::{Catalogue, Documents, FORMAT, Owner},
+        catalogue::{Catalogue, Documents, FORMAT, Owner, Seal},
         names::Name,
         stamp::{Origin, Stamp},
     },
-    error::{Error, Result},
+    error::{Error, ReadFailure, Result},
     location::{Listed, Target},
 };
 
@@ -18,7 +19,11 @@ pub(crate) struct Listing {
     pub(crate) objects: Vec<(Name, Listed)>,
     pub(crate) documents: Documents,
     /// Why a document could not be read. That document counts as damaged, although it may be intact.
-    pub(crate) unread: Option<String>,
+    pub(crate) unread: Option<ReadFailure>,
+    /// The first such failure that forbids pruning. An archived document does not: it stays archived until it is removed.
+    pub(crate) blocks_pruning: Option<ReadFailure>,
+    /// The error of the location for any document, also for those that no restore needs.
+    pub(crate) obstacle: Option<crate::Obstacle>,
 }
 
 impl Listing {
@@ -33,10 +38,7 @@ impl Listing {
                     Err(Error::Gone { .. }) => continue,
                     Err(error) => {
                         found.documents.unreadable.insert(name.clone());
-                        // These do not decide what can be restored or removed.
-                        if !matches!(name, Name::Drill(_) | Name::Damage | Name::Lost) {
-                            found.unread = Some(error.reason());
-                        }
+                        found.note_failure(&name, &error);
                         Some(error.reason())
                     }
                 };
@@ -51,6 +53,33 @@ impl Listing {
             found.objects.push((name, object));
         }
         found
+    }
+
+    fn note_failure(&mut self, name: &Name, error: &Error) {
+        self.obstacle = self.obstacle.take().or_else(|| error.obstacle().cloned());
+        // These do not decide what can be restored or removed.
+        if matches!(name, Name::Drill(_) | Name::Damage | Name::Lost) {
+            return;
+        }
+        self.unread = Some(error.into());
+        // Without the owner, another cluster's lineage would count as the newest.
+        if *name == Name::Owner || !error.is_caused_by(Cause::Archived) {
+            self.blocks_pruning.get_or_insert_with(|| error.into());
+        }
+    }
+
+    /// The same listing, as if each seal that cannot be read confirmed its snapshot.
+    pub(crate) fn trusting_seals(&self) -> Listing {
+        let mut listing = self.clone();
+        for (name, object) in &self.objects {
+            if let Name::Full(full, _) = name
+                && self.documents.unreadable.contains(&Name::Seal(*full))
+            {
+                listing.documents.damaged.remove(&Name::Seal(*full));
+                listing.documents.seals.insert(*full, Seal { bytes: object.bytes, ..Seal::default() });
+            }
+        }
+        listing
     }
 
     fn add(&mut self, name: &Name, bytes: &[u8]) -> std::result::Result<(), String> {

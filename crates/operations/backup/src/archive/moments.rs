@@ -3,7 +3,7 @@
 use super::Archive;
 use crate::{
     History, Time,
-    decide::{catalogue::Choice, delta::Moments, names::DeltaName},
+    decide::{catalogue::Choice, delta::Moments, names::DeltaName, time::SECOND},
     error::{Error, Result},
 };
 
@@ -100,6 +100,8 @@ impl Archive {
                 // A delta may also record times for the revision before its first revision. Other deltas may record
                 // more times for that revision, so the search must continue.
                 found |= moments.from <= time && moments.revision >= name.first;
+                // An idle cluster can have thousands of deltas without changes.
+                found |= name.first > name.last && moments.from <= time && time.since(moments.until) < SECOND;
                 consider(moments);
             }
             if found {

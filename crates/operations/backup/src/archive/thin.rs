@@ -12,6 +12,13 @@ use crate::{
     location::Target,
 };
 
+/// What is done with the states.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Write,
+    FindOne,
+}
+
 impl Archive {
     /// Writes states that replace old changes, and returns their number. The replaced changes are then listed by
     /// [`Archive::pruning`]. They are only removed after all states are stored, so killing the process never loses
@@ -26,8 +33,22 @@ impl Archive {
         }
     }
 
+    /// Whether [`Archive::thin`] would write a state. Writes nothing.
+    ///
+    /// # Errors
+    /// As [`Archive::thin`].
+    pub fn would_thin(&self, retention: Retention, now: Time) -> Result<bool> {
+        let Some(points) = retention.points else { return Ok(false) };
+        let until = self.catalogue.exact_since(points, now);
+        Ok(self.make_states(until, HOUR, now, Mode::FindOne)? > 0)
+    }
+
     /// Writes one state for every `every` milliseconds before `until`.
     pub(crate) fn thin_until(&self, until: Time, every: u64, now: Time) -> Result<usize> {
+        self.make_states(until, every, now, Mode::Write)
+    }
+
+    fn make_states(&self, until: Time, every: u64, now: Time, mode: Mode) -> Result<usize> {
         let mut written = 0;
         for history in &self.catalogue.lineages {
             // Changes after the newest full backup stay: the next writer needs them to resume.
@@ -61,6 +82,9 @@ impl Archive {
                         Ok(())
                     })?;
                     written += states.len();
+                    if mode == Mode::FindOne && written > 0 {
+                        return Ok(written);
+                    }
                     states.into_iter().try_for_each(|state| write_state(&target, name, &state))?;
                     reached = name.last;
                     if thinner.is_over {

@@ -76,6 +76,8 @@ pub struct History {
     pub(crate) claimed_by_fulls: Vec<(i64, i64)>,
     /// Gaps before this revision do not count as data loss.
     pub(crate) kept_from: i64,
+    /// The retention policy keeps no changes before this revision. At most `kept_from`.
+    pub(crate) expired_before: i64,
 }
 
 /// The contents of a target.
@@ -195,6 +197,23 @@ impl History {
         spans
     }
 
+    /// The revisions at which changes are missing only because a full backup came before the next writer, the oldest
+    /// first. Each is the last revision of a range.
+    pub(crate) fn interruptions(&self) -> Vec<i64> {
+        let stored = self.state.map(|state| state.revision).or(self.deltas.last().map(|delta| delta.last));
+        // Without a writer, the backup is meant to consist of full backups.
+        let Some(stored) = stored else { return Vec::new() };
+        let is_open = |pair: &&[(i64, i64)]| pair[1].0 > stored && pair[0].1 >= self.kept_from;
+        self.spans().windows(2).filter(is_open).map(|pair| pair[0].1).collect()
+    }
+
+    /// The lineage without the full backups after a revision.
+    pub(crate) fn up_to(&self, revision: i64) -> History {
+        let mut history = self.clone();
+        history.fulls.retain(|full| full.revision() <= revision);
+        history
+    }
+
     /// Whether another delta contains this delta's revisions. After deltas were merged, a stale listing can still
     /// contain the originals.
     pub(crate) fn is_joined(&self, delta: &DeltaName) -> bool {
@@ -308,6 +327,19 @@ pub(super) mod tests {
         assert_eq!((newest.full.revision(), newest.revision), (20, 22));
         assert!(found.lineage("1").is_ok() && found.lineage("000002-0000000000000007").is_ok());
         assert!(found.lineage("3").unwrap_err().contains("000001-0000000000000007, 000002"));
+    }
+
+    #[test]
+    fn only_full_backups_after_the_last_writer_interrupt_the_changes() {
+        let fulls = [(1, 3, 1), (1, 20, 2), (1, 30, 3)];
+        assert_eq!(catalogue(&fulls, &[]).lineages[0].interruptions(), [0; 0], "there never was a writer");
+        let mut history = catalogue(&fulls, &[(1, 4, 10)]).lineages.remove(0);
+        assert_eq!(history.interruptions(), [10, 20]);
+        assert_eq!(history.up_to(10).newest(), Some(10));
+        history.kept_from = 20;
+        assert_eq!(history.interruptions(), [20], "the older changes would be pruned again");
+        history.state = Some(State { revision: 30, ..State::default() });
+        assert_eq!(history.interruptions(), [0; 0], "a writer has gone on after the newest");
     }
 
     #[test]

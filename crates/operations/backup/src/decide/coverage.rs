@@ -20,6 +20,7 @@ use super::{
     delta::check::Contents,
     fork::Fork,
     names::{DeltaName, Lineage},
+    obstacle::Obstacle,
     time::Time,
 };
 
@@ -94,6 +95,8 @@ pub struct Coverage {
     pub is_continuous: bool,
     /// Why the target could not be read, belongs to another cluster, or is misplaced.
     pub error: Option<String>,
+    /// The error that keeps this process from reading or writing the target, or some of its objects.
+    pub obstacle: Option<Obstacle>,
     /// Why the writer must take a new full backup; `None` if the target holds everything that the writer expects.
     pub repair: Option<String>,
 }
@@ -197,6 +200,7 @@ impl Coverage {
             unread: 0,
             is_continuous: false,
             error,
+            obstacle: None,
             repair: None,
         }
     }

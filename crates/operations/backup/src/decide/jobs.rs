@@ -1,4 +1,4 @@
-//! The queue of writes to the target. A failed write is retried before the next write starts.
+//! The queue of writes to the target. A failed delta is retried before the next write starts.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -21,6 +21,13 @@ const LARGE_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct Job(pub(crate) Content);
 
+impl Job {
+    /// Whether the backup lacks changes without it. Other jobs are given up if they fail.
+    pub(crate) fn is_needed(&self) -> bool {
+        matches!(self.0, Content::Delta { .. })
+    }
+}
+
 /// The content that a job writes.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
@@ -38,6 +45,9 @@ pub(crate) struct Queue {
     jobs: VecDeque<Content>,
     parts: Vec<DeltaName>,
     joined: Builder,
+    /// Whether the last attempt to replace the state has failed. A bucket with a retention policy refuses that, and
+    /// refuses to remove the parts of a merged delta too.
+    is_append_only: bool,
 }
 
 impl Queue {
@@ -53,9 +63,23 @@ impl Queue {
         self.jobs.is_empty()
     }
 
+    pub(crate) fn is_append_only(&self) -> bool {
+        self.is_append_only
+    }
+
+    /// Removes the first job, which has failed, unless it must be retried. Returns whether it was removed.
+    pub(crate) fn give_up(&mut self) -> bool {
+        let Some(job) = self.jobs.pop_front_if(|job| !matches!(job, Content::Delta { .. })) else {
+            return false;
+        };
+        self.is_append_only |= matches!(job, Content::State { .. });
+        true
+    }
+
     /// Removes the first job, which is now durable, and returns it.
     pub(crate) fn done(&mut self) -> Option<Content> {
         let job = self.jobs.pop_front()?;
+        self.is_append_only &= !matches!(job, Content::State { .. });
         if let Content::Delta { name, delta, .. } = &job {
             let is_large = delta.len() >= LARGE_BYTES;
             if !is_large {
@@ -73,6 +97,9 @@ impl Queue {
         let parts = std::mem::take(&mut self.parts);
         let delta = std::mem::take(&mut self.joined);
         let (Some(first), Some(last), 2..) = (parts.first(), parts.last(), parts.len()) else { return };
+        if self.is_append_only {
+            return;
+        }
         let time = parts.iter().map(|part| part.time).min().unwrap_or(first.time);
         let name = DeltaName {
             lineage: first.lineage,

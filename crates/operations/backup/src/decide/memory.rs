@@ -151,6 +151,7 @@ impl Catalogue {
                 from: Some(first.time),
                 until: Some(last.until),
                 is_lost: true,
+                is_expired: false,
                 is_last: false,
             })
         };

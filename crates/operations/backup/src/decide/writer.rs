@@ -43,7 +43,7 @@ pub struct Begin {
     pub lineage: Lineage,
     /// The first revision that it will receive.
     pub next: i64,
-    /// The last full backup of the lineage.
+    /// The last full backup of the lineage before `next`.
     pub full: Option<Full>,
     /// Whether to take a full backup immediately, because objects were lost.
     pub repairs: bool,
@@ -126,6 +126,8 @@ pub struct Writer {
     /// Times that are not stored yet. The last one may belong to a revision that has not been received.
     moments: VecDeque<Moments>,
     is_asking: bool,
+    /// Whether the next answer is followed by a write.
+    is_write_due: bool,
     /// The revision of the last answer, if the changes up to it have not arrived yet.
     awaited: Option<i64>,
     /// When the cluster answered last.
@@ -155,7 +157,7 @@ impl Writer {
     pub fn new(begin: Begin, now: Millis) -> Writer {
         let Begin { lineage, next, full, repairs, state, schedule, check_every, time } = begin;
         let seen = |state: State| Moments { from: state.time, until: state.time, revision: state.revision };
-        // A writer resumes after the newest full backup, so changes before that backup may be missing.
+        // If the previous writer has not reached the full backup, changes before that backup may be missing.
         let since = full.as_ref().map(|full| {
             let reached = state.filter(|state| state.revision >= full.revision());
             reached.and_then(|state| state.since).unwrap_or(full.revision())
@@ -174,6 +176,7 @@ impl Writer {
             is_storing: false,
             moments: state.filter(|state| state.revision == next - 1).map(seen).into_iter().collect(),
             is_asking: false,
+            is_write_due: false,
             awaited: None,
             heard: time,
             users: full.as_ref().map(|full| (full.users(), full.revision(), full.time())),
@@ -252,6 +255,13 @@ impl Writer {
             self.close(now);
             self.store();
         }
+        self.is_write_due = true;
+        self.mark(now);
+    }
+
+    /// Asks for the cluster's revision, so that the next write has this time too. Must be called between ticks that are
+    /// more than a second apart.
+    pub fn mark(&mut self, now: Millis) {
         if !self.is_asking {
             self.ask(now);
         }
@@ -273,10 +283,13 @@ impl Writer {
     /// Explains why further changes do not belong to this lineage.
     pub fn answered(&mut self, answer: Option<Answer>, now: Millis) -> Result<(), String> {
         self.is_asking = false;
+        let is_write_due = std::mem::take(&mut self.is_write_due);
         let Some(Answer { time, revision, cluster, next, leases, users }) = answer else {
             // Without a quorum there are no answers, but received changes must still be stored.
-            self.close(now);
-            self.store();
+            if is_write_due {
+                self.close(now);
+                self.store();
+            }
             return Ok(());
         };
         if cluster != self.lineage.cluster || revision < next - 1 {
@@ -311,6 +324,9 @@ impl Writer {
             self.is_hashing = true;
             self.work.push_back(Work::Hash(self.next - 1));
         }
+        if !is_write_due {
+            return Ok(());
+        }
         if revision >= self.next && self.has_room() {
             // The watch delivers changes slightly after the answer. Waiting for them lets them be stored together with
             // the time of this answer.
@@ -334,10 +350,13 @@ impl Writer {
         self.users = Some((version, revision, time));
     }
 
-    /// Must be called when a write has finished. If it is not durable, it is retried after the next answer.
+    /// Must be called when a write has finished. A delta that is not durable is retried after the next tick.
     pub fn stored(&mut self, is_durable: bool, now: Millis) {
         self.is_storing = false;
         if !is_durable {
+            if self.queue.give_up() {
+                self.store();
+            }
             return;
         }
         if let Some(Content::Delta { name, delta, safe }) = self.queue.done() {
@@ -384,11 +403,14 @@ impl Writer {
             let Some(last) = self.moments.back().filter(|last| last.revision <= come).copied() else {
                 return;
             };
-            self.report_safe(last.until, last.revision);
-            if now >= self.state_due {
-                self.note_state(last, now);
+            // If the state cannot be replaced, a delta without changes shows that the backup is up to date.
+            if !self.queue.is_append_only() || now < self.state_due {
+                self.report_safe(last.until, last.revision);
+                if now >= self.state_due {
+                    self.note_state(last, now);
+                }
+                return;
             }
-            return;
         }
         let mut safe = None;
         while let Some(moments) = self.moments.pop_front_if(|moments| moments.revision <= come) {
@@ -550,6 +572,69 @@ mod tests {
             let reopens = std::iter::from_fn(|| writer.take_work()).any(|work| matches!(work, Work::Reopen));
             assert_eq!(reopens, is_reopened, "revision {revision} after {now} ms");
         }
+    }
+
+    /// Lets a second pass, at the end of which the cluster has this revision. Returns the jobs that were run.
+    fn pass(writer: &mut Writer, second: u64, revision: i64, stores: fn(&Content) -> bool) -> Vec<Content> {
+        let now = second * 1000;
+        (writer.next..=revision).for_each(|revision| receive(writer, revision, now));
+        if second.is_multiple_of(10) {
+            writer.tick(now);
+        } else {
+            writer.mark(now);
+        }
+        let answer = answer(revision).map(|answer| Answer { time: Time(now), ..answer });
+        writer.answered(answer, now).unwrap();
+        let mut jobs = Vec::new();
+        while let Some(work) = writer.take_work() {
+            if let Work::Store(Job(job)) = work {
+                writer.stored(stores(&job), now);
+                jobs.push(job);
+            }
+        }
+        jobs
+    }
+
+    fn moments_in(job: &Content) -> Vec<(u64, i64)> {
+        let Content::Delta { delta, .. } = job else { return Vec::new() };
+        let file = delta.finish();
+        let moments = |record| match record {
+            crate::Record::Moments(Moments { until, revision, .. }) => Some((until.0 / 1000, revision)),
+            _ => None,
+        };
+        crate::read_delta(&file).unwrap().into_iter().filter_map(moments).collect()
+    }
+
+    #[test]
+    fn one_write_has_a_time_for_each_second() {
+        let mut writer = writer();
+        pass(&mut writer, 0, 5, |_| true);
+        for second in 1..10 {
+            assert!(pass(&mut writer, second, 5 + second as i64, |_| true).is_empty());
+        }
+        let jobs = pass(&mut writer, 10, 15, |_| true);
+        assert_eq!(moments_in(&jobs[0]), Vec::from_iter((0..=10).zip(5..=15)));
+    }
+
+    #[test]
+    fn a_state_that_cannot_be_replaced_holds_up_neither_changes_nor_times() {
+        let mut writer = writer();
+        let mut names = std::collections::BTreeSet::new();
+        let mut newest = (0, 0);
+        // The cluster is idle in the second half.
+        for second in 0..=2000 {
+            let revision = 5 + second.min(1000) as i64;
+            for job in pass(&mut writer, second, revision, |job| !matches!(job, Content::State { .. })) {
+                newest = moments_in(&job).into_iter().fold(newest, Ord::max);
+                match job {
+                    Content::Delta { name, .. } => assert!(names.insert(name), "{name:?} is replaced"),
+                    Content::Joined { .. } => panic!("its parts could not be removed"),
+                    Content::State { .. } => {}
+                }
+            }
+            assert!(newest.0 + 10 >= second, "at {second}, the backup ends at {newest:?}");
+        }
+        assert_eq!(newest, (2000, 1005));
     }
 
     #[test]

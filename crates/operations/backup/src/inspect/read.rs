@@ -4,7 +4,7 @@ use super::Depth;
 use crate::{
     Archive,
     decide::{delta::check::Contents, names::Name},
-    error::{Error, Result},
+    error::{Error, ReadFailure, Result},
     full,
 };
 
@@ -18,7 +18,7 @@ pub(super) enum Finding {
     /// It was listed, and did not exist a moment later.
     Gone,
     /// It could not be read, for this reason. The next check tries again.
-    Failed(String),
+    Failed(ReadFailure),
     /// The object is unchanged since it was written. `Contents` is empty for a full backup.
     Intact(Contents),
     /// It is damaged, for this reason.

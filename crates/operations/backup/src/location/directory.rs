@@ -6,16 +6,19 @@ use std::{
     io::{self, BufReader, Write},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use rustix::fs::{Mode, OFlags};
 use snapshots::LocalFile;
 
-use super::{COPY_BYTES, Draft, Listed, Store, is_left};
+use super::{COPY_BYTES, Draft, Listed, Store, elsewhere, is_left, sharing::Sharing};
 
 /// Directory for unfinished files, so that they are never listed.
-const STAGING_DIR: &str = ".unfinished";
+pub(super) const STAGING_DIR: &str = ".unfinished";
 /// Milliseconds between two writes of changes. Each write costs two syncs. Members send changes up to 100 ms late, so a change
 /// is stored after about a second.
 const PACE: u64 = 900;
@@ -28,21 +31,32 @@ pub(super) struct Directory {
     writer: u64,
     /// Distinguishes the files that this process writes at the same time.
     written: AtomicU64,
+    /// How the directory was shared when this user's objects were last checked.
+    mended: Mutex<Option<Sharing>>,
 }
 
 impl Directory {
     pub(super) fn new(path: PathBuf) -> Directory {
-        Directory { path, writer: RandomState::new().hash_one(0_u8), written: AtomicU64::new(0) }
+        let writer = RandomState::new().hash_one(0_u8);
+        Directory { path, writer, written: AtomicU64::new(0), mended: Mutex::new(None) }
     }
 
     /// Writes an unfinished file with these bytes.
     fn prepare(&self, bytes: &[u8]) -> io::Result<Draft> {
         let draft = Draft(self.draft()?);
         let mut file = make_file(&draft.0.path)?;
-        self.hand_over(&file);
+        self.give_access(&file, Sharing::of(&self.path));
         file.write_all(bytes)?;
         file.sync_all()?;
         Ok(draft)
+    }
+
+    /// Gives the other users of the location their access to a new file or directory.
+    fn give_access(&self, made: &File, sharing: Option<Sharing>) {
+        self.hand_over(made);
+        if let Some(sharing) = sharing {
+            sharing.grant(made);
+        }
     }
 
     /// If root has made a file or a directory, gives it to the user who writes this backup, who could not read it
@@ -60,14 +74,21 @@ impl Directory {
         }
     }
 
-    /// Creates a directory and its parents. Only the owner can read them, because backups contain all secrets of a
-    /// cluster.
+    /// Creates a directory and its parents. Unless the location is shared, only the owner can read them, because
+    /// backups contain all secrets of a cluster.
     fn make_folder(&self, folder: &Path) -> io::Result<()> {
         if folder.is_dir() {
             return Ok(());
         }
+        let sharing = Sharing::of(&self.path);
+        let parents = folder.ancestors().skip(1).take_while(|parent| !parent.exists()).count();
         fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-        self.hand_over(&open_no_link(folder)?);
+        self.give_access(&open_no_link(folder)?, sharing);
+        if let Some(sharing) = sharing {
+            for parent in folder.ancestors().skip(1).take(parents) {
+                sharing.grant(&open_no_link(parent)?);
+            }
+        }
         Ok(())
     }
 
@@ -148,9 +169,10 @@ impl Store for Directory {
         let mut from = File::open(self.path.join(name))?;
         if to.is_clear() {
             // Without encryption, the kernel can copy directly from file to file.
-            return io::copy(&mut from, &mut make_file(&to.path)?).map(drop);
+            return io::copy(&mut from, &mut make_file(&to.path).map_err(elsewhere)?).map(drop);
         }
-        io::copy(&mut BufReader::with_capacity(COPY_BYTES, from), &mut to.create()?).map(drop)
+        io::copy(&mut BufReader::with_capacity(COPY_BYTES, from), &mut to.create().map_err(elsewhere)?)
+            .map(drop)
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -178,7 +200,7 @@ impl Store for Directory {
 
     fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
         let opened = open_no_link(&file.path)?;
-        self.hand_over(&opened);
+        self.give_access(&opened, Sharing::of(&self.path));
         opened.sync_all()?;
         self.publish(name, &file.path)
     }
@@ -201,7 +223,20 @@ impl Store for Directory {
         Ok(LocalFile::clear(folder.join(format!("{:016x}-{number}", self.writer))))
     }
 
+    fn share(&self) {
+        let sharing = Sharing::of(&self.path);
+        let before =
+            std::mem::replace(&mut *self.mended.lock().unwrap_or_else(PoisonError::into_inner), sharing);
+        if let Some(sharing) = sharing.filter(|sharing| before != Some(*sharing)) {
+            sharing.mend(&self.path);
+        }
+    }
+
     fn tidy(&self) -> io::Result<()> {
+        // An earlier release may run as the same user, for example in a cron job.
+        if let Some(sharing) = Sharing::of(&self.path) {
+            sharing.mend(&self.path);
+        }
         for entry in fs::read_dir(self.path.join(STAGING_DIR))? {
             let entry = entry?;
             // The file may have been removed since it was listed.
@@ -231,6 +266,7 @@ mod tests {
     #[test]
     fn only_whole_objects_are_listed() {
         let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let root = dir.path().join("a/b");
         let store = Directory::new(root.clone());
         assert_eq!(store.list().unwrap(), []);

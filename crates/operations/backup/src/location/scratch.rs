@@ -11,14 +11,18 @@ use std::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use snapshots::LocalFile;
 
-use super::is_left;
+use super::{in_time, is_left};
 
 /// Prefix of the directories' names.
 const SCRATCH: &str = "mainstay-backup-";
+
+/// Maximum wait for the removal of a directory.
+const REMOVAL: Duration = Duration::from_secs(2);
 
 /// A directory in the system's temporary directory. It is created with its first file.
 pub(super) struct Scratch {
@@ -62,8 +66,13 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // Fails if the directory was never created.
-        let _ = fs::remove_dir(&self.path);
+        if *self.drafts.get_mut() == 0 {
+            return;
+        }
+        // The temporary directory may be on a file server too, and the thread that stops a member may get here.
+        let path = std::mem::take(&mut self.path);
+        let locked = self.locked.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        in_time(REMOVAL, move || drop((fs::remove_dir(path), locked)));
     }
 }
 

@@ -13,9 +13,11 @@ use types::ClusterId;
 use super::{
     Settings, in_background,
     memory::{Recalled, Recorder, try_recall},
+    obstacles::{Obstacles, Task},
 };
 use crate::{
-    Coverage, Depth, Event, Expected, Fork, Inspection, Inspector, Report, Target,
+    Cause, Coverage, Depth, Event, Expected, Fork, Inspection, Inspector, Obstacle, Report, Target,
+    decide::obstacle::Operation,
     error::{Error, Result},
     source::Source,
 };
@@ -54,6 +56,7 @@ struct Shared {
     loss: Option<Loss>,
     /// Why this cluster may not write to the target.
     refusal: Option<String>,
+    obstacles: Obstacles,
     /// The cluster that is backed up, once it has answered.
     cluster: Option<ClusterId>,
     source: Option<Source>,
@@ -74,6 +77,7 @@ impl Monitor {
             expected: None,
             loss: None,
             refusal,
+            obstacles: Obstacles::default(),
             cluster: shared.cluster,
             source: shared.source.take(),
         };
@@ -87,9 +91,22 @@ impl Monitor {
         }
     }
 
+    /// Must be called with the result of each task of the writer. Returns whether the location's error, or its absence,
+    /// is new.
+    pub(super) fn note<T>(&self, task: Task, target: &Target, result: &Result<T>) -> bool {
+        let obstacle = result.as_ref().err().and_then(|error| target.obstacle_to_writing(error));
+        let is_new = self.shared().obstacles.set(task, obstacle);
+        if is_new {
+            self.look_now();
+        }
+        is_new
+    }
+
     /// Must be called when another process of this cluster is the writer.
     pub(super) fn forget_refusal(&self) {
-        self.shared().refusal = None;
+        let mut shared = self.shared();
+        shared.refusal = None;
+        shared.obstacles = Obstacles::default();
     }
 
     /// Sets the cluster that is backed up.
@@ -140,8 +157,7 @@ impl Monitor {
             }
             report(Event::Inspected(Arc::new(found)));
         };
-        let failed =
-            |error: String| Inspection { coverage: Coverage::unknown(error, crate::clock()), archive: None };
+        let failed = |error, obstacle| Inspection::failed(error, obstacle, crate::clock());
         loop {
             let begun = tokio::time::Instant::now();
             let (writer, is_writing, expected) = {
@@ -153,7 +169,10 @@ impl Monitor {
                 inspector.remember(recalled.memory.fulls.clone(), settings.retention);
             }
             let knows_memory = recalled.is_some();
+            let shared = target.clone();
             let look = in_background("backup-look", move || {
+                // Every process does this, because only the owner of a file can share it.
+                shared.share();
                 let depth = if is_writing { Depth::Needed } else { Depth::Newest };
                 let found = inspector.answer(depth, expected, crate::clock());
                 if is_writing {
@@ -169,12 +188,15 @@ impl Monitor {
             let looked = loop {
                 match timeout(TIMEOUT.max(every), look.as_mut()).await {
                     Ok(looked) => break looked,
-                    Err(_) => on_report(failed(format!("the backup at {} does not answer", target.url()))),
+                    Err(_) => on_report(failed(
+                        format!("the backup at {} does not answer", target.url()),
+                        Some(Obstacle::new(Operation::List, Cause::Timeout, "")),
+                    )),
                 }
             };
             let found;
             (inspector, found) =
-                looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string())));
+                looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string(), None)));
             let found = self.pass_on(writer, found);
             let is_settled = is_writing || found.coverage.verdict == crate::Verdict::Current;
             on_report(found.clone());
@@ -215,8 +237,16 @@ impl Monitor {
     }
 
     /// Notifies the writer of a loss. Returns the findings from this cluster's point of view.
-    fn pass_on(&self, writer: u64, found: Inspection) -> Inspection {
+    fn pass_on(&self, writer: u64, mut found: Inspection) -> Inspection {
         let mut shared = self.shared();
+        // An old object that cannot be read does not explain why new ones are missing.
+        let own = found.coverage.obstacle.take();
+        let of_writer = shared.obstacles.worst().cloned();
+        found.coverage.obstacle = if found.coverage.verdict == crate::Verdict::Late {
+            of_writer.or(own)
+        } else {
+            own.or(of_writer)
+        };
         if let Some(reason) = found.coverage.repair.clone().filter(|_| shared.writer == writer) {
             shared.loss = Some(Loss { reason, fork: found.coverage.forks.first().cloned() });
             self.has_found_loss.notify_one();

@@ -7,10 +7,11 @@
 //! recognised by its rows. Other clusters never have the key, even if the first cluster stopped writing long ago.
 
 use bytes::Bytes;
+use proto::etcdserverpb as pb;
 
 use super::{blocking, rival};
 use crate::{
-    Full, age,
+    Cause, Full, age,
     archive::{Archive, document},
     decide::{
         catalogue::{FORMAT, History, Owner},
@@ -19,7 +20,7 @@ use crate::{
         stamp::Origin,
     },
     error::{Error, Result},
-    full::create_document,
+    full::{create_document, write_document},
     location::{Target, packing::hexadecimal},
     source::{Now, Source},
 };
@@ -56,7 +57,12 @@ impl Claim {
         let target = &archive.target;
         let known = {
             let target = target.clone();
-            blocking(move || read(&target)).await?
+            match blocking(move || read(&target)).await {
+                Err(error) if error.is_caused_by(Cause::Archived) => {
+                    Some(replace_archived(source, archive).await?.ok_or(error)?)
+                }
+                known => known?,
+            }
         };
         let owner = match known {
             Some(owner) => owner,
@@ -204,6 +210,38 @@ fn read(target: &Target) -> Result<Option<Owner>> {
         Err(Error::Gone { .. }) => Ok(None),
         known => known.map(Some),
     }
+}
+
+/// Writes the owner's document again, which a rule of the bucket has archived. `None` unless this cluster has the key with
+/// which the newest lineage is stamped.
+async fn replace_archived(source: &Source, archive: &Archive) -> Result<Option<Owner>> {
+    let lineages = &archive.catalogue.lineages;
+    let Some(origin) = lineages.last().and_then(|newest| newest.origin) else { return Ok(None) };
+    let request = pb::RangeRequest {
+        key: KEYS.as_bytes().into(),
+        range_end: client::prefix_end(KEYS.as_bytes()).into(),
+        keys_only: true,
+        serializable: source.is_without_quorum,
+        ..Default::default()
+    };
+    let pairs = source.client.range(request).await?.kvs;
+    let mut names = pairs.iter().filter_map(|pair| std::str::from_utf8(&pair.key).ok()?.strip_prefix(KEYS));
+    let name = names.find(|name| Origin::of_owner(name) == origin);
+    let first = lineages.iter().find(|history| history.origin == Some(origin));
+    let (Some(name), Some(first)) = (name, first) else { return Ok(None) };
+    if rival::is_barred(source, name).await? {
+        return Ok(None);
+    }
+    let owner = Owner {
+        format: FORMAT,
+        time: first.fulls.first().map_or_else(crate::clock, Full::time),
+        cluster: format!("{:x}", first.lineage.cluster.0),
+        key: name.to_owned(),
+    };
+    let (target, document) = (archive.target.clone(), owner.clone());
+    // If it cannot be replaced, the next writer finds the owner in the same way.
+    let _ = blocking(move || write_document(&target, &Name::Owner, &document)).await;
+    Ok(Some(owner))
 }
 
 /// Records the owner of a target. Returns the existing owner if another process was faster.

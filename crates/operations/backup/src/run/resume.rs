@@ -1,9 +1,9 @@
-//! Decides where a backup continues: after its newest revision, if the cluster still has the same history.
+//! Decides where a backup continues: after the last changes that were stored, if the cluster still has the same history.
 
 use std::time::Duration;
 
 use crate::{
-    FORMAT, Fork, State, Target,
+    Cause, FORMAT, Fork, State, Target,
     archive::Archive,
     decide::{
         catalogue::{Full, History},
@@ -45,7 +45,7 @@ pub(crate) struct Start {
     pub(crate) watched: Watched,
     /// Why a new lineage was begun; `None` if the last one continues.
     pub(crate) anew: Option<String>,
-    /// The newest full backup of the lineage.
+    /// The newest full backup of the lineage before `next`.
     pub(crate) full: Option<Full>,
     /// The last state that the previous writer recorded.
     pub(crate) state: Option<State>,
@@ -96,7 +96,14 @@ pub(crate) async fn start(
         (None, _) => "the location is empty, but the cluster has had a backup there".to_owned(),
         (_, Some(fork)) => fork.text(),
         (Some(history), None) => match go_on(source, &archive, history.clone(), &at).await? {
-            Ok(start) => return Ok(Start { target: claim.renew(source, archive.target).await?, ..start }),
+            Ok(start) => {
+                let earlier = match role {
+                    Role::Writer { .. } => go_back(source, &archive, history, &at).await?,
+                    Role::Guest => None,
+                };
+                let target = claim.renew(source, archive.target).await?;
+                return Ok(Start { target, ..earlier.unwrap_or(start) });
+            }
             Err(reason) => reason,
         },
     };
@@ -142,6 +149,7 @@ async fn claim_lineage(target: &Target, lineage: Lineage, at: &Now, lease: Optio
             url: target.url().to_owned(),
             action: format!("{lineage} cannot be begun"),
             reason: "another process has just begun it".to_owned(),
+            obstacle: None,
         }),
     })
     .await
@@ -151,8 +159,10 @@ async fn claim_lineage(target: &Target, lineage: Lineage, at: &Now, lease: Optio
 /// clusters would remove each other's backups.
 fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
     let other = archive.catalogue.lineages.iter().find(|history| {
-        history.lineage.cluster != at.cluster
-            && history.state.is_some_and(|state| state.time.0.abs_diff(at.time.0) < IN_USE)
+        // Under a retention policy, the state stays as it was first written.
+        let times = history.state.map(|state| state.time).into_iter();
+        let mut times = times.chain(history.deltas.last().map(|delta| delta.time));
+        history.lineage.cluster != at.cluster && times.any(|time| time.0.abs_diff(at.time.0) < IN_USE)
     });
     other.map_or(Ok(()), |other| {
         let cluster = other.lineage.cluster.0;
@@ -177,7 +187,19 @@ fn check_form(archive: &Archive) -> Result<()> {
         action: "it is encrypted".to_owned(),
         reason: "--encrypt-to (on a member, --backup-encrypt-to) is missing; an unencrypted backup needs its own location"
             .to_owned(),
+        obstacle: None,
     })
+}
+
+/// Resumes before full backups that were taken while no writer ran, as far back as the cluster has the changes. The cluster
+/// must have proved that it has the history of the newest full backup too.
+async fn go_back(source: &Source, archive: &Archive, history: &History, at: &Now) -> Result<Option<Start>> {
+    for revision in history.interruptions() {
+        if let Ok(start) = go_on(source, archive, history.up_to(revision), at).await? {
+            return Ok(Some(start));
+        }
+    }
+    Ok(None)
 }
 
 /// Resumes the last lineage. The inner error is the reason why it cannot be resumed.
@@ -254,6 +276,7 @@ async fn last_sums(
         match sums {
             // A damaged file stays damaged.
             Err(error @ Error::Object { .. }) => return Ok(Err(error.to_string())),
+            Err(error) if error.is_caused_by(Cause::Archived) => return Ok(Err(error.to_string())),
             Err(Error::Target { .. }) if reads < READS => tokio::time::sleep(pause).await,
             Err(error @ Error::Target { .. }) => {
                 // If the whole target fails, a new lineage would fail, too.

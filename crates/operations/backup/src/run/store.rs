@@ -1,6 +1,7 @@
 //! Carries out the write jobs of a backup writer.
 
 use crate::{
+    Cause,
     decide::{
         jobs::{Content, Job},
         names::Name,
@@ -17,7 +18,16 @@ impl Job {
     /// `Target`.
     pub fn run(&self, target: &Target) -> Result<()> {
         match &self.0 {
-            Content::Delta { name, delta, .. } => target.write_delta(*name, delta),
+            Content::Delta { name, delta, .. } => match target.write_delta(*name, delta) {
+                // An earlier attempt has stored it, and its response was lost.
+                Err(error)
+                    if error.is_caused_by(Cause::RetentionPolicy)
+                        && target.read(&Name::Delta(*name).to_string()).is_ok() =>
+                {
+                    Ok(())
+                }
+                written => written,
+            },
             Content::Joined { name, delta, parts } => {
                 target.write_delta(*name, delta)?;
                 let mut others = parts.iter().filter(|part| *part != name);

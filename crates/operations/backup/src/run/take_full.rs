@@ -26,6 +26,18 @@ pub(crate) struct Order {
     pub(crate) link: Option<Link>,
 }
 
+/// Writes the documents again that are needed for ever, and rarely change. A bucket's rule that archives old objects would
+/// otherwise reach them, however long it waits.
+fn renew_documents(target: &Target) {
+    if target.directory().is_some() {
+        return;
+    }
+    for name in [Name::Owner, Name::Pruned].map(|name| name.to_string()) {
+        // A retention policy refuses this, and the document may not exist. Neither harms the backup.
+        let _ = target.read(&name).and_then(|bytes| target.write(&name, &bytes));
+    }
+}
+
 /// Takes a full backup. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
 ///
 /// # Errors
@@ -69,6 +81,7 @@ pub(crate) fn take(
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     target.take(&full.object().to_string(), &draft.0)?;
     write_document(target, &Name::Seal(full.name), &full.seal)?;
+    renew_documents(target);
     report(Event::Full { revision, bytes: full.seal.bytes, took: begun.elapsed() });
     Ok(full)
 }

@@ -8,7 +8,7 @@ use tokio::{
 };
 
 use crate::{
-    Event, HashRecord, Report, Retention, Time,
+    Cause, Event, HashRecord, Report, Retention, Time,
     archive::Archive,
     decide::{
         catalogue::Full,
@@ -23,6 +23,7 @@ use crate::{
         Settings,
         feed::Watched,
         monitor::{Loss, Monitor},
+        obstacles::Task,
         resume,
         rival::Role,
     },
@@ -32,10 +33,13 @@ use crate::{
 /// Timeout for writing the last changes at shutdown, because a target can hang.
 const LAST: Duration = Duration::from_secs(30);
 
+/// Maximum milliseconds between two records of the cluster's revision, so that each second has one.
+const MARK_EVERY: Millis = 900;
+
 /// The result of a task.
 enum Done {
     Asked(Result<(Answer, UsersSeen)>),
-    Stored(Result<()>),
+    Stored(Task, Result<()>),
     Full(Result<Full>),
     Hashed(Result<Option<HashRecord>>, Duration),
     Pruned(Result<usize>),
@@ -95,6 +99,7 @@ pub(super) async fn write(
             start = resume::start(source, &settings.target, Role::Writer { lease }, fork) => start,
         };
         monitor.hear(&start);
+        monitor.note(Task::Start, &settings.target, &start);
         let mut shell =
             Shell::new(settings, source.clone(), monitor, report, start?, last_loss.is_some(), lease);
         let ended = tokio::select! {
@@ -103,8 +108,8 @@ pub(super) async fn write(
         };
         match timeout(LAST, shell.finish()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => report(Event::Trouble(error.to_string())),
-            Err(_) => report(Event::Trouble(format!(
+            Ok(Err(error)) => report(Event::Unfinished(error.to_string())),
+            Err(_) => report(Event::Unfinished(format!(
                 "{} does not answer; the next writer stores the last changes again",
                 settings.target.url()
             ))),
@@ -181,7 +186,10 @@ impl Shell<'_> {
             let source = self.source.clone();
             self.tasks.spawn(async move { Done::Leases(source.leases().await) });
         }
-        let mut ticks = interval(Duration::from_millis(self.settings.target.pace()));
+        let pace = self.settings.target.pace();
+        let marks = pace.div_ceil(MARK_EVERY);
+        let mut ticks = interval(Duration::from_millis(pace / marks));
+        let mut marked = 0;
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -196,7 +204,12 @@ impl Shell<'_> {
                 }
                 _ = ticks.tick() => {
                     let now = self.now();
-                    self.writer.tick(now);
+                    if marked == 0 {
+                        self.writer.tick(now);
+                    } else {
+                        self.writer.mark(now);
+                    }
+                    marked = (marked + 1) % marks;
                 }
                 Some(done) = self.tasks.join_next() => {
                     let done = done.map_err(|error| Error::Damaged(format!("a task of the backup has failed: {error}")))?;
@@ -216,6 +229,18 @@ impl Shell<'_> {
         result.map_err(|error| (self.report)(Event::Trouble(error.to_string()))).ok()
     }
 
+    /// Like [`Shell::good`], for work in the location, whose error becomes part of the verdict.
+    fn noted<T>(&self, task: Task, result: Result<T>) -> Option<T> {
+        let is_new = self.monitor.note(task, &self.settings.target, &result);
+        match result {
+            // Under a retention policy this recurs for ever, and the backup works all the same.
+            Err(error) if task == Task::Upkeep && error.is_caused_by(Cause::RetentionPolicy) && !is_new => {
+                None
+            }
+            result => self.good(result),
+        }
+    }
+
     fn hear(&mut self, done: Done) -> Result<()> {
         let now = self.now();
         match done {
@@ -224,12 +249,12 @@ impl Shell<'_> {
                 self.seen = answer.as_ref().map(|(answer, users)| (answer.revision, *users));
                 self.writer.answered(answer.map(|(answer, _)| answer), now).map_err(Error::Missing)?;
             }
-            Done::Stored(stored) => {
-                let is_durable = self.good(stored).is_some();
+            Done::Stored(task, stored) => {
+                let is_durable = self.noted(task, stored).is_some();
                 self.writer.stored(is_durable, now);
             }
             Done::Full(full) => {
-                let full = self.good(full);
+                let full = self.noted(Task::Full, full);
                 self.writer.full(full, now);
             }
             Done::Hashed(hash, took) => {
@@ -241,7 +266,7 @@ impl Shell<'_> {
                 self.writer.add_leases(leases);
             }
             Done::Pruned(pruned) => {
-                if let Some(number @ 1..) = self.good(pruned) {
+                if let Some(number @ 1..) = self.noted(Task::Prune, pruned) {
                     (self.report)(Event::Pruned(number));
                 }
                 self.monitor.look_now();
@@ -260,7 +285,8 @@ impl Shell<'_> {
                 self.tasks.spawn(async move { Done::Asked(ask(&source, question, seen).await) });
             }
             Work::Store(job) => {
-                self.tasks.spawn_blocking(move || Done::Stored(job.run(&settings.target)));
+                let task = if job.is_needed() { Task::Delta } else { Task::Upkeep };
+                self.tasks.spawn_blocking(move || Done::Stored(task, job.run(&settings.target)));
             }
             Work::Full(follows) => {
                 let report = self.report.clone();
@@ -308,7 +334,7 @@ impl Shell<'_> {
         while self.writer.is_storing()
             && let Some(done) = self.tasks.join_next().await
         {
-            if let Ok(Done::Stored(stored)) = done {
+            if let Ok(Done::Stored(_, stored)) = done {
                 self.writer.stored(stored.is_ok(), self.now());
                 break;
             }
@@ -327,8 +353,11 @@ impl Shell<'_> {
 
     async fn store_now(&mut self, job: Job) -> Result<()> {
         let target = self.settings.target.clone();
-        super::blocking(move || job.run(&target)).await?;
-        self.writer.stored(true, self.now());
+        let is_needed = job.is_needed();
+        let stored = super::blocking(move || job.run(&target)).await;
+        let is_durable =
+            if is_needed { stored.map(|()| true)? } else { self.noted(Task::Upkeep, stored).is_some() };
+        self.writer.stored(is_durable, self.now());
         Ok(())
     }
 }

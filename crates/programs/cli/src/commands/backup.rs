@@ -8,20 +8,17 @@ mod key;
 pub(super) mod members;
 pub(crate) mod past;
 mod progress;
+mod prune;
 mod restore;
 pub(crate) mod undo;
+mod write;
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use backup::{
-    Access, Archive, Error, Event, Inspection, Packing, Pruning, Retention, Schedule, Settings, Target, Time,
-    Until, Verdict,
-};
-use client::Interrupt;
+use backup::{Access, Archive, Doubt, Error, Packing, Retention, Schedule, Settings, Target, Time, Until};
 use cmdline::typed;
 use serde_json::json;
 
-use self::progress::ProgressPrinter;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -36,7 +33,9 @@ pub(crate) use self::{
     drill::run as drill,
     get::run as get,
     key::run as new_key,
+    prune::run as prune,
     restore::run as restore,
+    write::{now, run},
 };
 
 impl From<Error> for Failed {
@@ -46,7 +45,10 @@ impl From<Error> for Failed {
             Error::Misused(what) => Failed::misused(what),
             Error::Damaged(_) | Error::Object { .. } => Failed::new(error.to_string())
                 .next("verify the backup: that reads everything, and shows what can be restored"),
-            other => Failed::new(other.to_string()),
+            other => {
+                let advice = other.obstacle().and_then(|obstacle| obstacle.cause.advice());
+                Failed::new(other.to_string()).next(advice.unwrap_or_default())
+            }
         }
     }
 }
@@ -71,9 +73,9 @@ fn target(context: &Context) -> Done<Target> {
         .with_key_file(given(flag::KEY_FILE))
         .map_err(|error| Failed::misused(format!("--key-file: {error}")))?;
     let target = Target::open_with(location(context)?, access(context))?;
-    if let Some(doubt) = target.doubt() {
+    if let Some(Doubt { reason: doubt, exists }) = target.doubt() {
         // An earlier release may have made a backup there.
-        if !target.directory().is_some_and(std::path::Path::exists) {
+        if !exists {
             return Err(Failed::misused(format!("the backup location is not valid: {doubt}")));
         }
         output::eprint_text(&format!("Warning: the backup location is a local directory, but {doubt}\n"));
@@ -110,42 +112,6 @@ fn settings(context: &Context) -> Done<Settings> {
         retention: retention.unwrap_or_default(),
         check_every: Duration::from_nanos(check_every.unwrap_or(0).unsigned_abs()),
     })
-}
-
-pub(crate) async fn run(context: Context) -> Done {
-    let settings = settings(&context)?;
-    let mut interrupt =
-        Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
-    let printer = Arc::new(ProgressPrinter::new());
-    let hears = Arc::clone(&printer);
-    backup::run(settings, Arc::new(move |event| hears.hear(&event)), async { interrupt.wait().await })
-        .await?;
-    printer.line("stopped");
-    Ok(())
-}
-
-pub(crate) async fn now(context: Context) -> Done {
-    let printer = Arc::new(ProgressPrinter::new());
-    let hears = Arc::clone(&printer);
-    let report = Arc::new(move |event: Event| {
-        // The completed backup is printed below.
-        if !matches!(event, Event::Full { .. }) {
-            hears.hear(&event);
-        }
-    });
-    let full = backup::now(settings(&context)?, report).await?;
-    printer.wipe();
-    let row = Row::new(
-        [
-            ("revision", json!(full.revision())),
-            ("time", json!(full.time().to_string())),
-            ("bytes", json!(full.seal.bytes)),
-            ("compared", json!(full.seal.hash.is_some())),
-        ],
-        vec![full.revision().to_string()],
-    );
-    let text = format!("revision {} is safe, {}\n", full.revision(), size(bytes(full.seal.bytes)));
-    output::one(context.format, row, text)
 }
 
 fn bytes(number: u64) -> i64 {
@@ -185,72 +151,6 @@ pub(crate) async fn list(context: Context) -> Done {
         output::eprint_text(&format!("Warning: {name} is incomplete or damaged, and cannot be restored\n"));
     }
     output::rows(context.format, &["TIME", "REVISION", "UNTIL", "SIZE", "CHECKED", "LINEAGE"], rows)
-}
-
-pub(crate) async fn prune(context: Context) -> Done {
-    let target = target(&context)?;
-    let retention = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
-    let (archive, pruning, plan) = match (context.flags.get(flag::ACCEPT_LOSS), side(&context)?) {
-        (true, Some(side)) => keeping_side(&target, side)?,
-        (true, None) => accepting_loss(&target)?,
-        (false, Some(_)) => return Err(Failed::misused("--side removes a history, and needs --accept-loss")),
-        (false, None) => by_retention(&target, retention)?,
-    };
-    if let Some(plan) = plan {
-        output::confirm(context.flags.get(flag::YES), &plan)?;
-    }
-    let removed = archive.prune(&pruning)?;
-    let row = Row::new([("removed", json!(removed))], vec![removed.to_string()]);
-    output::one(context.format, row, format!("{} removed\n", output::count(removed as i64, "object")))
-}
-
-/// The objects that retention does not keep, and the confirmation prompt for removing them.
-fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning, Option<String>)> {
-    let mut archive = Archive::read(target)?;
-    // `thin` only writes the states that replace old changes. The changes themselves are removed by the pruning.
-    if archive.without_noted_damage().thin(retention, backup::clock())? > 0 {
-        archive = Archive::read(target)?;
-    }
-    let pruning = archive.pruning(retention, backup::clock())?;
-    let names = pruning.names();
-    let fulls = output::count(names.iter().filter(|name| name.contains(".db")).count() as i64, "full backup");
-    let plan = format!("this removes {fulls} of {}", archive.catalogue.fulls().count());
-    Ok((archive, pruning, Some(plan).filter(|_| !names.is_empty())))
-}
-
-/// Like `by_retention`, for the other histories of forked lineages.
-fn keeping_side(target: &Target, side: usize) -> Done<(Archive, Pruning, Option<String>)> {
-    let archive = Archive::read(target)?;
-    let pruning = archive.keeping_side(side)?;
-    let objects = output::count(pruning.names().len() as i64, "object");
-    Ok((archive, pruning, Some(format!("this keeps side {side}, and removes {objects} of other histories"))))
-}
-
-/// Like `by_retention`, for damaged or lost objects.
-fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
-    let Inspection { coverage, archive } = answer::read_all(target)?;
-    if let Some((archive, fork)) = archive.as_ref().zip(coverage.forks.first()) {
-        return Err(archive.ask_for_side(fork.clone()).into());
-    }
-    let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));
-    let archive = archive.ok_or_else(|| {
-        Failed::new(format!("cannot accept the loss while {}", coverage.summary().headline))
-            .next("take a full backup first")
-    })?;
-    let pruning = archive.accepting_loss()?;
-    let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).map(|gap| format!("\n  {}", gap.text()));
-    let names = pruning.names();
-    let (removed, stay): (Vec<_>, Vec<_>) =
-        coverage.damaged.iter().partition(|(name, _)| names.contains(name));
-    for (name, _) in stay {
-        output::eprint_text(&format!(
-            "Warning: {name} identifies the backup's owner, and stays until you move it\n"
-        ));
-    }
-    let damaged = output::count(removed.len() as i64, "damaged object");
-    let plan =
-        format!("this removes {damaged}, and stops reporting what is lost{}", lost.collect::<String>());
-    Ok((archive, pruning, Some(plan).filter(|_| !coverage.is_intact())))
 }
 
 fn until(context: &Context) -> Done<Until> {

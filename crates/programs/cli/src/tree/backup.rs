@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, YES, encryption};
+use super::{BACKUPS, DRY_RUN, YES, encryption};
 use crate::{commands::backup, context::Run, flag};
 
 pub(super) const WHERE: &str =
@@ -157,6 +157,7 @@ static PRUNE: Command<Run> = Command {
         flag::SIDE
             .help("with --accept-loss: keep this one of two histories in a lineage, and remove the other"),
         YES,
+        DRY_RUN,
     ],
     positional: Positional::Never,
     action: run!(backup::prune),

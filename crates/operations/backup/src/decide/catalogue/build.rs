@@ -60,6 +60,8 @@ impl Catalogue {
             }
         }
         let is_usable = |name: Name| !self.damaged.contains_key(&name);
+        let pruned = &documents.pruned;
+        let kept_from = pruned.kept_from.get(&lineage.to_string()).copied().unwrap_or(0);
         let mut history = History {
             lineage,
             fulls: Vec::new(),
@@ -70,7 +72,11 @@ impl Catalogue {
             origin,
             claimed_deltas: Vec::new(),
             claimed_by_fulls: Vec::new(),
-            kept_from: documents.pruned.kept_from.get(&lineage.to_string()).copied().unwrap_or(0),
+            kept_from,
+            expired_before: pruned
+                .expired_before
+                .get(&lineage.to_string())
+                .map_or(kept_from, |before| kept_from.min(*before)),
         };
         let mut snapshots = BTreeMap::new();
         let mut sealed = BTreeSet::new();

@@ -185,6 +185,9 @@ pub(crate) struct Pruned {
     pub(crate) format: u32,
     /// Lineages, each with the revision before which gaps do not count as data loss.
     pub(crate) kept_from: BTreeMap<String, i64>,
+    /// The lineages in which `kept_from` was raised by accepting a loss, each with the value that retention gives it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) expired_before: BTreeMap<String, i64>,
     /// The times of the last full backups that were removed deliberately, or whose loss was accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) released: Vec<Time>,

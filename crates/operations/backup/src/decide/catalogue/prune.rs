@@ -21,6 +21,8 @@ pub struct Pruning {
     /// For each lineage, the first revision whose changes are kept. This must be stored before any object is removed:
     /// otherwise the gaps count as data loss.
     pub(crate) kept_from: BTreeMap<Lineage, i64>,
+    /// See [`History::expired_before`].
+    pub(crate) expired_before: BTreeMap<Lineage, i64>,
     /// The times of the full backups that the cluster must no longer expect. Stored like `kept_from`.
     pub(crate) released: Vec<Time>,
 }
@@ -31,6 +33,22 @@ impl Pruning {
     pub fn names(&self) -> Vec<String> {
         self.names.iter().map(ToString::to_string).collect()
     }
+
+    /// Only what `other` removes too, and the objects that `other` does not know.
+    pub(crate) fn limited_to(mut self, other: &Pruning, is_unknown: impl Fn(&Name) -> bool) -> Pruning {
+        let agreed: BTreeSet<&Name> = other.names.iter().collect();
+        self.names.retain(|name| agreed.contains(name) || is_unknown(name));
+        self.released = times_of_fulls(&self.names);
+        self
+    }
+}
+
+fn times_of_fulls(names: &[Name]) -> Vec<Time> {
+    let time = |name: &Name| match name {
+        Name::Full(full, _) => Some(full.time),
+        _ => None,
+    };
+    names.iter().filter_map(time).collect()
 }
 
 impl Catalogue {
@@ -79,6 +97,7 @@ impl Catalogue {
         let is_useless = |name: &&Name| matches!(name, Name::Seal(full) if full.time < newest.time());
         names.extend(self.lone_seals.iter().filter(is_useless).cloned());
         let mut kept_from = BTreeMap::new();
+        let mut expired_before = BTreeMap::new();
         let exact_since = retention.points.map(|points| self.exact_since(points, now));
         for history in &self.lineages {
             let from = followed.get(&history.lineage);
@@ -86,6 +105,7 @@ impl Catalogue {
             names.extend(self.unused(history, from.copied(), is_alive));
             let from = from.copied().or_else(|| self.is_over(history).then(|| history.end()));
             kept_from.insert(history.lineage, from.unwrap_or(0).max(history.kept_from));
+            expired_before.insert(history.lineage, from.unwrap_or(0).max(history.expired_before));
             if let Some(until) = exact_since
                 && !self.is_planned(history.lineage, now)
             {
@@ -94,7 +114,7 @@ impl Catalogue {
         }
         let old = |(_, time): &&(Name, Time)| now.since(*time) > UNSEALED_STAYS;
         names.extend(self.stray.iter().filter(old).map(|(name, _)| name.clone()));
-        Pruning { names, kept_from, released }
+        Pruning { names, kept_from, expired_before, released }
     }
 
     /// Whether changes follow a full backup that `earlier`, the previous one that is kept, does not lead to. This is
@@ -114,11 +134,9 @@ impl Catalogue {
     /// Removes these objects, and changes nothing about the gaps that are accepted.
     pub(crate) fn removing(&self, names: Vec<Name>) -> Pruning {
         let kept_from = self.lineages.iter().map(|history| (history.lineage, history.kept_from)).collect();
-        let released = names.iter().filter_map(|name| match name {
-            Name::Full(full, _) => Some(full.time),
-            _ => None,
-        });
-        Pruning { released: released.collect(), kept_from, names }
+        let expired_before =
+            self.lineages.iter().map(|history| (history.lineage, history.expired_before)).collect();
+        Pruning { released: times_of_fulls(&names), kept_from, expired_before, names }
     }
 
     /// Accepts the losses before the newest range: removes damaged objects, and accepts the gaps.
@@ -174,9 +192,10 @@ impl Catalogue {
                 .filter(|delta| from.is_none_or(|from| delta.last < from));
             names.extend(unused.map(|delta| Name::Delta(*delta)));
         }
-        if is_over && !is_alive && history.state.is_some() {
-            names.push(Name::State(history.lineage));
-            names.extend(history.drill.iter().map(|_| Name::Drill(history.lineage)));
+        let [state, drill] = [Name::State(history.lineage), Name::Drill(history.lineage)];
+        if is_over && !is_alive && (history.state.is_some() || self.damaged.contains_key(&state)) {
+            names.push(state);
+            names.extend((history.drill.is_some() || self.damaged.contains_key(&drill)).then_some(drill));
         }
         names
     }

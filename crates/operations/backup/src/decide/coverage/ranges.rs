@@ -33,6 +33,8 @@ pub struct Gap {
     pub until: Option<Time>,
     /// Whether part of the gap was once stored and was not pruned deliberately.
     pub is_lost: bool,
+    /// Whether the retention policy keeps no changes from this period.
+    pub is_expired: bool,
     /// Whether nothing after it can be restored.
     pub is_last: bool,
 }
@@ -52,14 +54,25 @@ pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Rang
         if let Some(lost) = claims.within(0, first.first - 1) {
             gaps.push(Gap { until: first.from, ..Gap::lost(lost.0, first.first - 1, before.flatten()) });
         } else if let Some(from) = before {
-            gaps.push(Gap { revisions: None, from, until: first.from, is_lost: false, is_last: false });
+            let is_expired = ranges.last().is_some_and(|range| {
+                catalogue.history(range.lineage).is_some_and(|earlier| earlier.expired_before > range.last)
+            });
+            gaps.push(Gap {
+                revisions: None,
+                from,
+                until: first.from,
+                is_lost: false,
+                is_expired,
+                is_last: false,
+            });
         }
         gaps.extend(own.windows(2).filter(|pair| pair[0].last + 1 < pair[1].first).map(|pair| {
             let first = pair[0].last + 1;
             let last = pair[1].first - 1;
             let is_thinned = history.thinned.iter().any(|state| state.first <= first && last < state.last);
             let is_lost = !is_thinned && claims.within(first, last).is_some();
-            Gap { until: pair[1].from, is_lost, ..Gap::lost(first, last, pair[0].until) }
+            let is_expired = is_thinned || !is_lost && last < history.expired_before;
+            Gap { until: pair[1].from, is_lost, is_expired, ..Gap::lost(first, last, pair[0].until) }
         }));
         let is_last = Some(history.lineage) == restorable;
         if let Some((_, end)) = last.last.checked_add(1).and_then(|next| claims.within(next, i64::MAX)) {
@@ -70,7 +83,7 @@ pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Rang
     let is_expected = given.expected.is_none_or(|expected| restorable >= Some(expected.lineage));
     if let Some(last) = ranges.last().filter(|_| newest != restorable || !is_expected) {
         // Changes were stored in a lineage that has no full backup.
-        gaps.push(Gap { revisions: None, from: last.until, until: None, is_lost: true, is_last: true });
+        gaps.push(Gap { revisions: None, is_last: true, ..Gap::lost(0, 0, last.until) });
     }
     // The location's own documents may show the same loss.
     let overlaps = |one: &Gap, other: &Gap| {
@@ -84,7 +97,14 @@ pub(super) fn of(catalogue: &Catalogue, given: &CoverageInputs<'_>) -> (Vec<Rang
 
 impl Gap {
     fn lost(first: i64, last: i64, from: Option<Time>) -> Gap {
-        Gap { revisions: Some((first, last)), from, until: None, is_lost: true, is_last: false }
+        Gap {
+            revisions: Some((first, last)),
+            from,
+            until: None,
+            is_lost: true,
+            is_expired: false,
+            is_last: false,
+        }
     }
 }
 

@@ -48,15 +48,34 @@ impl MemberAnswer {
         let (agreeing, differing): (Vec<_>, Vec<_>) =
             readers.iter().partition(|reader| reader.agrees_with(&lead));
         let mut summary = lead.summary.clone();
+        // An answer that was kept in a key has no details.
+        let own_error = summary.obstacle.as_ref().map(ToString::to_string);
+        summary.details.retain(|line| Some(line) != own_error.as_ref());
         if let Some(verdict) = differing.iter().map(|reader| reader.doubt(&lead)).max() {
             if verdict > summary.verdict && !summary.verdict.loses_writes() {
+                summary.obstacle = None;
                 summary.set_verdict(verdict);
+                // Without its error, it is only known that the member cannot read the location.
+                if differing.iter().all(|reader| reader.summary.verdict == Verdict::Unknown) {
+                    Verdict::Unknown.next(None).clone_into(&mut summary.next);
+                }
             }
+            summary.adopt_obstacle(&differing);
             let lines = [&lead].into_iter().chain(differing).map(MemberAnswer::text);
             summary.details.splice(..0, lines);
-        } else if !summary.verdict.loses_writes() {
+            return Some(summary);
+        }
+        if !summary.verdict.loses_writes() {
             summary.confirm(&lead, &agreeing);
         }
+        // Without a writer, the error of a member that has tried to become one is the reason.
+        let hindered = if summary.verdict == Verdict::Current { &[][..] } else { &agreeing[..] };
+        summary.adopt_obstacle(hindered);
+        let lines = [&lead]
+            .into_iter()
+            .chain(hindered.iter().copied())
+            .filter_map(|one| Some(format!("member {}: {}", one.member, one.summary.obstacle.as_ref()?)));
+        summary.details.splice(..0, lines);
         Some(summary)
     }
 
@@ -84,11 +103,22 @@ impl MemberAnswer {
     fn text(&self) -> String {
         let role = if self.writes { ", the writer," } else { "" };
         let lineage = self.summary.lineage.map(|lineage| format!(" (lineage {lineage})")).unwrap_or_default();
-        format!("member {}{role} finds: {}{lineage}", self.member, self.summary.headline)
+        let error = self.summary.obstacle.as_ref().map(|error| format!("; {error}")).unwrap_or_default();
+        format!("member {}{role} finds: {}{lineage}{error}", self.member, self.summary.headline)
     }
 }
 
 impl Summary {
+    /// Lets the error of the member with the worst verdict choose the advice, unless there is an error already.
+    fn adopt_obstacle(&mut self, members: &[&MemberAnswer]) {
+        let hindered = members.iter().filter(|one| one.summary.obstacle.is_some());
+        let worst =
+            hindered.max_by_key(|one| one.summary.verdict).and_then(|one| one.summary.obstacle.clone());
+        if let Some(obstacle) = worst.filter(|_| self.obstacle.is_none()) {
+            self.set_obstacle(obstacle);
+        }
+    }
+
     /// Limits the answer to what a second member has found, and says who has checked it.
     fn confirm(&mut self, lead: &MemberAnswer, readers: &[&MemberAnswer]) {
         let confirmed = readers.iter().filter_map(|reader| reader.summary.until).max();
@@ -102,7 +132,10 @@ impl Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Time, decide::catalogue::tests::lineage};
+    use crate::{
+        Cause, Obstacle, Time,
+        decide::{catalogue::tests::lineage, obstacle::Operation},
+    };
 
     fn answer(member: &str, verdict: Verdict, number: u32) -> MemberAnswer {
         let until = Some(Time(if member == "w" { 9000 } else { 5000 }));
@@ -141,6 +174,40 @@ mod tests {
             assert_eq!(summary.verdict, combined, "{verdict:?}");
             assert!(summary.details[1].starts_with("member odd finds: "), "{summary:?}");
         }
+    }
+
+    fn hindered(member: &str, verdict: Verdict, cause: Cause) -> MemberAnswer {
+        let mut answer = answer(member, verdict, 1);
+        answer.summary.set_obstacle(Obstacle::new(Operation::List, cause, "Code"));
+        serde_json::from_value(serde_json::json!(answer)).unwrap()
+    }
+
+    #[test]
+    fn the_error_of_a_member_is_shown_and_chooses_the_advice() {
+        for cause in [Cause::CredentialsRefused, Cause::PermissionDenied, Cause::Timeout] {
+            let summary = beside_writer(&[hindered("odd", Verdict::Unknown, cause)]);
+            assert_eq!((summary.verdict, Some(&*summary.next)), (Verdict::Unconfirmed, cause.advice()));
+            assert!(summary.details[1].starts_with("member odd") && summary.details[1].contains("Code"));
+        }
+        let silent = beside_writer(&[answer("old", Verdict::Unknown, 1)]);
+        assert!(!silent.next.contains("may be missing") && silent.obstacle.is_none(), "{silent:?}");
+
+        let refused = hindered("a", Verdict::Late, Cause::ReadOnly);
+        let late = MemberAnswer::of_cluster([refused, answer("b", Verdict::Late, 1)]).unwrap();
+        assert_eq!(Some(&*late.next), Cause::ReadOnly.advice());
+        assert_eq!(late.details, ["member a: the location cannot be listed: Code"]);
+
+        let fine = beside_writer(&[hindered("a", Verdict::Current, Cause::ReadOnly)]);
+        assert!(fine.next.is_empty() && fine.details.is_empty(), "{fine:?}");
+    }
+
+    #[test]
+    fn a_cause_of_a_later_release_keeps_its_text_and_gets_the_general_advice() {
+        let mut sent = serde_json::json!(answer("new", Verdict::Empty, 1));
+        sent["obstacle"] = serde_json::json!({ "cause": "moon", "text": "it is full", "more": 1 });
+        let summary = beside_writer(&[serde_json::from_value(sent).unwrap()]);
+        assert_eq!(summary.next, Verdict::Unconfirmed.next(None));
+        assert!(summary.details[1].ends_with("; it is full"), "{summary:?}");
     }
 
     #[test]

@@ -98,6 +98,29 @@ fn older_gaps_are_a_loss_unless_they_were_pruned() {
 }
 
 #[test]
+fn a_gap_is_only_called_not_kept_if_retention_has_made_it() {
+    let mut found = running(&[(1, 10, 1), (1, 30, 2)], &[(1, 11, 12), (1, 31, 40)], 40);
+    let lines = |found: &Catalogue| {
+        let brief = |line: &String| {
+            let (head, revisions) = line.rsplit_once(": ")?;
+            Some(format!("{}: {revisions}", head.split(" from ").next()?))
+        };
+        Vec::from_iter(judge(found).summary().details.iter().filter_map(brief))
+    };
+    let [newest, earlier] = ["restorable: revisions 30 to 40", "also restorable: revisions 10 to 12"];
+    assert_eq!(lines(&found), [newest, earlier, "not covered: revisions 13 to 29"]);
+    found.lineages[0].kept_from = 30;
+    assert_eq!(lines(&found)[2], "not covered: revisions 13 to 29", "a loss was accepted");
+    found.lineages[0].expired_before = 30;
+    assert_eq!(lines(&found)[2], "not kept: revisions 13 to 29");
+
+    let mut two = running(&[(1, 10, 1), (2, 30, 2)], &[(1, 11, 12)], 30);
+    assert_eq!(lines(&two)[2], "not covered: the time between two lineages");
+    two.lineages[0].expired_before = 13;
+    assert_eq!(lines(&two)[2], "not kept: the time between two lineages");
+}
+
+#[test]
 fn a_writer_finds_what_it_has_stored_or_repairs_it() {
     let found = running(&[(1, 10, 1)], &[(1, 11, 20)], 20);
     let expecting = |number, revision, full| {

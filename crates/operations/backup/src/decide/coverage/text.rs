@@ -2,18 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Coverage, Gap, Verdict};
+use super::{Coverage, Gap, Range, Verdict};
 use crate::decide::{
     catalogue::Drill,
     fork::Fork,
     names::Lineage,
+    obstacle::Obstacle,
     time::{SECOND, Time},
 };
 
-/// Maximum number of gaps that a summary lists, applied separately to lost gaps and to other gaps.
+/// Maximum number of gaps that a summary lists, applied separately to each kind of gap.
 const GAPS_MAX: usize = 5;
 
-/// The answer without the backup's location or any error messages, because only administrators may see those.
+/// The kinds of gaps. A period that is not covered had no writer, or its loss was accepted.
+const LOST: &str = "lost";
+const NOT_COVERED: &str = "not covered";
+const NOT_KEPT: &str = "not kept";
+
+/// The answer without the backup's location or the full texts of errors, because only administrators may see those.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// The answer in one word.
@@ -36,6 +42,9 @@ pub struct Summary {
     /// For a cluster: the members that have found the backup. The first is the writer, if there is one.
     #[serde(default)]
     pub checked_by: Vec<String>,
+    /// The error of the location behind the verdict. `details` has its text too. Earlier releases send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
     /// When the target was listed.
     pub checked: Time,
 }
@@ -45,7 +54,7 @@ impl Summary {
     #[must_use]
     pub fn brief(verdict: Verdict, until: Option<Time>, revision: Option<i64>, now: Time) -> Summary {
         let headline = headline(verdict, until, revision, None, now);
-        let next = verdict.next().to_owned();
+        let next = verdict.next(None).to_owned();
         Summary {
             verdict,
             headline,
@@ -56,6 +65,7 @@ impl Summary {
             revision,
             lineage: None,
             checked_by: Vec::new(),
+            obstacle: None,
             checked: now,
         }
     }
@@ -73,7 +83,13 @@ impl Summary {
     pub(super) fn set_verdict(&mut self, verdict: Verdict) {
         self.verdict = verdict;
         self.headline = headline(verdict, self.until, self.revision, None, self.checked);
-        verdict.next().clone_into(&mut self.next);
+        verdict.next(self.obstacle.as_ref()).clone_into(&mut self.next);
+    }
+
+    /// Lets an error of the location choose the advice.
+    pub(super) fn set_obstacle(&mut self, obstacle: Obstacle) {
+        self.verdict.next(Some(&obstacle)).clone_into(&mut self.next);
+        self.obstacle = Some(obstacle);
     }
 }
 
@@ -119,7 +135,17 @@ impl Verdict {
         self >= Verdict::Late
     }
 
-    fn next(self) -> &'static str {
+    /// The recommended action.
+    pub(super) fn next(self, obstacle: Option<&Obstacle>) -> &'static str {
+        // These have another cause than an error of the location.
+        let has_own_cause = matches!(
+            self,
+            Verdict::DrillFailed | Verdict::Damaged | Verdict::Misplaced | Verdict::Forked | Verdict::Foreign
+        );
+        if let Some(advice) = obstacle.filter(|_| !has_own_cause).and_then(|obstacle| obstacle.cause.advice())
+        {
+            return advice;
+        }
         match self {
             Verdict::Current => "",
             Verdict::DrillFailed => {
@@ -129,11 +155,11 @@ impl Verdict {
                 "verify the backup to see what is missing or damaged; put those files back, or prune with --accept-loss"
             }
             Verdict::Unreadable => {
-                "give all files of the location to the user who writes the backup, as with chown -R; the log names them"
+                "verify the backup to see which objects cannot be read, and why; the member's log names them too"
             }
             Verdict::Misplaced => "correct --backup-to; the member's log has the likely spelling",
             Verdict::Unconfirmed => {
-                "check that --backup-to leads to the same storage on these members: a mount may be missing"
+                "check that --backup-to leads to the same storage on these members: a mount may be missing, or the endpoint of a bucket may differ"
             }
             Verdict::Forked => {
                 "restore with --side, or keep one history by a prune with --accept-loss and --side; a running writer begins a new lineage by itself"
@@ -167,29 +193,37 @@ impl Coverage {
             verdict: self.verdict,
             headline: headline(self.verdict, self.until(), revision, self.users_until, self.checked),
             details: self.details(gaps_max),
-            next: self.verdict.next().to_owned(),
+            next: self.verdict.next(self.obstacle.as_ref()).to_owned(),
             from: self.ranges.first().and_then(|range| range.from),
             until: self.until(),
             revision,
             lineage: self.ranges.last().map(|range| range.lineage),
             checked_by: Vec::new(),
+            obstacle: self.obstacle.clone(),
             checked: self.checked,
         }
     }
 
     fn details(&self, gaps_max: usize) -> Vec<String> {
-        let mut lines = Vec::new();
-        if let (Some(first), Some(last)) = (self.ranges.first(), self.ranges.last()) {
-            let from = first.from.map(Time::rounded_up);
-            let period = period(from, last.until.map(|until| from.map_or(until, |from| from.max(until))));
-            lines.push(format!("restorable{period}: revisions {} to {}", first.first, last.last));
+        let mut lines = Vec::from_iter(self.obstacle.as_ref().map(ToString::to_string));
+        if let Some((newest, earlier)) = self.ranges.split_last() {
+            lines.push(format!("restorable{}", newest.text()));
+            match earlier {
+                [] => {}
+                [only] => lines.push(format!("also restorable{}", only.text())),
+                [oldest, ..] => lines.push(format!(
+                    "also restorable: {} earlier periods, the oldest{}",
+                    earlier.len(),
+                    oldest.text()
+                )),
+            }
         }
-        for is_lost in [true, false] {
-            let gaps: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.is_lost == is_lost).collect();
+        for word in [LOST, NOT_COVERED, NOT_KEPT] {
+            let gaps: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.word() == word).collect();
             let (older, named) = gaps.split_at(gaps.len().saturating_sub(gaps_max));
             lines.extend(named.iter().rev().map(|gap| gap.text()));
             if !older.is_empty() {
-                lines.push(format!("{}: {} older gaps", older[0].word(), older.len()));
+                lines.push(format!("{word}: {} older gaps", older.len()));
             }
         }
         if !self.damaged.is_empty() {
@@ -272,9 +306,22 @@ fn period(from: Option<Time>, until: Option<Time>) -> String {
     part("from", from) + &part("until", until)
 }
 
+impl Range {
+    /// Its times and revisions, as the end of a sentence.
+    fn text(&self) -> String {
+        let from = self.from.map(Time::rounded_up);
+        let period = period(from, self.until.map(|until| from.map_or(until, |from| from.max(until))));
+        format!("{period}: revisions {} to {}", self.first, self.last)
+    }
+}
+
 impl Gap {
     fn word(&self) -> &'static str {
-        if self.is_lost { "lost" } else { "not kept" }
+        match (self.is_lost, self.is_expired) {
+            (true, _) => LOST,
+            (false, true) => NOT_KEPT,
+            (false, false) => NOT_COVERED,
+        }
     }
 
     /// The gap in words.

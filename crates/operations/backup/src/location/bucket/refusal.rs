@@ -7,9 +7,13 @@ use http::{Response, StatusCode};
 use serde::Deserialize;
 
 use super::Provider;
+use crate::{Cause, location::errors::Classified};
 
 /// Maximum number of characters that are shown of a server's message.
 const SHOWN_MAX: usize = 600;
+
+/// Maximum length of an error code that anyone may see.
+const CODE_MAX: usize = 64;
 
 /// Why a request failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -116,6 +120,58 @@ impl Refusal {
         ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"].contains(&self.code.as_str())
     }
 
+    fn cause(&self) -> Cause {
+        let has_code = |codes: &[&str]| codes.iter().any(|code| code.eq_ignore_ascii_case(&self.code));
+        // S3 and MinIO have no code of their own for a locked object.
+        let message = self.message.to_ascii_lowercase();
+        let is_locked = ["retention policy", "protected by object lock", "worm protected"]
+            .iter()
+            .any(|words| message.contains(words));
+        if has_code(&["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"]) {
+            Cause::Archived
+        } else if is_locked
+            || has_code(&[
+                "RetentionPolicyNotMet",
+                "ObjectUnderActiveHold",
+                "BlobImmutableDueToPolicy",
+                "BlobImmutableDueToLegalHold",
+                "FileImmutable",
+                "ObjectLocked",
+            ])
+        {
+            Cause::RetentionPolicy
+        } else if self.is_expired()
+            || self.status == StatusCode::UNAUTHORIZED
+            || has_code(&[
+                "InvalidAccessKeyId",
+                "SignatureDoesNotMatch",
+                "InvalidSecurity",
+                "AuthenticationFailed",
+                "InvalidAuthenticationInfo",
+            ])
+        {
+            Cause::CredentialsRefused
+        } else if self.is_missing_bucket() {
+            Cause::Missing
+        } else if self.is_denied() {
+            Cause::AccessDenied
+        } else {
+            Cause::Other
+        }
+    }
+
+    fn is_denied(&self) -> bool {
+        let codes = ["AccessDenied", "AuthorizationPermissionMismatch", "AuthorizationFailure", ""];
+        self.status == StatusCode::FORBIDDEN && codes.contains(&self.code.as_str())
+    }
+
+    /// The code, or else the status. A server can put any text into the code, and only a plain word is public.
+    fn public_code(&self) -> String {
+        let is_word = (1..=CODE_MAX).contains(&self.code.len())
+            && self.code.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        if is_word { self.code.clone() } else { format!("status {}", self.status.as_u16()) }
+    }
+
     fn explained(&self, provider: Provider, action: Action) -> String {
         let Refusal { status, code, region, .. } = self;
         let is_elsewhere = status.is_redirection() || code == "AuthorizationHeaderMalformed";
@@ -130,11 +186,9 @@ impl Refusal {
             _ if self.is_expired() => {
                 "the key has expired; a new one in ~/.aws/credentials is used at once".to_owned()
             }
-            "AccessDenied" | "AuthorizationPermissionMismatch" | "AuthorizationFailure" | ""
-                if *status == StatusCode::FORBIDDEN =>
-            {
-                format!("access denied: this needs {}", right(provider, action))
-            }
+            _ if self.cause() == Cause::Archived => "it is archived".to_owned(),
+            _ if self.cause() == Cause::RetentionPolicy => "a retention policy protects it".to_owned(),
+            _ if self.is_denied() => format!("access denied: this needs {}", right(provider, action)),
             _ if !region.is_empty() && (is_elsewhere || code == "IllegalLocationConstraintException") => {
                 format!("the bucket is in the region {region}: set AWS_REGION={region}")
             }
@@ -217,14 +271,17 @@ impl Failure {
 
     /// The error for callers of the store. Its kind is `NotFound` only for a missing object.
     pub(super) fn explain(self, provider: Provider, action: Action) -> io::Error {
-        match self {
-            Failure::Broken(kind, text) => io::Error::new(kind, text),
+        let code = self.refusal().map(Refusal::public_code).unwrap_or_default();
+        let (kind, cause, text) = match self {
+            Failure::Broken(kind @ io::ErrorKind::TimedOut, text) => (kind, Cause::Timeout, text),
+            Failure::Broken(kind, text) => (kind, Cause::Unreachable, text),
             Failure::Refused(refusal) => {
-                io::Error::new(refusal.kind(action), refusal.explained(provider, action))
+                (refusal.kind(action), refusal.cause(), refusal.explained(provider, action))
             }
-            Failure::Unauthorized(text) => io::Error::new(io::ErrorKind::PermissionDenied, text),
-            Failure::Invalid(text) | Failure::Unexpected(text) => io::Error::other(text),
-        }
+            Failure::Unauthorized(text) => (io::ErrorKind::PermissionDenied, Cause::CredentialsRefused, text),
+            Failure::Invalid(text) | Failure::Unexpected(text) => (io::ErrorKind::Other, Cause::Other, text),
+        };
+        io::Error::new(kind, Classified { cause, code, text })
     }
 }
 
@@ -247,6 +304,28 @@ mod tests {
     use std::io::ErrorKind::{NotFound, Other, PermissionDenied};
 
     use super::*;
+
+    #[test]
+    fn refusals_have_a_cause_and_a_public_code() {
+        for (status, code, message, cause, public) in [
+            (403, "InvalidAccessKeyId", "", Cause::CredentialsRefused, "InvalidAccessKeyId"),
+            (403, "AuthenticationFailed", "", Cause::CredentialsRefused, "AuthenticationFailed"),
+            (401, "", "", Cause::CredentialsRefused, "status 401"),
+            (403, "AccessDenied", "no", Cause::AccessDenied, "AccessDenied"),
+            (403, "InvalidObjectState", "", Cause::Archived, "InvalidObjectState"),
+            (409, "BlobArchived", "", Cause::Archived, "BlobArchived"),
+            (403, "retentionPolicyNotMet", "", Cause::RetentionPolicy, "retentionPolicyNotMet"),
+            (409, "BlobImmutableDueToPolicy", "", Cause::RetentionPolicy, "BlobImmutableDueToPolicy"),
+            (403, "AccessDenied", "object protected by object lock", Cause::RetentionPolicy, "AccessDenied"),
+            (404, "NoSuchBucket", "", Cause::Missing, "NoSuchBucket"),
+            (403, "RequestTimeTooSkewed", "", Cause::Other, "RequestTimeTooSkewed"),
+            (500, "bucket company-backups", "", Cause::Other, "status 500"),
+        ] {
+            let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
+            let refusal = Refusal::new(&Response::builder().status(status).body(Bytes::from(body)).unwrap());
+            assert_eq!((refusal.cause(), &*refusal.public_code()), (cause, public), "{code}");
+        }
+    }
 
     #[test]
     fn refusals_have_a_kind_and_say_what_to_do() {

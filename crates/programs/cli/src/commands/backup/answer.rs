@@ -1,7 +1,9 @@
 //! `backup show` and `backup verify`. Also has the code that all commands use to print whether a backup can be
 //! restored.
 
-use backup::{Archive, Coverage, Depth, Fork, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
+use backup::{
+    Archive, Cause, Coverage, Depth, Fork, Gap, Inspection, Inspector, Summary, Target, Time, Verdict,
+};
 use serde_json::{Value, json};
 
 use super::{location, progress::ProgressPrinter, target};
@@ -29,7 +31,7 @@ pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
 
 /// The answer as JSON.
 pub(in crate::commands) fn document(summary: &Summary) -> Value {
-    json!({
+    let mut all = json!({
         "verdict": summary.verdict.name(),
         "headline": summary.headline,
         "details": summary.details,
@@ -37,7 +39,11 @@ pub(in crate::commands) fn document(summary: &Summary) -> Value {
         "until": summary.until.map(|time| time.to_string()),
         "revision": summary.revision,
         "checked_by": summary.checked_by,
-    })
+    });
+    if let Some(obstacle) = &summary.obstacle {
+        all["error"] = json!(obstacle);
+    }
+    all
 }
 
 /// The answer as JSON, with each range, gap and damaged object.
@@ -51,7 +57,7 @@ pub(super) fn full_document(coverage: &Coverage) -> Value {
     let gap = |gap: &Gap| {
         let (first, last) = gap.revisions.unzip();
         let until = time(gap.until.map(Time::rounded_up));
-        json!({ "first": first, "last": last, "from": time(gap.from), "until": until, "lost": gap.is_lost })
+        json!({ "first": first, "last": last, "from": time(gap.from), "until": until, "lost": gap.is_lost, "expired": gap.is_expired })
     };
     let mut all = document(&coverage.summary());
     all["ranges"] = coverage.ranges.iter().map(range).collect();
@@ -125,16 +131,22 @@ fn print_damage(coverage: &Coverage) {
     }
 }
 
-/// Reads the whole backup. Any damage is recorded in the target, so that the writer and commands that read only a part
-/// of the backup know about it.
-pub(super) fn read_all(target: &Target) -> Done<Inspection> {
-    let mut inspector = Inspector::new(target);
+/// Reads the whole backup, and writes nothing.
+pub(super) fn inspect_all(inspector: &mut Inspector) -> Done<Inspection> {
     let printer = ProgressPrinter::new();
     let progress = |name: &str, at: usize, all: usize| printer.draw(&format!("{} of {all}: {name}", at + 1));
     let found = inspector.look(Depth::All, None, backup::clock(), &progress);
     printer.wipe();
     let found = found?;
     print_damage(&found.coverage);
+    Ok(found)
+}
+
+/// Reads the whole backup. Any damage is recorded in the target, so that the writer and commands that read only a part
+/// of the backup know about it.
+pub(super) fn read_all(target: &Target) -> Done<Inspection> {
+    let mut inspector = Inspector::new(target);
+    let found = inspect_all(&mut inspector)?;
     // A read-only backup can be verified too.
     if let Err(error) = inspector.note_damage(&found) {
         output::eprint_text(&format!("Warning: the result was not recorded: {error}\n"));
@@ -155,9 +167,15 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
     }
     if coverage.damaged.is_empty() && !coverage.unreadable.is_empty() {
         let objects = output::count(coverage.unreadable.len() as i64, "object");
-        return Err(Failed::new(format!("{objects} cannot be read, but may be intact")).next(format!(
-            "run this as the user who writes the backup, or correct the permissions at {to}"
-        )));
+        let next = match coverage.obstacle.as_ref().map(|obstacle| obstacle.cause) {
+            Some(Cause::PermissionDenied) => {
+                format!("run this as the user who writes the backup, or correct the permissions at {to}")
+            }
+            cause => {
+                cause.and_then(Cause::advice).unwrap_or("remove the cause above, and try again").to_owned()
+            }
+        };
+        return Err(Failed::new(format!("{objects} cannot be read, but may be intact")).next(next));
     }
     let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).count();
     let counts = format!(

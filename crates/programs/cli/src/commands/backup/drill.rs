@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use backup::{Archive, Drill, Restore, Restored, Target, Until};
+use backup::{Archive, Coverage, Drill, Inspection, Restore, Restored, Target, Until};
 use client::{Client, Reason, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
@@ -20,9 +20,11 @@ use snapshots::NewMember;
 use self::key::DrillKey;
 use super::{answer, bytes, span, target};
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed, MISUSED},
-    flag, output,
+    flag,
+    output::{self, quoted},
     table::Row,
 };
 
@@ -30,6 +32,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(50);
 const NAME: &str = "drill";
+const DATA_DIR: &str = "data";
+const AGAIN: &str = "repeat the drill";
 /// The key that the drill writes to its member.
 const PROBE: &[u8] = b"mainstay/backup/drill";
 
@@ -95,16 +99,40 @@ pub(crate) async fn run(context: Context) -> Done {
     let key = DrillKey::of(&context)?;
     let mut scratch = scratch(&context)?;
     let shown = prove(&target, &key, &mut scratch).await;
+    let data_dir = scratch.path.join(DATA_DIR);
     drop(scratch);
     // A usage error, such as a missing flag, is not recorded as a failed drill.
     if shown.as_ref().is_err_and(|failed| failed.code == MISUSED) {
         return shown.map(drop);
     }
     note(&target, &shown);
+    let mut goal = Goal::new();
+    if data_dir.exists() {
+        let path = data_dir.display().to_string();
+        goal.left(
+            format!("{path} cannot be removed, and holds the restored data"),
+            format!("rm -r {}", quoted(&path)),
+        );
+    }
     // The restore has only read what the newest state needs.
-    let coverage = answer::read_all(&target)?.coverage;
-    let Shown { restored, keys, writes, built, served } =
-        shown.inspect_err(|_| output::eprint_text(&answer::full_text(&coverage)))?;
+    match (shown, answer::read_all(&target)) {
+        (Ok(shown), Ok(Inspection { coverage, .. })) => {
+            print(&context, shown, &coverage)?;
+            if let Err(failed) = answer::check_intact(&context, &coverage) {
+                goal.stopped(failed, AGAIN);
+            }
+        }
+        (Err(failed), found) => {
+            found.iter().for_each(|found| output::eprint_text(&answer::full_text(&found.coverage)));
+            goal.stopped(failed, AGAIN);
+        }
+        (Ok(_), Err(failed)) => goal.stopped(failed, AGAIN),
+    }
+    goal.reached()
+}
+
+fn print(context: &Context, shown: Shown, coverage: &Coverage) -> Done {
+    let Shown { restored, keys, writes, built, served } = shown;
     let compared = restored.compared.map(|hash| hash.revision);
     let row = Row::new(
         [
@@ -113,7 +141,7 @@ pub(crate) async fn run(context: Context) -> Done {
             ("compared", json!(compared)),
             ("restored_seconds", json!(built.as_secs_f64())),
             ("served_seconds", json!(served.as_secs_f64())),
-            ("backup", answer::full_document(&coverage)),
+            ("backup", answer::full_document(coverage)),
         ],
         vec![restored.plan.revision.to_string()],
     );
@@ -141,10 +169,9 @@ pub(crate) async fn run(context: Context) -> Done {
         output::count(bytes(keys), "key"),
         span(served),
         span(built),
-        answer::full_text(&coverage)
+        answer::full_text(coverage)
     );
-    output::one(context.format, row, plain)?;
-    answer::check_intact(&context, &coverage)
+    output::one(context.format, row, plain)
 }
 
 /// Stores the result in the backup, where all commands and the web page read it.
@@ -168,7 +195,7 @@ fn note(target: &Target, shown: &Done<Shown>) {
 async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<Shown> {
     let [clients, peers] =
         ["client", "peer"].map(|name| format!("unix://{}", scratch.sockets.join(name).display()));
-    let data_dir = scratch.path.join("data");
+    let data_dir = scratch.path.join(DATA_DIR);
     let restore = Restore {
         target: target.clone(),
         until: Until::Newest,

@@ -96,7 +96,7 @@ impl ProgressPrinter {
                     "the cluster has no quorum; stored what a member has, up to revision {revision}"
                 ));
             }
-            Event::Trouble(what) => self.trouble(what),
+            Event::Trouble(what) | Event::Unfinished(what) => self.trouble(what),
             _ => {}
         }
     }
