@@ -1,0 +1,170 @@
+package backup
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"mainstay.dev/tests/interop/starter"
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// The tests in this file are about a directory on a file server: it hangs, or the machines that
+// mount it have different user numbers.
+
+// hindrance is what `status` says about an error of the location.
+type hindrance struct{ Cause, Text string }
+
+func hindered(t *testing.T, member *harness.Server, cause string) {
+	t.Helper()
+	eventually(t, "status reports "+cause, func() bool {
+		stdout, _, _ := try(t, "status", "--endpoints", member.Addr, "-o", "json")
+		return stdout != "" && parse[[]struct{ Backup struct{ Error hindrance } }](t, stdout)[0].Backup.Error.Cause == cause
+	})
+}
+
+// TestLocationHangs starts and stops a member while no call to its location, or to its temporary
+// directory, returns.
+func TestLocationHangs(t *testing.T) {
+	t.Parallel()
+	cc, err := exec.LookPath("cc")
+	if err != nil || runtime.GOOS != "linux" {
+		harness.Missing(t, "Linux, and a C compiler (cc)")
+	}
+	dir, mount := t.TempDir(), t.TempDir()
+	library, away, target := filepath.Join(dir, "away.so"), filepath.Join(dir, "away"), filepath.Join(mount, "backup")
+	if out, err := exec.Command(cc, "-shared", "-fPIC", "-o", library, "testdata/away.c", "-ldl").CombinedOutput(); err != nil {
+		t.Fatal(err, string(out))
+	}
+	// An encrypted backup uses the temporary directory.
+	public := strings.Fields(mainstay(t, "backup", "new-key", filepath.Join(dir, "key")))[0]
+	options := harness.Options{
+		DataDir: filepath.Join(dir, "data"),
+		Args:    []string{"--backup-to", target, "--backup-encrypt-to", public},
+		Env:     []string{"LD_PRELOAD=" + library, "AWAY_PATH=" + mount, "AWAY_WHILE=" + away, "TMPDIR=" + mount},
+	}
+	must(t, os.WriteFile(away, nil, 0o600))
+	member := harness.Start(t, harness.MustTarget(t), options)
+	mainstay(t, "put", "of", "a new member", "--endpoints", member.Addr)
+	must(t, os.Remove(away))
+	becomes(t, member, "current")
+
+	must(t, os.WriteFile(away, nil, 0o600))
+	must(t, member.Stop())
+	member = harness.Start(t, harness.MustTarget(t), options)
+	mainstay(t, "put", "of", "an old member", "--endpoints", member.Addr)
+	hindered(t, member, "timeout")
+	mustSay(t, "check the file server", "doctor", "--endpoints", member.Addr)
+	must(t, os.Remove(away))
+	becomes(t, member, "current")
+	reached(t, target, newest(t, member.Client(t)))
+}
+
+// asUser returns the binary as a user of this number runs it, with the strictest umask.
+func asUser(t *testing.T, dir string, user int, groups string) harness.Binary {
+	t.Helper()
+	bin := harness.MustTarget(t)
+	// The user may not enter the directory of the binary, so root opens it.
+	script := fmt.Sprintf("#!/bin/sh\numask 077\nexec 9<%q\nexec setpriv --reuid %d --regid %[2]d %s --pdeathsig keep /proc/self/fd/9 \"$@\"\n", bin.Path, user, groups)
+	bin.Path = filepath.Join(dir, fmt.Sprint("as-", user))
+	must(t, exec.Command("install", saved(t, script), bin.Path).Run())
+	return bin
+}
+
+// memberAs returns a function that starts the same member each time. The harness cannot start it:
+// another user cannot listen on its reserved ports, so they are used on another address.
+func memberAs(t *testing.T, bin harness.Binary, dataDir string) func(flags ...string) *harness.Server {
+	var addresses [2]string
+	for n := range addresses {
+		port, held, err := starter.ReservePort()
+		must(t, err)
+		t.Cleanup(func() { _ = held.Close() })
+		addresses[n] = fmt.Sprint("127.0.0.2:", port)
+	}
+	return func(flags ...string) *harness.Server {
+		client := "http://" + addresses[0]
+		flags = append(flags, "--data-dir", dataDir, "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", "http://"+addresses[1])
+		process := starter.Run(t, exec.Command(bin.Path, append([]string{"server"}, flags...)...))
+		must(t, process.Await(t.Context(), time.Minute, starter.Listens("tcp", addresses[0])))
+		return &harness.Server{Process: process, Addr: addresses[0]}
+	}
+}
+
+// TestSharedDirectory lets users of different numbers, with a common group, take turns as the writer.
+func TestSharedDirectory(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("setpriv"); err != nil || os.Geteuid() != 0 {
+		t.Skip("only root can run processes as other users, with setpriv")
+	}
+	for name, mode := range map[string]fs.FileMode{"setgid": fs.ModeSetgid | 0o777, "group-writable": 0o770} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir, err := os.MkdirTemp("/tmp", "shared")
+			must(t, err)
+			t.Cleanup(func() { _ = os.RemoveAll(dir) })
+			target := filepath.Join(dir, "backup")
+			must(t, os.Chmod(dir, 0o777))
+			must(t, os.Mkdir(target, 0o700))
+			must(t, os.Chown(target, 0, 4700))
+			must(t, os.Chmod(target, mode))
+			first, second := asUser(t, dir, 4701, "--groups 4700"), asUser(t, dir, 4702, "--groups 4700")
+			third, outsider := asUser(t, dir, 4703, "--groups 4700"), asUser(t, dir, 4704, "--clear-groups")
+			runs := func(bin harness.Binary, args ...string) {
+				t.Helper()
+				if out, err := exec.Command(bin.Path, args...).CombinedOutput(); err != nil {
+					t.Fatalf("%v: %v, %s", args, err, out)
+				}
+			}
+			startMember := memberAs(t, second, filepath.Join(dir, "data"))
+			member := startMember()
+			run := func() *starter.Process {
+				return starter.Run(t, exec.Command(first.Path, "backup", "run", "--endpoints", member.Addr, "--to", target))
+			}
+			writer := run()
+			putAndWait(t, member.Client(t), target, "by the first")
+			writer.End(syscall.SIGTERM)
+			must(t, member.Stop())
+
+			// Release 1.0 has kept everything private.
+			must(t, exec.Command("find", target, "-mindepth", "1", "-exec", "chmod", "go=", "{}", "+").Run())
+			member = startMember("--backup-to", target)
+			hindered(t, member, "permission-denied")
+			mustSay(t, "chmod -R g+rwX", "status", "--endpoints", member.Addr)
+			if public := page(t, member, "/mainstay/backup"); !strings.Contains(public, "Permission denied") || strings.Contains(public, dir) {
+				t.Errorf("anyone may read %s", public)
+			}
+			out, _ := exec.Command(third.Path, "backup", "show", "--from", target).CombinedOutput()
+			if command := fmt.Sprintf("chgrp -R 4700 %s && chmod -R g+rwX %[1]s", target); !strings.Contains(string(out), command) {
+				t.Errorf("%q is not in %s", command, out)
+			}
+			writer = run()
+			becomes(t, member, "current")
+			writer.End(syscall.SIGTERM)
+			putAndWait(t, member.Client(t), target, "by the second")
+
+			for range 2 {
+				runs(third, "backup", "now", "--endpoints", member.Addr, "--to", target)
+			}
+			runs(first, "backup", "prune", "--to", target, "--keep", "last=1", "--yes")
+			putAndWait(t, member.Client(t), target, "after the full backups")
+			runs(third, "backup", "verify", "--from", target)
+			if found := spans(t, target); len(found) != 1 {
+				t.Errorf("the backup has gaps: %v", found)
+			}
+			if out, err := exec.Command(outsider.Path, "backup", "verify", "--from", target).CombinedOutput(); err == nil {
+				t.Errorf("a user outside the group reads the backup: %s", out)
+			}
+			must(t, member.Stop())
+			if out, err := exec.Command("find", target, "-mindepth", "1", "-perm", "/007").Output(); err != nil || len(out) > 0 {
+				t.Errorf("open to others: %s %v", out, err)
+			}
+		})
+	}
+}
