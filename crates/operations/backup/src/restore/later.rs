@@ -88,7 +88,7 @@ pub(super) fn find(
             Error::Gone { .. } | Error::Target { .. } | Error::Object { .. } | Error::Misused(_) => {
                 report(&format!("Warning: later changes cannot be read: {error}"));
                 listings = 0;
-                unreadable.push((name, error.reason()));
+                unreadable.push((*name, error.reason()));
                 archive = Cow::Owned(archive.without(unreadable.clone()));
             }
             error => return Err(error),
@@ -118,21 +118,22 @@ impl Reader<'_> {
         archive: &Archive,
         moment: Position,
         horizon: Horizon,
-    ) -> std::result::Result<(), (Name, Error)> {
+    ) -> std::result::Result<(), (Box<Name>, Error)> {
         for step in route::steps(&archive.catalogue, self.at, horizon) {
             match step.source {
                 Source::Changes(name) => {
-                    self.changes(archive, name, step).map_err(|error| (Name::Delta(name), error))?;
+                    self.changes(archive, name, step).map_err(|error| (Name::Delta(name).into(), error))?;
                 }
                 Source::Full(full) => {
-                    self.full(archive, full, Some(step.after)).map_err(|error| (full.object(), error))?;
+                    self.full(archive, full, Some(step.after))
+                        .map_err(|error| (full.object().into(), error))?;
                 }
             }
             self.at = step.to;
         }
         match route::newest_full(&archive.catalogue, moment, horizon) {
             Some(full) if self.follower.needs_leases() && self.last_full != Some(full.name) => {
-                self.full(archive, full, None).map_err(|error| (full.object(), error))
+                self.full(archive, full, None).map_err(|error| (full.object().into(), error))
             }
             _ => Ok(()),
         }
