@@ -3,6 +3,8 @@ package backup
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -42,6 +44,16 @@ func (b *ruled) set(folder string, of rule) string {
 
 func noRule(*http.Request) *answer { return nil }
 
+// releaseReads runs a command with the binary in BACKUP_RELEASE, if that is set. It must print a text.
+func releaseReads(t *testing.T, part string, args ...string) {
+	t.Helper()
+	if path := os.Getenv("BACKUP_RELEASE"); path != "" {
+		if out, err := exec.Command(path, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), part) {
+			t.Errorf("the release, with %v: %v, %s", args, err, out)
+		}
+	}
+}
+
 // TestBucketRules keeps backups in buckets with settings that refuse some requests.
 func TestBucketRules(t *testing.T) {
 	b := startRuled(t)
@@ -73,6 +85,7 @@ func (b *ruled) eachSecond(t *testing.T) {
 	for n, at := range times {
 		equal(t, mainstay(t, "get", "clock", "--from", target, "--at", at.UTC().Format(time.RFC3339Nano)), fmt.Sprintln(n))
 	}
+	releaseReads(t, "verified as intact", "backup", "verify", "--from", target)
 	if said := mainstay(t, "history", "clock", "--from", target, "-o", "jsonl"); strings.Count(said, `"time"`) != 3 {
 		t.Errorf("the changes have no times:\n%s", said)
 	}
@@ -109,6 +122,7 @@ func (b *ruled) retentionPolicy(t *testing.T) {
 		return err == nil && said[0].Until.After(since)
 	})
 	must(t, member.Stop())
+	releaseReads(t, "can be restored up to now", "backup", "drill", "--from", target)
 	if said := restore(t, "--from", target, "--data-dir", t.TempDir()+"/data"); said.Revision < last {
 		t.Errorf("revision %d was restored, and %d was written", said.Revision, last)
 	}
