@@ -183,6 +183,15 @@ func TestImportNotDone(t *testing.T) {
 		line := func(key string, size int) string {
 			return fmt.Sprintf("{\"key\":%q,\"value\":%q}\n", key, strings.Repeat("v", size))
 		}
+		for _, flag := range []string{"--dry-run", "--yes"} {
+			c.ends(t, 1, line("a", 1)+line("huge", 100_000), "kv import - "+flag, "not done", "for key huge")
+		}
+		if bin.IsMainstay() {
+			c.ends(t, 0, "", "quota set few/ --keys 1")
+			c.ends(t, 1, line("a", 1)+line("few/1", 1)+line("few/2", 1), "kv import -", "not done", "mainstay quota set --keys")
+		}
+		c.ends(t, 1, "", "get a", "there is no key")
+		// A value of this size is not tried beforehand.
 		c.ends(t, 1, line("a", 6000)+line("large", 20_000)+line("z", 6000), "kv import -", "2 keys written", "not done", "for key large")
 		for _, line := range []string{"user add root:p", "user grant-role root root", "user add ann:p", "role add r",
 			"role grant-permission r read k --prefix", "role grant-permission r readwrite k0 --prefix", "user grant-role ann r", "auth enable"} {

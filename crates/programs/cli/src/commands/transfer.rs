@@ -1,6 +1,9 @@
 //! `kv export` and `kv import`: keys and values as JSON lines.
 
 mod file;
+mod unambiguous;
+
+use std::collections::BTreeSet;
 
 use client::{Client, Reason};
 use keyspace::{Class, Included, Own, Selection};
@@ -9,7 +12,10 @@ use serde_json::{Value, json};
 
 use self::file::Wanted;
 use crate::{
-    change::{Goal, Plan},
+    change::{
+        Goal, Plan,
+        room::{Put, Room},
+    },
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -97,7 +103,8 @@ pub(crate) async fn import(context: Context) -> Done {
     let same = total - planned;
     let counts = format!("{} new, {changed} changed, {same} unchanged", planned - changed);
     let overwrites = changed > 0 && !context.flags.get(flag::DRY_RUN);
-    let plan = Plan::new(if overwrites { format!("this overwrites values: {counts}") } else { counts });
+    let mut plan = Plan::new(if overwrites { format!("this overwrites values: {counts}") } else { counts });
+    check_room(&context, &client, differing(), &mut plan).await?;
     let Some(mut goal) = plan.asks_if(overwrites).ask(&context, Some(&client)).await? else { return Ok(()) };
     let mut tally = Tally::default();
     for batch in &batches {
@@ -122,6 +129,33 @@ pub(crate) async fn import(context: Context) -> Done {
     output::one(context.format, row, plain)?;
     tally.note_unwritten(cas, &mut goal);
     goal.reached()
+}
+
+/// # Errors
+/// What would stop the import halfway: a limit, a quota, or the size of a value.
+async fn check_room(
+    context: &Context,
+    client: &Client,
+    writes: impl Iterator<Item = &Difference> + Clone,
+    plan: &mut Plan,
+) -> Done {
+    let mut room = Room::survey(context, client).await;
+    for (pair, now) in writes.clone() {
+        room.put(Put { key: &pair.key, value_len: pair.value.len(), is_new: *now == 0, is_leased: false });
+    }
+    let verdict = room.check().await;
+    verdict.not_checked.iter().for_each(|what| plan.not_checked(what));
+    verdict.fits()?;
+    let too_large: BTreeSet<&[u8]> = verdict.too_large.iter().map(|key| &key[..]).collect();
+    let too_large =
+        writes.filter(|(pair, _)| too_large.contains(&pair.key[..])).map(|(pair, _)| key_and_size(pair));
+    let mut goal = Goal::new();
+    Tally { too_large: too_large.collect(), ..Tally::default() }.note_unwritten(false, &mut goal);
+    goal.reached()
+}
+
+fn key_and_size(pair: &Wanted) -> (Vec<u8>, usize) {
+    (pair.key.clone(), pair.key.len() + pair.value.len())
 }
 
 impl Tally {
@@ -233,7 +267,7 @@ async fn write(client: &Client, batch: &[Difference], cas: bool, tally: &mut Tal
             Ok(true) => tally.written += 1,
             Ok(false) => tally.refused += 1,
             Err(failed) if is_too_large(&failed) => {
-                tally.too_large.push((one.0.key.clone(), one.0.key.len() + one.0.value.len()));
+                tally.too_large.push(key_and_size(&one.0));
             }
             Err(failed) => return Err(failed),
         }

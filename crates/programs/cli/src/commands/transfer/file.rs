@@ -11,6 +11,7 @@ use cmdline::words;
 use serde_json::{Map, Value};
 use usertext::encoding;
 
+use super::unambiguous::Unambiguous;
 use crate::{
     fail::{Done, Failed},
     kv,
@@ -70,13 +71,13 @@ fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
         if line.trim().is_empty() {
             continue;
         }
-        match serde_json::from_str::<Value>(&line) {
-            Ok(document) => take(document, &mut all).map_err(wrong)?,
+        match serde_json::from_str(&line) {
+            Ok(Unambiguous(document)) => take(document, &mut all).map_err(wrong)?,
             Err(error) if !error.is_eof() => return Err(json_error(&error, number)),
             Err(_) => {
                 input.read_to_string(&mut line).map_err(|error| wrong(error.to_string()))?;
-                for document in serde_json::Deserializer::from_str(&line).into_iter::<Value>() {
-                    take(document.map_err(|error| json_error(&error, number))?, &mut all).map_err(wrong)?;
+                for document in serde_json::Deserializer::from_str(&line).into_iter::<Unambiguous>() {
+                    take(document.map_err(|error| json_error(&error, number))?.0, &mut all).map_err(wrong)?;
                 }
                 return Ok(all);
             }
@@ -88,7 +89,8 @@ fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
 fn json_error(error: &serde_json::Error, line: usize) -> String {
     let text = error.to_string();
     let reason = text.split(" at line ").next().unwrap_or(&text);
-    format!("line {}: this is not JSON: {reason}", line + error.line().saturating_sub(1))
+    let kind = if error.is_data() { "" } else { "this is not JSON: " };
+    format!("line {}: {kind}{reason}", line + error.line().saturating_sub(1))
 }
 
 /// Adds the pairs of a document: an exported pair, a list of pairs, or a response that etcdctl has printed.
@@ -121,6 +123,10 @@ fn from_etcdctl(pair: &Value) -> Result<Wanted, String> {
 }
 
 fn from_fields(fields: &Map<String, Value>) -> Result<Wanted, String> {
+    let is_twice = |name: &&str| fields.contains_key(*name) && fields.contains_key(&format!("{name}_base64"));
+    if let Some(name) = ["key", "value"].into_iter().find(is_twice) {
+        return Err(format!("it has both \"{name}\" and \"{name}_base64\""));
+    }
     let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
     let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
     wanted(key, value, |name| fields.get(name))
@@ -198,6 +204,9 @@ mod tests {
             ("{\"key\":\"\",\"value\":\"x\"}", "the key is empty"),
             ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a quoted string"),
             ("1", "an object with"),
+            (r#"{"key":"a","value":"1","key":"b"}"#, "line 1: the field \"key\" is repeated"),
+            ("[\n{\"value\":\"1\",\n\"value\":\"2\"}]", "line 3: the field \"value\" is repeated"),
+            (r#"{"key":"a","value":"1","value_base64":"Mg=="}"#, "it has both"),
         ] {
             let error = pairs(input).unwrap_err();
             assert!(error.contains(reason), "{input}: {error}");
