@@ -4,6 +4,7 @@
 //! The command then applies its changes, looks at the cluster again, and notes in the goal whatever is not as planned.
 //! Exit code 0 comes only from [`Goal::reached`].
 
+pub(crate) mod readable;
 pub(crate) mod room;
 
 use std::io::{self, IsTerminal};

@@ -1,6 +1,6 @@
 //! Prints rows in the selected format.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use cmdline::words;
 use serde_json::Value;
@@ -126,26 +126,6 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 /// Writes to standard error, and ignores errors.
 pub(crate) fn eprint_text(text: &str) {
     let _ = io::stderr().write_all(&words::to_bytes(text));
-}
-
-/// Asks for confirmation of `plan` before data is lost. Without a terminal, the answer is no.
-///
-/// # Errors
-/// When the answer is not yes.
-pub(crate) fn confirm(yes: bool, plan: &str) -> Done {
-    if yes {
-        return Ok(());
-    }
-    if !io::stdin().is_terminal() {
-        return Err(Failed::misused(format!("not done: {plan}")).next("the same command with --yes"));
-    }
-    eprint_text(&format!("{plan}\nContinue? [y/N] "));
-    let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
-    match (read, answer.trim()) {
-        (Ok(_), "y" | "Y" | "yes") => Ok(()),
-        _ => Err(Failed::new("not done")),
-    }
 }
 
 /// A number with a noun, such as `1 key` or `2 keys`.

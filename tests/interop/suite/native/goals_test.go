@@ -167,11 +167,23 @@ func TestSingleRequestsNotDone(t *testing.T) {
 			c.ends(t, 0, "", "etcdctl "+line)
 		}
 		for _, command := range []string{"put k w", "del k --yes", "txn then del k", "lease revoke --yes " + lease,
-			"lock k true", "elect k me", "bench put --requests 1"} {
+			"lock k true", "elect k me"} {
 			c.ends(t, 1, "", "--user ann:p "+command, "permission denied")
 		}
 		c.ends(t, 0, "", "get k --user ann:p", "v\n")
 	})
+}
+
+// TestBenchNotDone runs the benchmarks on a database that refuses writes, and on a directory that cannot exist.
+func TestBenchNotDone(t *testing.T) {
+	t.Parallel()
+	ours := harness.MustTarget(t)
+	c := tool{ours.Path, harness.Start(t, ours, harness.Options{Args: []string{smallQuota}}).Addr}
+	c.fill(t, func(n int) string { return fmt.Sprint("live/", n) })
+	for _, kind := range []string{"put", "get", "list", "txn", "watch", "lease", "everyday"} {
+		c.ends(t, 1, "", "bench "+kind)
+	}
+	c.ends(t, 1, "", "bench disk "+ours.Path+"/below")
 }
 
 // TestImportNotDone imports a value that is too large, and a key that the user may not write.
@@ -202,6 +214,20 @@ func TestImportNotDone(t *testing.T) {
 			lines.WriteString(line(fmt.Sprint("k0", n), 1))
 		}
 		c.ends(t, 1, lines.String()+line("k1", 1), "kv import - --user ann:p", "64 keys written", "stopped with 1 key to write", "writes the rest")
+	})
+}
+
+// TestImportOfSecrets imports Secrets into a new cluster, and then one whose key the live ones no longer have.
+func TestImportOfSecrets(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, c tool) {
+		secret := func(name, key string) string {
+			return fmt.Sprintf(`{"key":"/registry/secrets/pay/%s","value":"k8s:enc:aescbc:v1:%s:data"}`, name, key)
+		}
+		c.ends(t, 0, secret("a", "new"), "kv import -", "Not checked", "1 key written")
+		c.ends(t, 1, secret("b", "old"), "kv import -", "not done", "--assume-readable aescbc:old")
+		c.ends(t, 1, "", "get /registry/secrets/pay/b", "there is no key")
+		c.ends(t, 0, secret("b", "old"), "kv import - --assume-readable aescbc:old", "1 key written")
 	})
 }
 

@@ -14,6 +14,7 @@ use self::file::Wanted;
 use crate::{
     change::{
         Goal, Plan,
+        readable::{ApiServer, Needs, Store},
         room::{Put, Room},
     },
     context::Context,
@@ -87,6 +88,7 @@ struct Tally {
 
 pub(crate) async fn import(context: Context) -> Done {
     let cas = context.flags.get(flag::CAS);
+    let server = ApiServer::new(&context)?;
     let (wanted, left_out) = select(file::read(context.arg(0))?, context.flags.get(flag::INCLUDE_LEASED));
     let total = wanted.len();
     let client = context.connect().await?;
@@ -104,6 +106,7 @@ pub(crate) async fn import(context: Context) -> Done {
     let counts = format!("{} new, {changed} changed, {same} unchanged", planned - changed);
     let overwrites = changed > 0 && !context.flags.get(flag::DRY_RUN);
     let mut plan = Plan::new(if overwrites { format!("this overwrites values: {counts}") } else { counts });
+    check_readable(&server, &client, differing(), &mut plan).await?;
     check_room(&context, &client, differing(), &mut plan).await?;
     let Some(mut goal) = plan.asks_if(overwrites).ask(&context, Some(&client)).await? else { return Ok(()) };
     let mut tally = Tally::default();
@@ -128,6 +131,25 @@ pub(crate) async fn import(context: Context) -> Done {
     let plain = format!("{} written, {same} unchanged\n", output::count(tally.written as i64, "key"));
     output::one(context.format, row, plain)?;
     tally.note_unwritten(cas, &mut goal);
+    goal.reached()
+}
+
+/// # Errors
+/// The objects of Kubernetes that the cluster's API server may be unable to read.
+async fn check_readable(
+    server: &ApiServer,
+    client: &Client,
+    writes: impl Iterator<Item = &Difference>,
+    plan: &mut Plan,
+) -> Done {
+    let mut needs = Needs::default();
+    writes.for_each(|(pair, _)| server.add(&mut needs, &pair.key, &pair.value));
+    let mut findings =
+        server.check(&needs, Store { client, prefixes: &[], state: None, revision: 0 }).await?;
+    findings.accept_without_evidence();
+    findings.not_checked.iter().for_each(|what| plan.not_checked(what));
+    let mut goal = Goal::new();
+    findings.problems().for_each(|(what, cure)| goal.left(what, cure));
     goal.reached()
 }
 

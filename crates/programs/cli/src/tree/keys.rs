@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{DRY_RUN, KEYS, YES, backup::INSTANCE_CREDENTIALS, past};
+use super::{DRY_RUN, KEYS, YES, backup::INSTANCE_CREDENTIALS, past, undo};
 use crate::{
     commands::{del, keys, leases, locks, transfer, txn, watch},
     context::Run,
@@ -141,6 +141,9 @@ static IMPORT: Command<Run> = Command {
         flag::DRY_RUN.help("only show what would be written"),
         flag::CAS.help("overwrite a key only if it still has its exported mod_revision"),
         flag::INCLUDE_LEASED.help("also write keys that had a lease; they get none, and never expire"),
+        undo::ETCD_PREFIX,
+        undo::ENCRYPTION_PROVIDER_CONFIG,
+        undo::ASSUME_READABLE,
         YES,
     ],
     positional: Positional::Between(0, 1),

@@ -5,6 +5,12 @@ use cmdline::{Action, Command, Flag, Positional};
 use super::{BACKUPS, YES, backup::INSTANCE_CREDENTIALS, encryption, past};
 use crate::{commands::backup::undo, context::Run, flag};
 
+pub(super) const ETCD_PREFIX: Flag =
+    flag::ETCD_PREFIX.help("the --etcd-prefix of the API server").default("/registry");
+pub(super) const ENCRYPTION_PROVIDER_CONFIG: Flag = flag::ENCRYPTION_PROVIDER_CONFIG
+    .help("the API server's file of that name, which says what it can read; only the names in it are used");
+pub(super) const ASSUME_READABLE: Flag = flag::ASSUME_READABLE.help("write objects under this key of the API server without evidence that it still has it, such as aescbc:key1, or identity for plain ones. It can be repeated");
+
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
     short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
@@ -21,9 +27,9 @@ pub(super) static UNDO: Command<Run> = Command {
         flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated").or_empty(),
         flag::NAMESPACE.help("undo the objects of this namespace of Kubernetes"),
         flag::RESOURCE.help("with --namespace, only these objects and those they own, such as deployments/web or secrets"),
-        flag::ETCD_PREFIX.help("the --etcd-prefix of the API server").default("/registry"),
-        flag::ENCRYPTION_PROVIDER_CONFIG.help("the API server's file of that name, which says what it can read; only the names in it are used"),
-        flag::ASSUME_READABLE.help("write objects under this key of the API server without evidence that it still has it, such as aescbc:key1, or identity for plain ones. It can be repeated"),
+        ETCD_PREFIX,
+        ENCRYPTION_PROVIDER_CONFIG,
+        ASSUME_READABLE,
         flag::AT.help("go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
         flag::REVISION.help("go back to a revision"),
         past::LINEAGE,

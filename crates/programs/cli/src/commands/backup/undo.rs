@@ -2,7 +2,6 @@
 
 mod listing;
 mod namespace;
-mod readable;
 
 use backup::{
     Until,
@@ -13,7 +12,6 @@ use client::{Client, Interrupt, Reason};
 use cmdline::words;
 use keyspace::{Included, Own};
 
-use self::readable::{ApiServer, Findings, Needs, Store};
 use super::{
     past::{self, Reading},
     until,
@@ -21,6 +19,7 @@ use super::{
 use crate::{
     change::{
         Goal, Plan,
+        readable::{ApiServer, Findings, Needs, Store},
         room::{Put, Room, Verdict},
     },
     context::Context,

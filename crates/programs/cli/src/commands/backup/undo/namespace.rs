@@ -30,13 +30,11 @@ use self::{
     plan::{Outcome, Plan, Put, Request},
     selection::Selection,
 };
-use super::{
-    Lost,
-    readable::{ApiServer, Needs, Store},
-};
+use super::Lost;
 use crate::{
     change::{
         Goal,
+        readable::{ApiServer, Needs, Store},
         room::{self, Room, Verdict},
     },
     commands::backup::{

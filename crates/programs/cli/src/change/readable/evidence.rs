@@ -24,13 +24,13 @@ const SERVER_LEASES: &str = "leases/kube-system/apiserver-";
 
 /// The cluster, and the state that is written into it.
 #[derive(Clone, Copy)]
-pub(in crate::commands) struct Store<'a> {
-    pub(in crate::commands) client: &'a Client,
+pub(crate) struct Store<'a> {
+    pub(crate) client: &'a Client,
     /// The prefixes that are undone, which the user may read.
-    pub(in crate::commands) prefixes: &'a [Vec<u8>],
+    pub(crate) prefixes: &'a [Vec<u8>],
     /// `None` if the state is in the cluster's history.
-    pub(in crate::commands) state: Option<&'a State>,
-    pub(in crate::commands) revision: i64,
+    pub(crate) state: Option<&'a State>,
+    pub(crate) revision: i64,
 }
 
 fn below(prefix: &[u8]) -> pb::RangeRequest {

@@ -1,4 +1,4 @@
-//! Whether the API server can read the objects that an undo writes past it. One object that it cannot read makes every
+//! Whether the API server can read the objects that an undo or an import writes past it. One object that it cannot read makes every
 //! list of that resource fail, in all namespaces, and keeps kube-apiserver from becoming ready.
 //!
 //! A value names its `provider`. The `evidence` that the API server still has it are the live objects of the same
@@ -20,7 +20,7 @@ use kube_model::{
     object::text,
 };
 
-pub(super) use self::evidence::Store;
+pub(crate) use self::evidence::Store;
 use self::{
     config::Config,
     judge::{Doubt, Signs, Verdict},
@@ -40,9 +40,9 @@ const REGISTRY: &str = "/registry/";
 const NEVER_ENCRYPTED: [&str; 3] = ["ranges", "masterleases", "peerserverleases"];
 
 /// What the flags say about the API server.
-pub(super) struct ApiServer {
+pub(crate) struct ApiServer {
     /// `--etcd-prefix`, with a slash at its end.
-    pub(super) root: String,
+    pub(crate) root: String,
     config: Option<Config>,
     assumed: Vec<String>,
     /// The plurals and the groups of the built-in resources, by their paths.
@@ -61,7 +61,7 @@ struct Need {
 
 /// What the API server must be able to read after an undo.
 #[derive(Debug, Default)]
-pub(super) struct Needs {
+pub(crate) struct Needs {
     needs: BTreeSet<Need>,
     /// The keys of the CRDs that are written, too.
     definitions: BTreeSet<String>,
@@ -69,13 +69,13 @@ pub(super) struct Needs {
 
 /// The result of [`ApiServer::check`].
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(crate) struct Findings {
     refused: BTreeMap<Need, Doubt>,
-    pub(super) not_checked: BTreeSet<String>,
+    pub(crate) not_checked: BTreeSet<String>,
 }
 
 impl ApiServer {
-    pub(super) fn new(context: &Context) -> Done<ApiServer> {
+    pub(crate) fn new(context: &Context) -> Done<ApiServer> {
         let flags = &context.flags;
         let assumed = flags.get(flag::ASSUME_READABLE).to_vec();
         let is_valid = |word: &&String| match word.split_once(':') {
@@ -152,7 +152,7 @@ impl ApiServer {
     }
 
     /// Notes a value that is to be written.
-    pub(super) fn add(&self, needs: &mut Needs, key: &[u8], value: &[u8]) {
+    pub(crate) fn add(&self, needs: &mut Needs, key: &[u8], value: &[u8]) {
         let Some(need) = self.need(key, value) else { return };
         if need.path == DEFINITIONS {
             needs.definitions.insert(String::from_utf8_lossy(key).into_owned());
@@ -169,7 +169,7 @@ impl ApiServer {
         }
     }
 
-    pub(super) async fn check(&self, needs: &Needs, store: Store<'_>) -> Done<Findings> {
+    pub(crate) async fn check(&self, needs: &Needs, store: Store<'_>) -> Done<Findings> {
         let mut resources: BTreeMap<(&str, &str), Vec<&Need>> = BTreeMap::new();
         for need in &needs.needs {
             resources.entry((need.root.as_str(), need.path.as_str())).or_default().push(need);
@@ -218,7 +218,7 @@ impl ApiServer {
     }
 
     /// Checks again, because a key may have been retired while the user read the question.
-    pub(super) async fn confirm(&self, needs: &Needs, store: Store<'_>, shown: &Findings) -> Done {
+    pub(crate) async fn confirm(&self, needs: &Needs, store: Store<'_>, shown: &Findings) -> Done {
         let now = self.check(needs, store).await?;
         match now.refused.iter().find(|(need, _)| !shown.refused.contains_key(*need)) {
             None => Ok(()),
@@ -231,7 +231,7 @@ impl ApiServer {
     }
 
     /// Why a value must not be written; `None` if it may.
-    pub(super) fn refusal(&self, findings: &Findings, key: &[u8], value: &[u8]) -> Option<String> {
+    pub(crate) fn refusal(&self, findings: &Findings, key: &[u8], value: &[u8]) -> Option<String> {
         let (need, doubt) = findings.refused.get_key_value(&self.need(key, value)?)?;
         Some(need.reason(doubt))
     }
@@ -272,7 +272,7 @@ impl Need {
         let word = quoted(&self.provider.to_string());
         match (doubt, &self.provider) {
             (Doubt::VersionGone(version), _) => {
-                format!("add the version {version} to the CRD, and undo again")
+                format!("add the version {version} to the CRD, and run the command again")
             }
             (_, Provider::KmsV2 { .. } | Provider::Unknown) => {
                 format!(
@@ -288,17 +288,30 @@ impl Need {
 }
 
 impl Findings {
-    pub(super) fn has_refusals(&self) -> bool {
+    pub(crate) fn has_refusals(&self) -> bool {
         !self.refused.is_empty()
     }
 
     /// Forgets the refusals that are not among these needs.
-    pub(super) fn retain(&mut self, needs: &Needs) {
+    pub(crate) fn retain(&mut self, needs: &Needs) {
         self.refused.retain(|need, _| needs.needs.contains(need));
     }
 
+    /// Accepts objects of resources that have no live ones, and reports them as not checked. That is how an import meets a
+    /// new cluster.
+    pub(crate) fn accept_without_evidence(&mut self) {
+        for (need, _) in self.refused.extract_if(.., |_, doubt| *doubt == Doubt::NoObjects) {
+            self.not_checked.insert(format!(
+                "whether the API server reads the objects below {}{}/ that are {}; --encryption-provider-config checks it",
+                need.root,
+                need.path,
+                need.stored()
+            ));
+        }
+    }
+
     /// What cannot return, and what makes it readable.
-    pub(super) fn problems(&self) -> impl Iterator<Item = (String, String)> {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = (String, String)> {
         self.refused.iter().map(|(need, doubt)| (need.problem(doubt), need.cure(doubt)))
     }
 }
