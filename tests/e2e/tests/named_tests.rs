@@ -1,4 +1,4 @@
-//! The tables of advisories and of authorizer checks name the test of each guard. Each of these tests must exist.
+//! The tables of advisories, of authorizer checks and of the commands' goals name their tests. Each of these tests must exist.
 
 use std::fs;
 
@@ -12,7 +12,9 @@ fn each_row_names_tests_that_exist_or_a_reason() {
     for entry in fs::read_dir(e2e::root().join("contract")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        if name == AUTHORIZER_CHECKS || name.starts_with("advisories-") && name.ends_with(".tsv") {
+        if [AUTHORIZER_CHECKS, "goals.tsv"].contains(&name)
+            || name.starts_with("advisories-") && name.ends_with(".tsv")
+        {
             tables += 1;
             let read = |file: &str| fs::read_to_string(e2e::root().join(file)).ok();
             let found = problems_of(&fs::read_to_string(&path).unwrap(), &read);

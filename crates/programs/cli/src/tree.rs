@@ -14,6 +14,8 @@ mod completion;
 #[cfg(test)]
 mod empty_values;
 mod encryption;
+#[cfg(test)]
+mod goals;
 mod keys;
 mod man;
 mod past;
@@ -157,3 +159,17 @@ const GLOBAL: &[Flag] = &[
 
 const DRY_RUN: Flag = flag::DRY_RUN.help("show what would be done, and change nothing");
 const YES: Flag = flag::YES.help("do not ask").short('y');
+
+/// Each command that does more than group others, with the words that select it.
+#[cfg(test)]
+fn leaves() -> Vec<(Vec<&'static str>, &'static Command<Run>)> {
+    let mut ahead = vec![(Vec::new(), PROGRAM.root)];
+    let mut all = Vec::new();
+    while let Some((path, command)) = ahead.pop() {
+        ahead.extend(command.commands.iter().map(|below| ([&path[..], &[below.name]].concat(), *below)));
+        if !matches!(command.action, cmdline::Action::Folder) {
+            all.push((path, command));
+        }
+    }
+    all
+}

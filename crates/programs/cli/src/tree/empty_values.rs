@@ -2,19 +2,15 @@
 
 use cmdline::{Action, Command, Flag, Kind};
 
-use super::{GLOBAL, PROGRAM};
+use super::{GLOBAL, leaves};
 use crate::context::Run;
 
 /// Each command that the tree parses, with the words that select it.
 fn commands() -> Vec<(Vec<&'static str>, &'static Command<Run>)> {
-    let mut ahead = vec![(Vec::new(), PROGRAM.root)];
-    let mut all = Vec::new();
-    while let Some((path, command)) = ahead.pop() {
-        ahead.extend(command.commands.iter().map(|below| ([&path[..], &[below.name]].concat(), *below)));
-        if matches!(command.action, Action::Run(_)) && !(command.alone && command.flags.is_empty()) {
-            all.push((path, command));
-        }
-    }
+    let mut all = leaves();
+    all.retain(|(_, command)| {
+        matches!(command.action, Action::Run(_)) && !(command.alone && command.flags.is_empty())
+    });
     assert!(all.len() > 60, "{} commands", all.len());
     all
 }
