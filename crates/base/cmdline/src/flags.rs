@@ -108,8 +108,10 @@ impl Flags {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.flag.name == name) else {
             return Err(Problem::Other(format!("no such flag -{name}")));
         };
-        let value =
-            entry.flag.read(text).map_err(|reason| Problem::BadValue(entry.flag, text.to_owned(), reason))?;
+        let value = entry
+            .flag
+            .read(text)
+            .map_err(|reason| Problem::BadValue(Box::new(entry.flag), text.to_owned(), reason))?;
         match (&mut entry.value, value) {
             (Value::List(old), Value::List(new)) if entry.changed => old.extend(new),
             (old, new) => *old = new,

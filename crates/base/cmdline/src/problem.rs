@@ -17,7 +17,7 @@ pub(crate) enum Problem {
     /// The value is missing. Contains the flag's name as pflag prints it.
     NoValue(Flag, String),
     /// The value is invalid. Contains the reason from pflag.
-    BadValue(Flag, String, String),
+    BadValue(Box<Flag>, String, String),
     /// The number of arguments is wrong.
     Count(Positional, Vec<String>),
     /// Required flags are missing.

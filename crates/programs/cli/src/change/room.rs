@@ -94,7 +94,7 @@ impl<'a> Room<'a> {
                 match stored {
                     Ok(targets) => targets.into_iter().for_each(|target| accounts.add_unreported(target)),
                     Err(_) => {
-                        not_checked.push("limits of prefixes that this user may read only in part".to_owned())
+                        not_checked.push("limits of prefixes that this user may read only in part".to_owned());
                     }
                 }
             }

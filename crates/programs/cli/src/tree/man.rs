@@ -28,7 +28,7 @@ pub(crate) async fn run(context: Context) -> Done {
         match write(&file, &page(path)) {
             Ok(()) => count += 1,
             Err(error) => {
-                goal.left(format!("{} cannot be written: {error}", file.display()), "another directory")
+                goal.left(format!("{} cannot be written: {error}", file.display()), "another directory");
             }
         }
         Ok(())

@@ -107,7 +107,7 @@ fn reasons(
         Some(WalError::NotFound { dir }) => reasons
             .push(format!("there is no log in {} (--wal-dir names a log that is elsewhere)", dir.display())),
         Some(WalError::Damaged { .. } | WalError::Unusable { .. }) => {
-            reasons.push("its log is damaged".into())
+            reasons.push("its log is damaged".into());
         }
         Some(error) => return refuse(error),
     }
@@ -115,7 +115,7 @@ fn reasons(
         None => {}
         Some(BootError::LogLost(_)) => reasons.push("its log ends before its database".into()),
         Some(BootError::Database(_)) => {
-            reasons.push("its database is older than the start of its log".into())
+            reasons.push("its database is older than the start of its log".into());
         }
         Some(BootError::Strangers(why)) => return refuse(&format!("{why}. {STRANGERS}")),
         Some(error) => return refuse(error),

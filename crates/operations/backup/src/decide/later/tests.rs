@@ -35,7 +35,7 @@ fn outcome(moment: &str, later: &str) -> String {
         let words: Vec<&str> = step.split_whitespace().collect();
         match words.split_first() {
             Some((&"full", keys)) => {
-                follower.state(&Vec::from_iter(keys.iter().map(|word| change(0, word).pair)))
+                follower.state(&Vec::from_iter(keys.iter().map(|word| change(0, word).pair)));
             }
             Some((&"leases", ids)) => follower.leases(|id| ids.contains(&id.to_string().as_str())),
             _ => {
