@@ -84,9 +84,17 @@ func (j *journey) watchTemp() func() {
 	return func() { cancel(); watcher.Wait() }
 }
 
+// encryption returns the flag with the backup's public key, or nothing without encryption.
+func (j *journey) encryption(flag string) []string {
+	if j.encryptTo == "" {
+		return nil
+	}
+	return words(flag, j.encryptTo)
+}
+
 func (j *journey) cluster() {
 	bin := ours(j, j.key...)
-	keeper := ours(j, slices.Concat(j.key, words("--backup-to="+j.backups, "--backup-encrypt-to="+j.encryptTo))...)
+	keeper := ours(j, slices.Concat(j.key, words("--backup-to="+j.backups), j.encryption("--backup-encrypt-to"))...)
 	placement := harness.Placement{Command: words("env", "TMPDIR="+j.temp)}
 	flags := words("--snapshot-count=20", "--snapshot-catchup-entries=5", "--replace-lost-member", "--strict-reconfig-check=false")
 	c := harness.StartPlacedCluster(j, flags, []harness.Placement{placement, placement, placement}, keeper, bin, bin)
@@ -148,7 +156,7 @@ func (j *journey) cluster() {
 // backup uses the backup that the first member keeps.
 func (j *journey) backup(endpoints []string) {
 	from := slices.Concat(words("--from", j.backups), j.backupKey)
-	j.run(words("backup", "now", "--to", j.backups, "--encrypt-to", j.encryptTo), endpoints)
+	j.run(words("backup", "now", "--to", j.backups), j.encryption("--encrypt-to"), endpoints)
 	j.check("a backup", j.backups)
 	j.run(words("backup", "drill"), from)
 
