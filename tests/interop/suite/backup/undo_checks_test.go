@@ -66,6 +66,7 @@ var raiseCommand = regexp.MustCompile(`as root: mainstay (quota set .*)`)
 
 // TestUndoNeedsRoomUnderLimits undoes a mistake that is larger than half of a tenant's limit.
 func TestUndoNeedsRoomUnderLimits(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
 	u.fill(600, 100, strings.Repeat("x", 1000))
 	undo := []string{"undo", "--prefix=app/", u.revision()}
@@ -100,6 +101,7 @@ func TestUndoNeedsRoomUnderLimits(t *testing.T) {
 
 // TestUndoNeedsRoomInDatabase compares the estimate with real databases: what is not refused must fit.
 func TestUndoNeedsRoomInDatabase(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	for _, bin := range []harness.Binary{harness.MustTarget(t), harness.MustEtcd(t, "3.6")} {
 		opts := harness.Options{DataDir: filepath.Join(t.TempDir(), "data"), Args: []string{"--quota-backend-bytes=7000000"}}
 		server := harness.Start(t, bin, opts)
@@ -123,6 +125,7 @@ func TestUndoNeedsRoomInDatabase(t *testing.T) {
 
 // TestUndoChecksItsGoal holds an undo back with a write rate, while the mistake is made again.
 func TestUndoChecksItsGoal(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	u.put("/registry/namespaces/a", object("Namespace", "a", ""), 0)
 	for _, name := range []string{"first", "second"} {
@@ -153,6 +156,7 @@ func TestUndoChecksItsGoal(t *testing.T) {
 }
 
 func TestUndoLeavesOwnKeys(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	u.put("mainstay/mine", "v", 0)
 	u.put("mainstay/restart/hold", "old", 0)
@@ -174,6 +178,7 @@ func TestUndoLeavesOwnKeys(t *testing.T) {
 
 // TestUndoWritesOnlyReadableObjects has the stored forms of all providers, of which only the names count.
 func TestUndoWritesOnlyReadableObjects(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
 	const secret, other = "/blue/registry/secrets/pay/login", "/blue/registry/secrets/other/login"
 	u.put("/blue/registry/namespaces/pay", object("Namespace", "pay", ""), 0)
@@ -244,6 +249,7 @@ func TestUndoWritesOnlyReadableObjects(t *testing.T) {
 
 // TestUndoFindsTheLastDeletion deletes a namespace again after the end of its backup.
 func TestUndoFindsTheLastDeletion(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	const namespace, settings = "/registry/namespaces/shop", "/registry/configmaps/shop/settings"
 	create := func(life string) {
@@ -312,12 +318,13 @@ func TestUndoToATimeWaitsForTheBackup(t *testing.T) {
 	writer.end(syscall.SIGKILL)
 	u.put("app/a", "good", 0)
 	at := time.Now().Add(3 * time.Second).UTC().Format(time.RFC3339)
-	u.run(1, "undo", "--from", u.target, "--prefix=app/", "--at", at, "--yes")
+	u.refuses(1, "try again when it has caught up", "--at", at, "--yes")
 	equal(t, u.value("app/a"), "good")
 }
 
 // TestUndoAfterRestore uses a backup that does not know the restored cluster yet.
 func TestUndoAfterRestore(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	old := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
 	old.put("/registry/namespaces/shop", object("Namespace", "shop", ""), 0)
 	old.delete("/registry/namespaces/shop", "")
@@ -329,7 +336,7 @@ func TestUndoAfterRestore(t *testing.T) {
 	u := &undoing{t: t, flags: []string{"--endpoints", harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir, Metrics: true}).Addr}}
 	undo := []string{"undo", "--from", old.target, "--yes"}
 	for _, user := range []string{"root", "app"} {
-		u.as(user).run(0, "del", "app/000001")
+		u.as(user).run(0, "del", "app/000001", "--yes")
 		u.as(user).says(0, "1 key brought back", append(undo, "--prefix=app/", revision)...)
 	}
 	u.as("root").says(0, "1 object brought back", append(undo, "--namespace=shop")...)
