@@ -33,7 +33,7 @@ use self::{
 use crate::{
     Time, Until,
     error::{Error, Result},
-    past::{self, Live, Source, State},
+    past::{self, Live, Source},
     private::Private,
 };
 
@@ -305,14 +305,6 @@ impl Changes {
             journal,
             held_back: BTreeSet::new(),
             first_written: u64::MAX,
-        }
-    }
-
-    /// All keys of the earlier state; `None` if it is in the cluster's history.
-    pub fn state(&self) -> Option<&State> {
-        match &self.earlier {
-            Earlier::Stored(state) => Some(state),
-            Earlier::Copied(_) => None,
         }
     }
 

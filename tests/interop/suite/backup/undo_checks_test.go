@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -103,7 +104,7 @@ func TestUndoNeedsRoomUnderLimits(t *testing.T) {
 func TestUndoNeedsRoomInDatabase(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, bin := range []harness.Binary{harness.MustTarget(t), harness.MustEtcd(t, "3.6")} {
-		opts := harness.Options{DataDir: filepath.Join(t.TempDir(), "data"), Args: []string{"--quota-backend-bytes=7000000"}}
+		opts := harness.Options{DataDir: filepath.Join(t.TempDir(), "data"), Args: []string{"--quota-backend-bytes=4800000"}}
 		server := harness.Start(t, bin, opts)
 		u := &undoing{t: t, ctx: harness.Context(t, 10*time.Minute), c: server.Client(t), flags: []string{"--endpoints", server.Addr}}
 		u.fill(1000, 50, strings.Repeat("x", 2100))
@@ -111,7 +112,7 @@ func TestUndoNeedsRoomInDatabase(t *testing.T) {
 		u.delete("app/", "app0")
 		// The size of a database is that of its last commit, which this forces.
 		u.run(0, "etcdctl", "--command-timeout=60s", "defrag")
-		said := u.saysAll(1, undo, "but its quota is 7.0 MB", "--quota-backend-bytes ")
+		said := u.saysAll(1, undo, "but its quota is 4.8 MB", "--quota-backend-bytes ")
 		equal(t, len(u.keys("app/", "app0")), 0)
 		equal(t, strings.Contains(said, "compact"), false)
 
@@ -327,10 +328,17 @@ func TestUndoAfterRestore(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	old := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
 	old.put("/registry/namespaces/shop", object("Namespace", "shop", ""), 0)
-	old.delete("/registry/namespaces/shop", "")
 	old.fill(3, 3, "")
 	old.addUsers(map[string]string{"app": "app/"})
-	revision := old.backUp()
+	writer := start(t, old.flags[1], old.target, "--user=root:p")
+	reached(t, old.target, 1)
+	old.run(0, "del", "/registry/namespaces/shop", "--yes")
+	last := strings.TrimSpace(old.run(0, "put", "mark", "", "-o", "name"))
+	revision := "--revision=" + last
+	parsed, err := strconv.ParseInt(last, 10, 64)
+	old.must(nil, err)
+	reached(t, old.target, parsed)
+	writer.end(syscall.SIGTERM)
 	dir := filepath.Join(t.TempDir(), "data")
 	restore(t, "--from", old.target, "--data-dir", dir, "--name", "m0", "--initial-cluster", "m0=http://127.0.0.1:2380")
 	u := &undoing{t: t, flags: []string{"--endpoints", harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir, Metrics: true}).Addr}}

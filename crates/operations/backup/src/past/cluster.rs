@@ -40,6 +40,8 @@ pub struct Live<'a> {
 pub struct End {
     /// The newest revision that can be restored.
     pub revision: i64,
+    /// All revisions from this one up to the newest can be restored.
+    pub since: i64,
     /// Whether the cluster itself has written this lineage, and no later one.
     pub is_own: bool,
 }
@@ -190,7 +192,8 @@ impl Source {
                 None => newest,
             };
             let is_own = history.lineage == newest.lineage && history.lineage.cluster.0 == cluster;
-            let end = End { revision: history.newest().unwrap_or(0), is_own };
+            let (since, newest) = history.spans().pop().unwrap_or_default();
+            let end = End { revision: newest, since, is_own };
             if end.revision >= end.without_skipped(revision) || Instant::now() >= deadline {
                 return Ok(end);
             }
@@ -254,7 +257,7 @@ mod tests {
 
     #[test]
     fn only_a_restored_cluster_has_skipped_revisions() {
-        let restored = End { revision: 70, is_own: false };
+        let restored = End { revision: 70, since: 1, is_own: false };
         assert_eq!([90, RAISED_BY + 70].map(|revision| restored.without_skipped(revision)), [90, 70]);
         assert_eq!(End { is_own: true, ..restored }.without_skipped(RAISED_BY + 70), RAISED_BY + 70);
     }

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use client::{Client, Reason};
+use doctor::Seen;
 use prost::encoding::encoded_len_varint;
 use proto::etcdserverpb::{self as pb, compare};
 use quota::{Breakdown, CHILDREN_MAX, Limit, Report, Scope, Target, Usage, prefix_range, stored_len};
@@ -94,7 +95,8 @@ impl<'a> Room<'a> {
                 match stored {
                     Ok(targets) => targets.into_iter().for_each(|target| accounts.add_unreported(target)),
                     Err(_) => {
-                        not_checked.push("limits of prefixes that this user may read only in part".to_owned());
+                        not_checked
+                            .push("limits of prefixes that this user may read only in part".to_owned());
                     }
                 }
             }
@@ -129,7 +131,7 @@ impl<'a> Room<'a> {
     pub(crate) fn delete(&mut self, key: &[u8]) {
         let bytes = row_bytes(field_len(key.len()) + 1);
         self.accounts.delete(key, bytes);
-        self.growth.delete(bytes);
+        self.growth.add(bytes);
     }
 
     /// Compares the sums with the cluster.
@@ -147,7 +149,7 @@ impl<'a> Room<'a> {
         let quotas =
             doctor::states(&members).filter_map(|(_, status)| u64::try_from(status.db_size_quota).ok());
         self.check_limits(quotas.filter(|quota| *quota > 0).min(), &mut verdict).await;
-        self.growth.check(&members, &mut verdict);
+        self.check_databases(&members, &mut verdict).await;
         self.check_sizes(&mut verdict).await;
         verdict
     }
@@ -178,6 +180,17 @@ impl<'a> Room<'a> {
                 Err(why) => verdict.not_checked.push(format!("the limit of {}: {why}", shown(child.name))),
             }
         }
+    }
+
+    async fn check_databases(&self, members: &[Seen], verdict: &mut Verdict) {
+        // etcd leaves more of its pages unused. Which members run it matters only if room is scarce.
+        let mut worst = Verdict::default();
+        self.growth.check(members, |_| true, &mut worst);
+        let etcd = match worst.shortages.is_empty() {
+            true => Vec::new(),
+            false => space_pages::without_pages(members, self.client).await,
+        };
+        self.growth.check(members, |member| etcd.contains(&member.endpoint), verdict);
     }
 
     async fn family(&self, parent: &[u8]) -> Done<Family> {

@@ -81,6 +81,12 @@ pub(crate) async fn members(client: &Client) -> Done<Vec<Seen>> {
     super::status::members(client).await
 }
 
+/// The endpoints of the members that answer, and do not have these pages.
+pub(crate) async fn without_pages(seen: &[Seen], client: &Client) -> Vec<String> {
+    let members = quotas_of(seen, &logged_in(client)).await.into_iter();
+    members.filter(|member| matches!(member.report, Ok(None))).map(|member| member.endpoint).collect()
+}
+
 /// The limits according to a member.
 pub(super) struct MemberQuotas {
     pub(super) label: String,

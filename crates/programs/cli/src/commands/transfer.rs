@@ -144,8 +144,7 @@ async fn check_readable(
 ) -> Done {
     let mut needs = Needs::default();
     writes.for_each(|(pair, _)| server.add(&mut needs, &pair.key, &pair.value));
-    let mut findings =
-        server.check(&needs, Store { client, prefixes: &[], state: None, revision: 0 }).await?;
+    let mut findings = server.check(&needs, Store { client, prefixes: &[] }).await?;
     findings.accept_without_evidence();
     findings.not_checked.iter().for_each(|what| plan.not_checked(what));
     let mut goal = Goal::new();

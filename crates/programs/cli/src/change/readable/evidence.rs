@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use backup::past::State;
 use bytes::Bytes;
 use client::{Client, Reason, prefix_end};
 use kube_model::object::{list, text};
@@ -22,15 +21,12 @@ const PAGE_KEYS_MAX: i64 = 256;
 /// kube-apiserver announces each of its processes in a Lease with such a name.
 const SERVER_LEASES: &str = "leases/kube-system/apiserver-";
 
-/// The cluster, and the state that is written into it.
+/// The cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Store<'a> {
     pub(crate) client: &'a Client,
     /// The prefixes that are undone, which the user may read.
     pub(crate) prefixes: &'a [Vec<u8>],
-    /// `None` if the state is in the cluster's history.
-    pub(crate) state: Option<&'a State>,
-    pub(crate) revision: i64,
 }
 
 fn below(prefix: &[u8]) -> pb::RangeRequest {
@@ -43,12 +39,10 @@ fn after(key: &[u8]) -> Bytes {
 }
 
 impl Store<'_> {
-    /// `None` if the user may not read the range, or its revision is gone.
+    /// `None` if the user may not read the range.
     async fn range(&self, request: pb::RangeRequest) -> Done<Option<pb::RangeResponse>> {
         match self.client.range(request).await {
-            Err(error) if matches!(error.reason(), Some(Reason::PermissionDenied | Reason::Compacted)) => {
-                Ok(None)
-            }
+            Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(None),
             read => Ok(Some(read?)),
         }
     }
@@ -99,16 +93,9 @@ impl Store<'_> {
                 false => after(&first.key),
             };
         }
-        let leases = below(format!("{root}{SERVER_LEASES}").as_bytes());
-        let then = match self.state {
-            Some(state) => Some(state.range(&leases)?),
-            None => self.range(pb::RangeRequest { revision: self.revision, ..leases.clone() }).await?,
-        };
-        let holders = |page: Option<pb::RangeResponse>| -> BTreeSet<String> {
-            let objects = page.into_iter().flat_map(|page| page.kvs).filter_map(|pair| object(&pair));
-            objects.map(|lease| text(&lease, "spec.holderIdentity").to_owned()).collect()
-        };
-        signs.has_restarted = !holders(self.range(leases).await?).is_subset(&holders(then));
+        let leases =
+            pb::RangeRequest { count_only: true, ..below(format!("{root}{SERVER_LEASES}").as_bytes()) };
+        signs.is_kube_apiserver = self.range(leases).await?.is_some_and(|page| page.count > 0);
         Ok(signs)
     }
 

@@ -21,8 +21,8 @@ pub(super) struct Evidence {
 pub(super) struct Signs {
     /// The paths of the resources that are encrypted.
     pub(super) encrypted: BTreeSet<String>,
-    /// Whether an API server has started since the earlier state, perhaps with another file.
-    pub(super) has_restarted: bool,
+    /// Whether kube-apiserver uses the store.
+    pub(super) is_kube_apiserver: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +80,11 @@ pub(super) fn judge_plain(path: &str, signs: &Signs) -> Verdict {
     let has_wildcard = signs.encrypted.iter().any(|other| !USUAL.contains(&other.as_str()));
     match path {
         _ if has_wildcard => Verdict::Refused(Doubt::NoObjects),
-        SECRETS if signs.has_restarted || !signs.encrypted.is_empty() => Verdict::Refused(Doubt::NoObjects),
+        // Encryption may have been turned on since, which leaves no trace. kube-apiserver would then not become ready,
+        // and could not delete the Secret. `mainstay apiserver` does both.
+        SECRETS if signs.is_kube_apiserver || !signs.encrypted.is_empty() => {
+            Verdict::Refused(Doubt::NoObjects)
+        }
         SECRETS => Verdict::Likely,
         _ => Verdict::Readable,
     }
@@ -136,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_plain_object_without_live_ones_returns_unless_encryption_is_likely() {
-        for (path, encrypted, has_restarted, expected) in [
+        for (path, encrypted, is_kube_apiserver, expected) in [
             ("deployments", None, true, Readable),
             ("deployments", Some("secrets"), true, Readable),
             ("deployments", Some("namespaces"), false, Refused(NoObjects)),
@@ -145,7 +149,7 @@ mod tests {
             ("secrets", Some("configmaps"), false, Refused(NoObjects)),
         ] {
             let signs =
-                Signs { encrypted: encrypted.map(str::to_owned).into_iter().collect(), has_restarted };
+                Signs { encrypted: encrypted.map(str::to_owned).into_iter().collect(), is_kube_apiserver };
             assert_eq!(judge_plain(path, &signs), expected, "{path} {signs:?}");
         }
     }

@@ -7,8 +7,12 @@ use super::{BATCH_KEYS, Shortage, Verdict, with_spare};
 
 const PAGE_BYTES: u64 = 4096;
 const PAGE_HEADER_BYTES: u64 = 16;
-/// New rows fill a page up to here. A page has at least two rows, and grows by whole pages if they are larger.
-const PAGE_FILLED_BYTES: u64 = PAGE_BYTES * 9 / 10;
+/// etcd fills a page up to here. A page has at least two rows, and grows by whole pages if they are larger.
+const ETCD_FILLED_BYTES: u64 = PAGE_BYTES * 9 / 10;
+/// Mainstay fills up to this many pages as one, until at most an eighth is unused (docs/format/bolt.md).
+const RUN_PAGES_MAX: u64 = 4;
+/// A branch page points to about this many leaves, when it is half full.
+const LEAVES_PER_BRANCH: u64 = 60;
 /// A member admits a transaction only if it fits between the end of the file and the quota, counting this much more
 /// for each put.
 const PUT_COST: u64 = 256;
@@ -20,27 +24,44 @@ const BATCH_BYTES: u64 = 1 << 20;
 pub(super) struct Growth {
     /// With the unused parts of pages.
     file_bytes: u64,
+    etcd_file_bytes: u64,
     puts: u64,
     put_bytes: u64,
     largest: u64,
 }
 
-/// The share of a row in its pages.
-fn in_pages(row: u64) -> u64 {
-    let rows = (PAGE_FILLED_BYTES / row.max(1)).max(2);
+/// The share of a row in its pages, in a file of etcd.
+fn in_etcd_pages(row: u64) -> u64 {
+    let rows = (ETCD_FILLED_BYTES / row).max(2);
     (rows * row + PAGE_HEADER_BYTES).next_multiple_of(PAGE_BYTES).div_ceil(rows)
+}
+
+/// The same in a file of Mainstay.
+fn in_pages(row: u64) -> u64 {
+    let mut best = (row + PAGE_HEADER_BYTES).next_multiple_of(PAGE_BYTES);
+    for run in (1..=RUN_PAGES_MAX).map(|pages| pages * PAGE_BYTES) {
+        if let rows @ 1.. = (run - PAGE_HEADER_BYTES) / row {
+            best = best.min(run.div_ceil(rows));
+            if run - rows * row <= run / 8 {
+                break;
+            }
+        }
+    }
+    best
 }
 
 impl Growth {
     pub(super) fn put(&mut self, row: u64) {
-        self.file_bytes += in_pages(row);
+        self.add(row);
         self.puts += 1;
         self.put_bytes += row;
         self.largest = self.largest.max(row);
     }
 
-    pub(super) fn delete(&mut self, row: u64) {
+    /// Adds a row that needs no admission, as that of a deletion.
+    pub(super) fn add(&mut self, row: u64) {
         self.file_bytes += in_pages(row);
+        self.etcd_file_bytes += in_etcd_pages(row);
     }
 
     pub(super) fn has_puts(&self) -> bool {
@@ -54,7 +75,7 @@ impl Growth {
     }
 
     /// Every member counts, also a learner: the alarm of one stops the writes of all.
-    pub(super) fn check(&self, members: &[Seen], verdict: &mut Verdict) {
+    pub(super) fn check(&self, members: &[Seen], is_etcd: impl Fn(&Seen) -> bool, verdict: &mut Verdict) {
         let mut has_alarm = false;
         for member in members {
             let title = member.title();
@@ -77,7 +98,9 @@ impl Growth {
             let [size, in_use] = [status.db_size, status.db_size_in_use].map(i64::unsigned_abs);
             // Free pages are used first.
             let batch = self.batch();
-            let needed_when_packed = in_use + self.file_bytes + self.puts.min(BATCH_KEYS) * PUT_COST;
+            let leaves = if is_etcd(member) { self.etcd_file_bytes } else { self.file_bytes };
+            let needed_when_packed =
+                in_use + leaves + leaves / LEAVES_PER_BRANCH + self.puts.min(BATCH_KEYS) * PUT_COST;
             let needed = needed_when_packed.max(size + batch);
             if needed < quota {
                 continue;
@@ -113,7 +136,8 @@ mod tests {
 
     #[test]
     fn pages_have_unused_parts() {
-        assert_eq!([100, 1100, 2100, 100_000].map(in_pages), [114, 1366, 4096, 100_352]);
+        assert_eq!([100, 1100, 2100, 100_000].map(in_etcd_pages), [114, 1366, 4096, 100_352]);
+        assert_eq!([100, 1100, 2165, 5065, 100_000].map(in_pages), [103, 1171, 2458, 5462, 102_400]);
     }
 
     #[test]
@@ -137,7 +161,7 @@ mod tests {
                 }),
             };
             let mut verdict = Verdict::default();
-            growth.check(&[member(1, Ok((1, 1, 100, ""))), member(2, status)], &mut verdict);
+            growth.check(&[member(1, Ok((1, 1, 100, ""))), member(2, status)], |_| true, &mut verdict);
             let cures: Vec<String> = verdict.shortages.into_iter().map(|shortage| shortage.cure).collect();
             (cures.join(" | "), verdict.not_checked.len())
         };

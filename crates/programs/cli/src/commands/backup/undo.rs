@@ -248,7 +248,8 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         let write = write?;
         write.value.iter().for_each(|value| server.add(&mut needs, &write.key, value));
     }
-    let findings = server.check(&needs, store(&client, undo, &changes)).await?;
+    let store = Store { client: &client, prefixes: &undo.prefixes };
+    let findings = server.check(&needs, store).await?;
     if findings.has_refusals() {
         changes.hold_back(|write| {
             write.value.as_ref().is_some_and(|value| server.refusal(&findings, &write.key, value).is_some())
@@ -271,16 +272,12 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
     if is_question && flags.get(flag::YES) {
         output::eprint_text(&format!("{summary}\n"));
     } else if is_question {
-        server.confirm(&needs, store(&client, undo, &changes), &findings).await?;
+        server.confirm(&needs, store, &findings).await?;
     }
     if flags.get(flag::RESTART) {
         undo.abandon(&client).await?;
     }
     Ok(Some(Confirmed { client, changes, findings, goal }))
-}
-
-fn store<'a>(client: &'a Client, undo: &'a Undo, changes: &'a Changes) -> Store<'a> {
-    Store { client, prefixes: &undo.prefixes, state: changes.state(), revision: changes.revision }
 }
 
 async fn room(context: &Context, client: &Client, changes: &Changes) -> Done<Verdict> {

@@ -71,8 +71,7 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
     };
     let mut plan = Plan::new(&request, &states)?;
 
-    let state = if let Keys::Stored(state) = &then.keys { Some(&**state) } else { None };
-    let store = Store { client: &client, prefixes: &[], state, revision: then.revision };
+    let store = Store { client: &client, prefixes: &[] };
     let mut findings = server.check(&needs(server, &layout, plan.puts()), store).await?;
     if findings.has_refusals() {
         let refusal = |put: &Put| server.refusal(&findings, &layout.key(&put.id), &put.value);
@@ -90,7 +89,7 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
     }
     if is_cautious && plan.kept > 0 {
         output::eprint_text(&format!(
-            "{} with other content than then: not changed back without {}\n",
+            "{} changed since; the same command with {} changes them back, too\n",
             listing::objects(plan.kept),
             then.flags
         ));
@@ -107,7 +106,7 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
         let mut progress = Progress::new(plan.pending());
         let written = write::write(&client, &live, &mut plan, &mut |objects| progress.add(objects)).await;
         drop(progress);
-        written.map_err(|failed| super::unfinished(failed, &again, state.is_none()))?;
+        written.map_err(|failed| super::unfinished(failed, &again, matches!(then.keys, Keys::Cluster(_))))?;
         verify(&live, &plan, &mut goal).await;
     }
     listing::result(context.format, &plan, then.revision, then.time, false)?;

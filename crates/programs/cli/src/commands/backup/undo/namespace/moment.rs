@@ -112,7 +112,7 @@ pub(super) async fn last_deletion(
         }
         Choice::Cluster(found) => {
             output::eprint_text(
-                "The backup does not have this deletion yet, so the cluster's own history is used.\n",
+                "The backup does not have this moment, so the cluster's own history is used.\n",
             );
             *source = None;
             Ok(Deletion::new(found, &what))

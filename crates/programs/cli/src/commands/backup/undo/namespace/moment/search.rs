@@ -112,7 +112,9 @@ impl Search {
     /// For the search of a backup that ends at `end`.
     pub(super) fn choose<'a>(&'a self, end: End, present: &'a Present) -> Choice<'a> {
         if let Some(newest) = &present.found {
-            let same = self.found.as_ref().filter(|found| end.is_own && found.revision == newest.revision);
+            // A full backup shows older revisions than it can restore.
+            let is_stored = end.is_own && newest.revision >= end.since;
+            let same = self.found.as_ref().filter(|found| is_stored && found.revision == newest.revision);
             return same.map_or(Choice::Cluster(newest), Choice::Backup);
         }
         let until = self.complete_until.filter(|_| self.found.is_some()).unwrap_or(end.revision);
@@ -189,6 +191,7 @@ mod tests {
             (once(), None, Some(3), 0, "backup 3"),
             (once(), None, None, 20, "backup 3"),
             (once(), None, Some(30), 0, "cluster 30"),
+            (vec![alive(2, 2), gone(3)], None, Some(2), 0, "cluster 2"),
             (and(&[alive(9, 9)]), None, Some(30), 25, "cluster 30"),
             (vec![alive(2, 2)], None, Some(30), 0, "cluster 30"),
             // It may have been made and deleted again in the revisions 21 to 25.
@@ -205,12 +208,13 @@ mod tests {
         ] {
             let found = in_cluster.map(|revision| Found { lineage: None, revision, when: When::Unknown });
             let present = Present { created, found, compacted };
-            let chosen = match searched(&events).choose(End { revision: 20, is_own: true }, &present) {
-                Choice::Backup(found) => format!("backup {}", found.revision),
-                Choice::Cluster(found) => format!("cluster {}", found.revision),
-                Choice::Behind { until } => format!("behind {until}"),
-                Choice::None => "none".to_owned(),
-            };
+            let chosen =
+                match searched(&events).choose(End { revision: 20, since: 3, is_own: true }, &present) {
+                    Choice::Backup(found) => format!("backup {}", found.revision),
+                    Choice::Cluster(found) => format!("cluster {}", found.revision),
+                    Choice::Behind { until } => format!("behind {until}"),
+                    Choice::None => "none".to_owned(),
+                };
             assert_eq!(chosen, expected, "{events:?} {present:?}");
         }
     }
