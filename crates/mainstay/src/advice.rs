@@ -52,7 +52,7 @@ const ADVICE: &[(&str, &str)] = &[
     ("invalid downgrade", OTHER_RELEASE),
     (
         "cannot be applied",
-        "the log has an entry that this release cannot apply: start the release that wrote it, and stop that with SIGTERM; or restore a backup with `mainstay restore`",
+        "the log has an entry that this release cannot apply: start the release that wrote it, and stop that with SIGTERM; or restore a backup with `mainstay restore --from LOCATION --data-dir DIR`",
     ),
 ];
 

@@ -19,6 +19,14 @@ pub fn check_value(name: &str, text: &str, is_list: bool) -> Result<(), String> 
     Ok(())
 }
 
+/// Checks a list that may have empty elements, as a script leaves them that joins addresses with commas.
+///
+/// # Errors
+/// When it has no others.
+pub fn check_list(name: &str, text: &str) -> Result<(), String> {
+    if text.split(',').all(is_blank) { Err(empty_flag(name)) } else { Ok(()) }
+}
+
 /// The error for the flag `name` whose value would be the flag `next`. A shell drops an unquoted empty variable.
 pub fn followed_by_flag(name: &str, next: &str) -> String {
     format!("--{name} needs a value, but is followed by --{next}; {CAUSE}")
@@ -50,9 +58,11 @@ impl Entry {
         if let Some(next) = self.taken_flag {
             return Err(followed_by_flag(flag.name, next));
         }
-        let is_list = flag.has_commas || flag.kind == Kind::List;
         let mut values = self.given.iter().filter(|_| !flag.may_be_empty);
-        values.try_for_each(|text| check_value(flag.name, text, is_list))
+        values.try_for_each(|text| match flag.kind {
+            Kind::List if !flag.has_commas => check_list(flag.name, text),
+            _ => check_value(flag.name, text, flag.has_commas),
+        })
     }
 }
 

@@ -25,7 +25,7 @@ pub mod words;
 
 pub use command::{Action, Command, Group, Positional, Program};
 pub use completion::{Shell, Word, script, script_of_words, script_with};
-pub use empty::{check_value, followed_by_flag};
+pub use empty::{check_list, check_value, followed_by_flag};
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};
 pub use parse::{Advice, Failure, Outcome, parse_flags};

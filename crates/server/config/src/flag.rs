@@ -117,12 +117,16 @@ impl Flag {
     /// Checks a value from the command line or the file. etcd's flags accept empty values wherever etcd does.
     ///
     /// # Errors
-    /// When one of Mainstay's own flags is empty, or has an empty element.
+    /// When one of Mainstay's own flags is empty.
     pub(crate) fn check_value(&self, text: &str) -> Result<(), String> {
         if !self.is_own || self.may_be_empty && text.is_empty() {
             return Ok(());
         }
-        cmdline::check_value(self.name, text, matches!(self.kind, Kind::List | Kind::Set))
+        match self.kind {
+            Kind::List | Kind::Set => cmdline::check_list(self.name, text),
+            // With a key missing, the backup would be encrypted to fewer than were meant.
+            _ => cmdline::check_value(self.name, text, self.name == "backup-encrypt-to"),
+        }
     }
 
     /// Sets the path in the configuration file.

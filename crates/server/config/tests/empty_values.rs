@@ -26,7 +26,8 @@ fn an_own_flag_needs_a_value_unless_its_help_says_what_none_means() {
         }
         World { variables: &[(&flag.variable(), "")], ..World::default() }.settings(&[]);
     }
-    assert!(refusal(&["--join=a,,b"]).contains("has an empty element"));
+    assert!(refusal(&["--join=,"]).contains("--join is empty"));
+    assert!(refusal(&["--backup-encrypt-to=a,"]).contains("has an empty element"));
     settings(&["--wal-dir=", "--cert-file", "", "--leader-priority", "-1"]);
 }
 

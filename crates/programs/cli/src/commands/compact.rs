@@ -172,7 +172,7 @@ fn check_room(one: &Seen, bytes: i64, quota: Option<i64>, is_alarmed: bool, goal
         size(quota)
     );
     if one.learner {
-        goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag`; then `mainstay compact` again");
+        goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag --data-dir DIR`; then `mainstay compact` again");
     } else if is_alarmed || bytes >= quota - quota / 100 {
         goal.left(what, MAKE_ROOM);
     } else {

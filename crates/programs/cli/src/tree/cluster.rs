@@ -110,9 +110,8 @@ static PROMOTE: Command<Run> = Command {
     ..Command::NEW
 };
 
-const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
-    .help("comma-separated addresses to ask, if members use --listen-client-http-urls")
-    .with_commas();
+const HTTP_ENDPOINTS: Flag =
+    flag::HTTP_ENDPOINTS.help("comma-separated addresses to ask, if members use --listen-client-http-urls");
 
 static LEAD: Command<Run> = Command {
     name: "lead",
@@ -163,9 +162,8 @@ pub(super) static COMPACT: Command<Run> = Command {
     ..Command::NEW
 };
 
-const METRICS: Flag = flag::METRICS
-    .help("comma-separated URLs of metrics pages; by default those of the endpoints")
-    .with_commas();
+const METRICS: Flag =
+    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints");
 
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",

@@ -37,8 +37,14 @@ fn check(path: &[&str], flag: &Flag) {
         assert!(why.contains("followed by --help"), "{path:?} {name}: {why}");
         assert!(!refusal(path, &[&format!("{name}=--help")]).contains("followed"), "{path:?} {name}");
     }
-    if flag.kind == Kind::List || ["comma-separated", "by commas"].iter().any(|part| flag.help.contains(part))
-    {
+    if flag.kind == Kind::List {
+        assert!(refusal(path, &[&name, " ,"]).starts_with(&format!("{name} is empty")), "{path:?} {name}");
+    }
+    // Scripts that join addresses leave a comma at the end.
+    if flag.name.ends_with("endpoints") {
+        assert!(!refusal(path, &[&name, "a,b,"]).contains("empty"), "{path:?} {name}");
+    }
+    if flag.has_commas || flag.name == "encrypt-to" {
         for list in ["a,", ",a", "a, ,b", ","] {
             assert!(refusal(path, &[&name, list]).contains("an empty element"), "{path:?} {name} {list}");
         }

@@ -72,6 +72,8 @@ fn scratch(context: &Context) -> Done<Scratch> {
     if !is_empty {
         return Err(Failed::misused(format!("--scratch-dir {}: it is not empty", path.display())));
     }
+    // A directory that the user has made stays. It may be a mount point.
+    let path = if path.exists() { path.join("drill") } else { path };
     let failed = |path: &Path| {
         let path = path.display().to_string();
         move |error| Failed::new(format!("{path} cannot be made: {error}"))
