@@ -1,7 +1,7 @@
 //! The rule of Mainstay's own commands and flags: what is given needs a value. An empty one is nearly always a shell
 //! variable that is not set, and the default that it would select is not what the user has meant.
 
-use crate::{Entry, Flags, Kind, words::quote};
+use crate::words::quote;
 
 const CAUSE: &str = "is a variable not set?";
 
@@ -45,33 +45,5 @@ pub(crate) fn check_args(args: &[String], empty_from: usize) -> Result<(), Strin
     match args.iter().take(empty_from).position(|word| is_blank(word)) {
         Some(at) => Err(format!("argument {} is empty; {CAUSE}", at + 1)),
         None => Ok(()),
-    }
-}
-
-impl Entry {
-    /// Checks each value that was given.
-    ///
-    /// # Errors
-    /// When one is missing, or is empty although that has no meaning for this flag.
-    pub fn check_values(&self) -> Result<(), String> {
-        let flag = &self.flag;
-        if let Some(next) = self.taken_flag {
-            return Err(followed_by_flag(flag.name, next));
-        }
-        let mut values = self.given.iter().filter(|_| !flag.may_be_empty);
-        values.try_for_each(|text| match flag.kind {
-            Kind::List if !flag.has_commas => check_list(flag.name, text),
-            _ => check_value(flag.name, text, flag.has_commas),
-        })
-    }
-}
-
-impl Flags {
-    /// Checks the values of all flags.
-    ///
-    /// # Errors
-    /// See [`Entry::check_values`].
-    pub fn check_values(&self) -> Result<(), String> {
-        self.iter().try_for_each(Entry::check_values)
     }
 }

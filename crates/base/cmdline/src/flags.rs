@@ -2,7 +2,12 @@
 
 use std::fmt;
 
-use crate::{Command, Flag, Value, problem::Problem, typed::Typed};
+use crate::{
+    Command, Flag, Kind, Value,
+    empty::{check_list, check_value, followed_by_flag},
+    problem::Problem,
+    typed::Typed,
+};
 
 /// A flag and its value.
 #[derive(Clone, Debug)]
@@ -49,7 +54,33 @@ impl<R> fmt::Debug for Call<R> {
     }
 }
 
+impl Entry {
+    /// Checks each value that was given.
+    ///
+    /// # Errors
+    /// When one is missing, or is empty although that has no meaning for this flag.
+    pub fn check_values(&self) -> Result<(), String> {
+        let flag = &self.flag;
+        if let Some(next) = self.taken_flag {
+            return Err(followed_by_flag(flag.name, next));
+        }
+        let mut values = self.given.iter().filter(|_| !flag.may_be_empty);
+        values.try_for_each(|text| match flag.kind {
+            Kind::List if !flag.has_commas => check_list(flag.name, text),
+            _ => check_value(flag.name, text, flag.has_commas),
+        })
+    }
+}
+
 impl Flags {
+    /// Checks the values of all flags.
+    ///
+    /// # Errors
+    /// See [`Entry::check_values`].
+    pub fn check_values(&self) -> Result<(), String> {
+        self.iter().try_for_each(Entry::check_values)
+    }
+
     /// Creates a set of only these flags.
     pub fn of(flags: &[Flag]) -> Flags {
         let mut all = Flags::default();

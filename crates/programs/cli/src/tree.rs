@@ -152,8 +152,9 @@ const GLOBAL: &[Flag] = &[
     flag::PASSWORD.help("password, if it is not in --user"),
     flag::TIMEOUT.help("timeout for a request").default("5s"),
     flag::OUTPUT
-        .help("table, json, jsonl, yaml or name; readable text by default")
+        .help("table, json, jsonl, yaml or name; readable text by default, or with ''")
         .short('o')
+        .or_empty()
         .values(Format::NAMES),
 ];
 

@@ -18,7 +18,7 @@ fn each_command_has_a_row_and_each_goal_a_test_that_misses_it() {
         let name = path.join(" ");
         let row = rows
             .remove(&*name)
-            .unwrap_or_else(|| panic!("`mainstay {name}` needs a row in contract/goals.tsv"));
+            .unwrap_or_else(|| panic!("the command {name:?} needs a row in contract/goals.tsv"));
         let [goal, test, _] = row[..] else { panic!("{name}: {row:?}") };
         assert_eq!(goal == "-", test == "-", "{name}: a goal needs a test in which the command is not done");
     }
