@@ -120,6 +120,22 @@ pub struct Access {
     pub instance_credentials: bool,
 }
 
+/// The key with which a cluster owns a location.
+#[derive(Clone)]
+pub(crate) struct SeenKey {
+    pub(crate) key: String,
+    pub(crate) secret: bytes::Bytes,
+    pub(crate) cluster: types::ClusterId,
+    /// The cluster's revision at that time.
+    pub(crate) revision: i64,
+}
+
+impl std::fmt::Debug for SeenKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SeenKey").field("key", &self.key).finish_non_exhaustive()
+    }
+}
+
 /// A location that can store backups.
 #[derive(Clone)]
 pub struct Target {
@@ -132,6 +148,8 @@ pub struct Target {
     scratch: Arc<Scratch>,
     /// The name of the etcd key that makes a cluster the owner. It is cached so that all attempts use the same name.
     pub(crate) claim: Arc<OnceLock<String>>,
+    /// The owner's key as this process has last seen it in the cluster.
+    pub(crate) seen_key: Arc<std::sync::Mutex<Option<SeenKey>>>,
     /// The origin with which new objects are stamped.
     pub(crate) origin: Option<Origin>,
     /// See [`Target::on_side`].
@@ -247,6 +265,7 @@ impl Target {
             packing: Arc::default(),
             scratch: Scratch::new().into(),
             claim: Arc::default(),
+            seen_key: Arc::default(),
             origin: None,
             side: None,
             slip: None,

@@ -89,6 +89,19 @@ impl Source {
         Ok(self.range(request).await?.kvs.pop())
     }
 
+    /// The value that a key had at a revision; `None` if it did not exist, or the cluster lacks the revision.
+    pub(crate) async fn value_at(&self, key: &str, revision: i64) -> Result<Option<Bytes>> {
+        let request = pb::RangeRequest { key: key.to_owned().into(), revision, ..Default::default() };
+        match self.range(request).await {
+            Err(Error::Cluster(error))
+                if matches!(error.reason(), Some(Reason::Compacted | Reason::FutureRevision)) =>
+            {
+                Ok(None)
+            }
+            read => Ok(read?.kvs.pop().map(|kv| kv.value)),
+        }
+    }
+
     /// The revision that last changed a key, and the row that it wrote; `None` if the key does not exist.
     pub(crate) async fn row(&self, key: &[u8]) -> Result<Option<(i64, Vec<u8>)>> {
         Ok(self.pair(key).await?.map(|kv| (kv.mod_revision, feed::row(&kv, false).row)))

@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -22,6 +24,8 @@ type holder struct {
 	name   string
 	member *harness.Server
 	target string
+	// keyFile has the key of the backup, if it is encrypted to `public`.
+	keyFile, public string
 	// lease is that of the lock's owner.
 	lease int64
 	// earlier is a revision in the cluster's history and in its backup.
@@ -31,8 +35,12 @@ type holder struct {
 	writes       int
 }
 
-func startHolder(t *testing.T, name string, lease int64) *holder {
+func startHolder(t *testing.T, name string, lease int64, isEncrypted bool) *holder {
 	h := &holder{t: t, name: name, target: t.TempDir(), lease: lease}
+	if isEncrypted {
+		h.keyFile = filepath.Join(t.TempDir(), "key")
+		h.public = strings.TrimSpace(mainstay(t, "backup", "new-key", h.keyFile, "-o", "name"))
+	}
 	h.start(t.TempDir())
 	h.run("quota", "set", name+"/", "--keys=1000")
 	c := h.member.Client(t)
@@ -44,7 +52,11 @@ func startHolder(t *testing.T, name string, lease int64) *holder {
 }
 
 func (h *holder) start(dir string) {
-	h.member = harness.Start(h.t, harness.MustTarget(h.t), harness.Options{DataDir: dir, Args: []string{"--backup-to", h.target}})
+	args := []string{"--backup-to", h.target}
+	if h.public != "" {
+		args = append(args, "--backup-encrypt-to", h.public)
+	}
+	h.member = harness.Start(h.t, harness.MustTarget(h.t), harness.Options{DataDir: dir, Args: args})
 }
 
 func (h *holder) run(args ...string) string {
@@ -66,7 +78,15 @@ func (h *holder) write() (string, int64) {
 func (h *holder) isBackedUp() int64 {
 	h.t.Helper()
 	_, revision := h.write()
-	reached(h.t, h.target, revision)
+	// A restored cluster waits a minute for the old one to fall silent.
+	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(300 * time.Millisecond) {
+		if slices.ContainsFunc(spans(h.t, h.target), func(s span) bool { return s.Last >= revision }) {
+			break
+		}
+		if time.Now().After(limit) {
+			h.t.Fatalf("revision %d of %s does not get into the backup: %v", revision, h.name, spans(h.t, h.target))
+		}
+	}
 	return revision
 }
 
@@ -112,7 +132,11 @@ var copySteps = []struct {
 		h.isBackedUp()
 		must(h.t, h.member.Stop())
 		dir := filepath.Join(h.t.TempDir(), "restored")
-		restore(h.t, "--from", h.target, "--revision", strconv.FormatInt(h.earlier, 10), "--data-dir", dir)
+		args := []string{"--from", h.target, "--revision", strconv.FormatInt(h.earlier, 10), "--data-dir", dir}
+		if h.keyFile != "" {
+			args = append(args, "--key-file", h.keyFile)
+		}
+		restore(h.t, args...)
 		h.start(dir)
 		h.earlier = h.isBackedUp()
 	}},
@@ -147,7 +171,7 @@ func TestCopies(t *testing.T) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(uint64(seed), 90))
-			both := []*holder{startHolder(t, "a", 0xa11ce), startHolder(t, "b", 0xb0b)}
+			both := []*holder{startHolder(t, "a", 0xa11ce, false), startHolder(t, "b", 0xb0b, true)}
 			for _, h := range both {
 				h.earlier = h.isBackedUp()
 			}
@@ -173,4 +197,44 @@ func TestCopies(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestAllKeysDeleted deletes the key whose value masks the checksums of an encrypted backup.
+func TestAllKeysDeleted(t *testing.T) {
+	for name, then := range map[string]func(h *holder){
+		"compacted": func(h *holder) { h.run("compact", "--yes", "--accept-loss") },
+		"killed": func(h *holder) {
+			h.member.Kill()
+			h.member = h.member.StartAgain(h.t)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := startHolder(t, "a", 1, true)
+			h.isBackedUp()
+			_, err := h.member.Client(t).KV.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+			must(t, err)
+			then(h)
+			h.isBackedUp()
+		})
+	}
+}
+
+// TestCompactKeepsWhatTheBackupLacks compacts while the backup's directory is gone.
+func TestCompactKeepsWhatTheBackupLacks(t *testing.T) {
+	t.Parallel()
+	mount := filepath.Join(t.TempDir(), "mount")
+	h := &holder{t: t, name: "a", target: filepath.Join(mount, "backup")}
+	must(t, os.MkdirAll(h.target, 0o700))
+	h.start(t.TempDir())
+	h.isBackedUp()
+	must(t, h.member.Stop())
+	must(t, os.Rename(mount, mount+".away"))
+	must(t, os.WriteFile(mount, nil, 0o600))
+	h.member = h.member.StartAgain(t)
+	key, revision := h.write()
+	h.run("del", key, "--yes")
+	denied(t, []string{"compact", "--yes", "--endpoints", h.member.Addr}, "not done", "the backup lacks it", "--accept-loss")
+	h.run("get", key, "--rev", strconv.FormatInt(revision, 10))
+	h.run("compact", "--yes", "--accept-loss")
 }

@@ -6,6 +6,8 @@
 //! recovered from one member, inherits the key with the data. If the data is older than the key, the cluster is
 //! recognised by its rows. Other clusters never have the key, even if the first cluster stopped writing long ago.
 
+use std::sync::PoisonError;
+
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
 
@@ -21,7 +23,7 @@ use crate::{
     },
     error::{Error, Result},
     full::{create_document, write_document},
-    location::{Target, packing::hexadecimal},
+    location::{SeenKey, Target, packing::hexadecimal},
     source::{Now, Source},
 };
 
@@ -29,6 +31,8 @@ use crate::{
 const KEYS: &str = "mainstay/backup/owner/";
 /// An operator creates this file to give a target to the next cluster that starts a backup.
 const FREE: &str = "owner/free";
+/// The number of deltas before which a deleted key is looked for in the cluster's history.
+const DELTAS_BACK: usize = 8;
 
 /// Whether a cluster may write to a target.
 pub(super) struct Claim {
@@ -89,7 +93,7 @@ impl Claim {
                 blocking(move || create(&target, owner)).await?
             }
         };
-        let secret = source.value(&key(&owner)).await?;
+        let secret = secret(source, archive, &key(&owner), at).await?;
         Ok(Claim { owner: Some(owner), secret })
     }
 
@@ -210,6 +214,41 @@ fn read(target: &Target) -> Result<Option<Owner>> {
         Err(Error::Gone { .. }) => Ok(None),
         known => known.map(Some),
     }
+}
+
+/// The value of the owner's key, which is put back if a deletion of all keys has taken it. The checksums of an encrypted
+/// backup are masked with it, so no other value lets the cluster continue.
+async fn secret(source: &Source, archive: &Archive, key: &str, at: &Now) -> Result<Option<Bytes>> {
+    let seen_key = || archive.target.seen_key.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut secret = source.value(key).await?;
+    if secret.is_none() {
+        let own = archive.catalogue.lineages.last().filter(|last| last.lineage.cluster == at.cluster);
+        let newest = own.and_then(History::newest).unwrap_or(0);
+        // An empty cluster with the old addresses has the same id, but not the same revisions.
+        let is_same = |seen: &SeenKey| {
+            seen.key == key && seen.cluster == at.cluster && at.revision >= seen.revision.max(newest)
+        };
+        secret = seen_key().clone().filter(is_same).map(|seen| seen.secret);
+        // The deletion has also taken the writer's lock, so it is in one of the last deltas, or after them.
+        let earlier = own
+            .into_iter()
+            .flat_map(|own| own.deltas.iter().rev().take(DELTAS_BACK).map(|delta| delta.first - 1));
+        for revision in [newest].into_iter().chain(earlier).filter(|revision| *revision > 0) {
+            if secret.is_none() {
+                secret = source.value_at(key, revision).await?;
+            }
+        }
+        if let Some(secret) = &secret {
+            source.put(key, &String::from_utf8_lossy(secret)).await?;
+        }
+    }
+    *seen_key() = secret.clone().map(|secret| SeenKey {
+        key: key.to_owned(),
+        secret,
+        cluster: at.cluster,
+        revision: at.revision,
+    });
+    Ok(secret)
 }
 
 /// Writes the owner's document again, which a rule of the bucket has archived. `None` unless this cluster has the key with

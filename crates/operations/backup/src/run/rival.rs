@@ -18,6 +18,9 @@ use crate::{
 
 /// Prefix of the keys that bar a cluster from a location. The location's identity follows.
 const BARRED: &str = "mainstay/backup/barred/";
+/// The value of such a key, and what precedes the revision in it.
+const REASON: &str = "another cluster with the same id writes there";
+const SINCE: &str = ", since revision ";
 /// A writer of this cluster that has lost its lock stops within this time, except for one write that hangs.
 const OWN_WRITER_STOPS: Duration = Duration::from_secs(LOCK_SECS.unsigned_abs());
 
@@ -32,7 +35,23 @@ pub(crate) enum Role {
 
 /// Whether the cluster has seen another writer in the location with this identity.
 pub(super) async fn is_barred(source: &Source, owner_key: &str) -> Result<bool> {
-    Ok(source.value(&format!("{BARRED}{owner_key}")).await?.is_some())
+    let pair = source.pair(format!("{BARRED}{owner_key}").as_bytes()).await?;
+    Ok(pair.is_some_and(|pair| !is_copy(&String::from_utf8_lossy(&pair.value), pair.create_revision)))
+}
+
+/// Whether a tool has copied the key from another cluster. Its value names the revision that created it there, unless an
+/// earlier release wrote it.
+fn is_copy(value: &str, create_revision: i64) -> bool {
+    value.rsplit_once(SINCE).is_some_and(|(_, revision)| revision.parse() != Ok(create_revision))
+}
+
+async fn bar(source: &Source, owner_key: &str) -> Result<()> {
+    let key = format!("{BARRED}{owner_key}");
+    source.put(&key, REASON).await?;
+    if let Some(pair) = source.pair(key.as_bytes()).await? {
+        source.put(&key, &format!("{REASON}{SINCE}{}", pair.create_revision)).await?;
+    }
+    Ok(())
 }
 
 /// Fails if the cluster has seen another writer in the location.
@@ -46,7 +65,7 @@ pub(super) async fn check_not_barred(source: &Source, archive: &Archive) -> Resu
 fn cloned(target: &Target) -> Error {
     Error::Foreign {
         url: target.url().to_owned(),
-        action: "another cluster with the same id writes there".to_owned(),
+        action: REASON.to_owned(),
         reason: format!(
             "one of the two is a copy of the other, and each needs its own location. If this cluster has replaced the other permanently, stop the other, and rename {} there to owner/free",
             Name::Owner
@@ -126,7 +145,18 @@ async fn refuse(source: &Source, archive: &Archive, is_own: Option<bool>) -> Err
     }
     if let Some(key) = &archive.catalogue.owner_key {
         // If this fails, the next attempt sees the other writer again.
-        let _ = source.put(&format!("{BARRED}{key}"), "another cluster with the same id writes there").await;
+        let _ = bar(source, key).await;
     }
     cloned(&archive.target)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bar_counts_only_where_it_was_written() {
+        let value = format!("{REASON}{SINCE}7");
+        assert!(!is_copy(&value, 7) && is_copy(&value, 8) && !is_copy(REASON, 8));
+    }
 }
