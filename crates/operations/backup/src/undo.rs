@@ -80,7 +80,8 @@ pub enum Outcome {
     Written,
     /// Excluded from the start: the key's lease has expired, and without a lease the key would stay forever.
     LeaseExpired,
-    /// Excluded from the start: the key now has another lease, whose holder relies on the key.
+    /// Excluded from the start: the key now has another lease, whose holder relies on the key; or it is a place in the queue
+    /// of a lock, which its process has left.
     Leased,
     /// Skipped: the key was changed after the comparison.
     Conflict,
@@ -154,8 +155,6 @@ pub struct Changes {
     journal: Journal,
     /// The positions of the entries that are [`Outcome::HeldBack`].
     held_back: BTreeSet<u64>,
-    /// The position of the first entry that this process writes.
-    first_written: u64,
 }
 
 impl Undo {
@@ -304,7 +303,6 @@ impl Changes {
             earlier,
             journal,
             held_back: BTreeSet::new(),
-            first_written: u64::MAX,
         }
     }
 
@@ -391,8 +389,6 @@ impl Changes {
     /// # Errors
     /// `Cluster`, `File` and `Damaged`. The undo can be resumed after any of them, or if the future is dropped.
     pub async fn write(&mut self, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
-        let first = self.pending_entries().next().transpose()?;
-        self.first_written = first.map_or(u64::MAX, |entry| entry.at);
         write::write(self, client, report).await
     }
 
@@ -403,9 +399,7 @@ impl Changes {
     /// `Cluster`, `File` and `Damaged`.
     pub async fn verify(&self, client: &Client, lost: &mut dyn FnMut(Change)) -> Result<()> {
         // A key with a lease may end at any time.
-        let is_checked = |entry: &Entry| {
-            entry.outcome == Outcome::Written && entry.at >= self.first_written && entry.lease == 0
-        };
+        let is_checked = |entry: &Entry| entry.outcome == Outcome::Written && entry.lease == 0;
         let entries = self.entries().filter(|entry| entry.as_ref().map_or(true, is_checked));
         verify::verify(entries.map(|entry| self.change_of(entry?)), client, lost).await
     }

@@ -49,6 +49,8 @@ enum Standing {
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     lease: i64,
+    /// Its place in a queue: the revision that created the key of the moment.
+    since: i64,
     standing: Standing,
 }
 
@@ -62,6 +64,8 @@ pub(crate) struct Follower<'a> {
     presence: BTreeMap<Vec<u8>, Presence>,
     /// For each lock or election, the keys of its queue that were deleted by mistake.
     vacated: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The keys of locks and elections that were written after the moment and still exist, with their leases.
+    joined: BTreeMap<Vec<u8>, i64>,
     /// The latest value of each limit and removal that has changed; `None` if it was deleted deliberately.
     decisions: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
@@ -81,9 +85,16 @@ impl<'a> Follower<'a> {
                 Restore::Unleased => Standing::Over(Fate::OwnLock),
                 Restore::Moment | Restore::Newest => continue,
             };
-            claims.insert(key.to_vec(), Claim { lease, standing });
+            claims.insert(key.to_vec(), Claim { lease, since: create_revision, standing });
         }
-        Follower { existed, claims, presence, vacated: BTreeMap::new(), decisions: BTreeMap::new() }
+        Follower {
+            existed,
+            claims,
+            presence,
+            vacated: BTreeMap::new(),
+            joined: BTreeMap::new(),
+            decisions: BTreeMap::new(),
+        }
     }
 
     /// Takes the rows of one revision. Thinned changes and compacted full backups have only some of them.
@@ -159,6 +170,24 @@ impl<'a> Follower<'a> {
         })
     }
 
+    /// The keys that are restored although they were deleted later, because that looked like a mistake.
+    pub(crate) fn spared(&self) -> impl Iterator<Item = &[u8]> {
+        self.claims
+            .iter()
+            .filter(|(_, claim)| claim.standing == Standing::DeletedByMistake)
+            .map(|(key, _)| &key[..])
+    }
+
+    /// The restored leases that hold a lock, or wait for one, under a key that is not restored. Their renewals succeed, so
+    /// nothing tells their processes.
+    pub(crate) fn unaware(&self) -> BTreeSet<i64> {
+        let is_restored = |claim: &Claim| !matches!(claim.standing, Standing::Over(_));
+        let restored: BTreeSet<i64> =
+            self.claims.values().filter(|claim| is_restored(claim)).map(|claim| claim.lease).collect();
+        let missing = self.joined.iter().filter(|(key, _)| !self.claims.get(*key).is_some_and(is_restored));
+        missing.map(|(_, lease)| *lease).filter(|lease| restored.contains(lease)).collect()
+    }
+
     /// The latest values of limits and removals, in key order. Some may equal those of the moment.
     pub(crate) fn decisions(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.decisions.iter().map(|(key, value)| (&key[..], value.as_deref()))
@@ -173,7 +202,10 @@ impl<'a> Follower<'a> {
             }
             return;
         }
+        // A key that the moment lacks is behind all of its keys.
+        let mut since = i64::MAX;
         if let Some(claim) = self.claims.get_mut(key) {
+            since = claim.since;
             let held = Standing::Held { create_revision };
             claim.standing = match claim.standing {
                 over @ Standing::Over(_) => over,
@@ -183,20 +215,24 @@ impl<'a> Follower<'a> {
                 // It was deleted in a revision that the backup lacks.
                 Standing::Held { .. } => Standing::Over(Fate::Ended),
             };
-        } else if !self.vacated.is_empty() {
-            // A newcomer finds the queue empty, and has the lock under a key of its own.
-            let former = lock_of(key, lease).and_then(|lock| self.vacated.remove(lock));
-            for key in former.unwrap_or_default() {
-                if let Some(claim) = self.claims.get_mut(&key)
-                    && claim.standing == Standing::DeletedByMistake
-                {
+        }
+        let Some(lock) = lock_of(key, lease) else { return };
+        self.joined.insert(key.to_vec(), lease);
+        // A newcomer, or a waiter that tries again, finds nobody ahead, and has the lock.
+        let Some(vacated) = self.vacated.get_mut(lock) else { return };
+        vacated.retain(|key| match self.claims.get_mut(key) {
+            Some(claim) if claim.standing == Standing::DeletedByMistake => {
+                if claim.since < since {
                     claim.standing = Standing::Over(Fate::ChangedHands);
                 }
+                claim.since >= since
             }
-        }
+            _ => false,
+        });
     }
 
     fn deleted(&mut self, key: &[u8], is_mistake: bool) {
+        self.joined.remove(key);
         let Some(claim) = self.claims.get_mut(key) else { return };
         match claim.standing {
             Standing::Over(_) => {}
@@ -224,6 +260,6 @@ fn is_decision(key: &[u8]) -> bool {
 }
 
 /// The name of the lock or election in whose queue a key stands. etcd's clients name such keys `NAME/LEASE`.
-fn lock_of(key: &[u8], lease: i64) -> Option<&[u8]> {
+pub(crate) fn lock_of(key: &[u8], lease: i64) -> Option<&[u8]> {
     key.strip_suffix(format!("/{lease:x}").as_bytes()).filter(|_| lease != 0)
 }

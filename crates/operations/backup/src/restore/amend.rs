@@ -15,6 +15,10 @@ pub struct Amendment {
     pub left_out: Vec<(Vec<u8>, Fate)>,
     /// The limits and marks of removed members that have their later value, in key order; `None` if they were deleted.
     pub carried: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The keys with a lease that are restored although a later deletion took them, because it also took data.
+    pub spared: Vec<Vec<u8>>,
+    /// The restored leases whose processes joined a lock or an election later, and are not told that this is gone.
+    pub unaware: BTreeSet<i64>,
     /// The last revision that was looked at; `None` if the backup has nothing after the moment.
     pub seen_until: Option<i64>,
     /// Whether some of the later changes are missing or could not be read.
@@ -30,7 +34,8 @@ impl Amendment {
             }
         }
         let left_out = follower.left_out().map(|(key, fate)| (key.to_vec(), fate)).collect();
-        Ok(Amendment { left_out, carried, ..Amendment::default() })
+        let spared = follower.spared().map(<[u8]>::to_vec).collect();
+        Ok(Amendment { left_out, carried, spared, unaware: follower.unaware(), ..Amendment::default() })
     }
 
     pub(super) fn is_empty(&self) -> bool {

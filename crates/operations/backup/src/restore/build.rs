@@ -210,7 +210,7 @@ fn leases(
         let ids: Vec<String> = unknown.iter().take(NAMED_MAX).map(|id| format!("{id:x}")).collect();
         let more = if count > NAMED_MAX { " ..." } else { "" };
         report(&format!(
-            "  if their holders are gone, `mainstay lease revoke` ends them: {}{more}",
+            "  if their holders are gone, `mainstay lease revoke ID` ends them: {}{more}",
             ids.join(" ")
         ));
     }

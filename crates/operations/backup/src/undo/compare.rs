@@ -15,7 +15,7 @@ use super::{
     earlier::{Earlier, Row},
     journal::{Draft, Entry},
 };
-use crate::error::Result;
+use crate::{decide::later::lock_of, error::Result};
 
 /// Number of keys in the first page, and the maximum for later ones.
 const PAGE_KEYS_FIRST: usize = 16;
@@ -95,7 +95,7 @@ pub(super) async fn compare(
             };
             let claims = Selection { prefix, with_leased: undo.include_leased };
             let with_claims = Class::Claim.is_included(|rules| rules.undo, claims);
-            let entry = difference(old.as_ref(), live.as_ref(), with_claims);
+            let entry = difference(&key, old.as_ref(), live.as_ref(), with_claims);
             match (entry.filter(|entry| undo.actions.contains(&entry.action)), own) {
                 (None, _) => {}
                 (Some(_), Some(own)) => _ = left_out.insert(own),
@@ -123,7 +123,12 @@ struct Old {
     has_expired: bool,
 }
 
-fn difference(old: Option<&Old>, live: Option<&KeyValue>, include_leased: bool) -> Option<Entry> {
+fn difference(
+    name: &[u8],
+    old: Option<&Old>,
+    live: Option<&KeyValue>,
+    include_leased: bool,
+) -> Option<Entry> {
     let has_expired = old.is_some_and(|old| old.has_expired);
     let lease = old.filter(|_| !has_expired).map_or(0, |old| old.pair.lease);
     let (action, key) = match (old, live) {
@@ -139,6 +144,8 @@ fn difference(old: Option<&Old>, live: Option<&KeyValue>, include_leased: bool) 
         _ if include_leased => Outcome::Pending,
         Some(live) if live.lease != 0 && live.lease != lease => Outcome::Leased,
         _ if has_expired => Outcome::LeaseExpired,
+        // Its process has unlocked, or was told that the lock is lost. It would hold the lock without knowing.
+        None if lock_of(name, lease).is_some() => Outcome::Leased,
         _ => Outcome::Pending,
     };
     let shown = live.map_or(0, |live| live.mod_revision);
@@ -193,6 +200,7 @@ mod tests {
             (Some(("a", -1)), Some(("b", 0)), Some((ChangeBack, LeaseExpired, 0))),
             (Some(("a", 0)), None, Some((BringBack, Pending, 0))),
             (Some(("a", 1)), None, Some((BringBack, Pending, 1))),
+            (Some(("a", 3)), None, Some((BringBack, Leased, 3))),
             (Some(("a", -1)), None, Some((BringBack, LeaseExpired, 0))),
             (None, Some(("a", 0)), Some((Delete, Pending, 0))),
             (None, Some(("a", 2)), Some((Delete, Leased, 0))),
@@ -200,7 +208,7 @@ mod tests {
             let was =
                 old.map(|old| Old { row: Revision::new(2, 0), pair: pair(old), has_expired: old.1 < 0 });
             let found = |include_leased| {
-                let entry = difference(was.as_ref(), live.map(pair).as_ref(), include_leased);
+                let entry = difference(b"lock/3", was.as_ref(), live.map(pair).as_ref(), include_leased);
                 entry.map(|entry| (entry.action, entry.outcome, entry.lease))
             };
             assert_eq!(found(false), expected, "{old:?} {live:?}");

@@ -99,6 +99,30 @@ fn a_lock_changes_hands_under_another_key() {
 }
 
 #[test]
+fn a_waiter_can_take_a_vacated_lock_and_a_later_lock_is_named() {
+    let pair = |key: &'static str, lease, create_revision| KeyValue {
+        key: key.as_bytes(),
+        lease,
+        create_revision,
+        ..KeyValue::default()
+    };
+    let [holder, waiter, other] = [pair("lock/a", 10, 2), pair("lock/b", 11, 3), pair("other/b", 11, 9)];
+    let put = |pair| [Change { sub: 0, is_deletion: false, pair }];
+    let mistake = [pair("data", 0, 1), holder, waiter].map(|pair| Change { sub: 0, is_deletion: true, pair });
+    for (again, left_out, spared) in [(waiter, 1, 0), (holder, 0, 1)] {
+        let mut follower = Follower::new(&|_| true, [holder, waiter]);
+        follower.revision(&mistake);
+        follower.revision(&put(KeyValue { create_revision: 8, ..again }));
+        assert_eq!((follower.left_out().count(), follower.spared().count()), (left_out, spared));
+        assert!(follower.unaware().is_empty());
+        follower.revision(&put(other));
+        assert_eq!(Vec::from_iter(follower.unaware()), [11]);
+        follower.revision(&[Change { sub: 0, is_deletion: true, pair: other }]);
+        assert!(follower.unaware().is_empty());
+    }
+}
+
+#[test]
 fn own_locks_never_come_back() {
     let moment = "mainstay/backup/0a/1=1 mainstay/backup/owner/x=0 mainstay/restart/hold=2";
     assert_eq!(outcome(moment, ""), "mainstay/backup/0a/1 OwnLock, mainstay/restart/hold OwnLock");

@@ -68,6 +68,7 @@ pub(crate) async fn run(context: Context) -> Done {
     {
         output::eprint_text(&warning);
     }
+    output::eprint_text(&amended::doubts(amendment));
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [

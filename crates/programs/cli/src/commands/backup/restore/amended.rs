@@ -112,6 +112,39 @@ pub(super) fn warning(leased: u64, revision: i64, amendment: Option<&Amendment>)
     ))
 }
 
+/// The warnings about what the later changes leave open.
+pub(super) fn doubts(amendment: &Amendment) -> String {
+    let mut text = String::new();
+    if amendment.is_partial {
+        text.push_str(
+            "Warning: the backup lacks some later changes, so a later limit or the mark of a member that was removed later may be missing\n",
+        );
+    }
+    let some = |mut names: Vec<String>| {
+        if names.len() > LINES_MAX {
+            names.truncate(LINES_MAX);
+            names.push("...".to_owned());
+        }
+        names.join(" ")
+    };
+    if !amendment.spared.is_empty() {
+        text.push_str(&format!(
+            "Warning: restored {} with a lease that a later deletion took together with data, which counts as a mistake. If it \
+             released a lock, delete that key again: {}\n",
+            count(amendment.spared.len() as i64, "key"),
+            some(amendment.spared.iter().map(|key| shown(key)).collect())
+        ));
+    }
+    if !amendment.unaware.is_empty() {
+        text.push_str(&format!(
+            "Warning: processes have taken a lock after this moment, and are not told that it is gone while their leases live. \
+             Before clients connect, run `mainstay lease revoke ID` for each of these: {}\n",
+            some(amendment.unaware.iter().map(|lease| format!("{lease:x}")).collect())
+        ));
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,6 +175,7 @@ mod tests {
         let partial = Amendment { is_partial: true, ..seen.clone() };
         assert_eq!(warning(2, 5, Some(&seen)), None);
         assert_eq!(warning(0, 5, None), None);
+        assert!(doubts(&seen).is_empty() && doubts(&partial).contains("removed later may be missing"));
         for amendment in [None, Some(&partial), Some(&Amendment::default())] {
             assert!(warning(2, 5, amendment).unwrap().starts_with("Warning: restored 2 keys with a lease"));
         }
