@@ -99,7 +99,7 @@ fn advice(text: &str) -> &'static str {
         ("invalid auth token", "log in again with --user NAME:PASSWORD"),
         (
             "database space exceeded",
-            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first",
+            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead",
         ),
         ("request is too large", TOO_LARGE),
         ("message larger than max", TOO_LARGE),

@@ -117,7 +117,7 @@ func TestUndoNeedsRoomInDatabase(t *testing.T) {
 		equal(t, strings.Contains(said, "compact"), false)
 
 		server.Kill()
-		opts.Args = []string{"--quota-backend-bytes=" + regexp.MustCompile(`bytes (\d+)kB`).FindStringSubmatch(said)[1] + "000"}
+		opts.Args = []string{"--quota-backend-bytes=" + regexp.MustCompile(`bytes (\d+)\s`).FindStringSubmatch(said)[1]}
 		u.flags[1] = harness.Start(t, bin, opts).Addr
 		u.says(0, "1000 keys brought back", undo...)
 		u.run(0, "put", "more", "v")

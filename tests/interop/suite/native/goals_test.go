@@ -83,10 +83,10 @@ func TestCompactWithMemberDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.ends(t, 0, "", "compact --dry-run", "defragments 2 members", "m0", "does not answer")
-	c.ends(t, 0, "", "member remove m2 --dry-run", "they are no quorum")
+	c.ends(t, 1, "", "member remove m2 --dry-run", "not done", "they are no quorum")
 	c.ends(t, 1, "", "compact --yes", "not done: member m0", "again when all members are back", "cleared the alarm")
 	c.ends(t, 0, "", "put a b")
-	c.ends(t, 1, "", "member remove m2 --yes")
+	c.ends(t, 1, "", "member remove m2 --yes", "they are no quorum")
 	c.ends(t, 1, "", "member lead m0 --timeout 1s")
 	cluster.Revive(0, ours)
 	c.ends(t, 0, "", "compact --yes")
@@ -262,6 +262,10 @@ func TestClassesOfKeys(t *testing.T) {
 		c.ends(t, 0, exported, "kv import - --include-leased", "1 key written")
 		c.ends(t, 0, limits, "kv import -", "1 key written")
 		keys("app/a\nlock/1\nmainstay/mine\nmainstay/quota/prefix/app/\n")
+
+		c.ends(t, 1, c.ends(t, 0, "", "etcdctl get app/a --keys-only -w json"), "kv import - --yes", "would empty 1 key")
+		c.ends(t, 0, "", "put app/a claimed --ttl 1h")
+		c.ends(t, 0, exported, "kv import - --yes", "0 keys written", "left out 2 keys with a lease")
 	})
 }
 

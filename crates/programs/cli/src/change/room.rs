@@ -148,8 +148,9 @@ impl<'a> Room<'a> {
         });
         let quotas =
             doctor::states(&members).filter_map(|(_, status)| u64::try_from(status.db_size_quota).ok());
-        self.check_limits(quotas.filter(|quota| *quota > 0).min(), &mut verdict).await;
+        // The cures are in the order in which they work: no limit can be raised in a full database.
         self.check_databases(&members, &mut verdict).await;
+        self.check_limits(quotas.filter(|quota| *quota > 0).min(), &mut verdict).await;
         self.check_sizes(&mut verdict).await;
         verdict
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backup::{Summary, Verdict};
 use client::{Client, Endpoint, Reason, Settings};
 use doctor::{Metrics, Seen, states};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
@@ -32,19 +33,35 @@ pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
     let now = client.status(pb::StatusRequest {}).await?.header.map_or(0, |header| header.revision);
     let keep = context.flags.get(flag::KEEP_COUNT);
-    let Some(revision) = now.checked_sub(keep).filter(|revision| keep >= 0 && *revision > 0) else {
+    let Some(wanted) = now.checked_sub(keep).filter(|revision| keep >= 0 && *revision > 0) else {
         return Err(Failed::misused(format!("--keep must be from 0 to {}", now - 1)));
     };
     let mut seen = members(&client).await?;
     seen.retain(|one| one.status.as_ref().err().is_none_or(|why| why != NOT_STARTED));
-    let Some(mut goal) = plan(revision, &seen).ask(&context, Some(&client)).await? else { return Ok(()) };
+    let backup = behind(&context, client.settings(), &seen).await.filter(|backup| stored(backup) < wanted);
+    let revision = backup.as_ref().map_or(wanted, stored);
+    let Some(mut goal) = plan(revision, &seen, backup.as_ref()).ask(&context, Some(&client)).await? else {
+        return Ok(());
+    };
+    if let Some(backup) = &backup {
+        goal.left(
+            format!(
+                "the history after revision {revision} stays, because the backup lacks it: {}",
+                backup.headline
+            ),
+            "`mainstay status` says how to mend the backup; or --accept-loss, which leaves a gap in it",
+        );
+    }
     // Compaction and defragmentation may take longer than the timeout of a request.
     let patient = context.connect_patiently().await?;
-    match patient.compact(pb::CompactionRequest { revision, physical: true }).await {
-        Ok(_) => {}
-        Err(error) if error.reason() == Some(Reason::Compacted) => {}
-        Err(error) => return Err(error.into()),
+    if revision > 0 {
+        match patient.compact(pb::CompactionRequest { revision, physical: true }).await {
+            Ok(_) => {}
+            Err(error) if error.reason() == Some(Reason::Compacted) => {}
+            Err(error) => return Err(error.into()),
+        }
     }
+    let cure = if keep > 0 { format!("a smaller --keep; or {MAKE_ROOM}") } else { MAKE_ROOM.to_owned() };
     let alarms = no_space_alarms(&client).await?;
     let mut freed = 0;
     let mut have_room = true;
@@ -52,7 +69,7 @@ pub(crate) async fn run(context: Context) -> Done {
         match shrink(client.settings(), one).await {
             Ok(Shrunk { before, after, quota }) => {
                 freed += before - after;
-                have_room &= check_room(one, after, quota, !alarms.is_empty(), &mut goal);
+                have_room &= check_room(one, after, quota, !alarms.is_empty(), &cure, &mut goal);
             }
             Err(failed) if one.status.is_err() => goal.left(
                 format!(
@@ -89,7 +106,29 @@ pub(crate) async fn run(context: Context) -> Done {
     goal.reached()
 }
 
-fn plan(revision: i64, seen: &[Seen]) -> Plan {
+/// The members' backup, if it lacks recent changes, which its writer will read from the history.
+async fn behind(context: &Context, settings: &Settings, seen: &[Seen]) -> Option<Summary> {
+    if context.flags.get(flag::ACCEPT_LOSS) {
+        return None;
+    }
+    let mut backup = super::backup::members::ask(settings, seen).await?;
+    // A member that has just started has not looked at the location yet.
+    for _ in 0..TRIES {
+        if backup.verdict != Verdict::Unknown || backup.obstacle.is_some() {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+        backup = super::backup::members::ask(settings, seen).await?;
+    }
+    matches!(backup.verdict, Verdict::Late | Verdict::Incomplete | Verdict::Unknown).then_some(backup)
+}
+
+/// The revision up to which a backup needs no history. Its writer compares the newest one with the cluster's.
+fn stored(backup: &Summary) -> i64 {
+    backup.revision.map_or(0, |revision| (revision - 1).max(0))
+}
+
+fn plan(revision: i64, seen: &[Seen], behind: Option<&Summary>) -> Plan {
     let voters = states(seen).filter(|(one, _)| !one.learner).count();
     let mut summary = format!(
         "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
@@ -98,6 +137,12 @@ fn plan(revision: i64, seen: &[Seen]) -> Plan {
     );
     for one in seen.iter().filter(|one| one.status.is_err()) {
         summary.push_str(&format!(";\n{} does not answer, and is left out", one.title()));
+    }
+    if let Some(backup) = behind {
+        summary.push_str(&format!(
+            ";\nlater revisions stay, because the backup lacks them: {}",
+            backup.headline
+        ));
     }
     Plan::new(summary)
 }
@@ -154,7 +199,14 @@ async fn quota_of_metrics(settings: &Settings) -> Option<i64> {
 }
 
 /// Whether the alarm may be cleared, as far as this member is concerned.
-fn check_room(one: &Seen, bytes: i64, quota: Option<i64>, is_alarmed: bool, goal: &mut Goal) -> bool {
+fn check_room(
+    one: &Seen,
+    bytes: i64,
+    quota: Option<i64>,
+    is_alarmed: bool,
+    cure: &str,
+    goal: &mut Goal,
+) -> bool {
     let Some(quota) = quota else {
         output::eprint_text(&format!(
             "Not checked: whether {} has room; it does not report its quota\n",
@@ -174,7 +226,7 @@ fn check_room(one: &Seen, bytes: i64, quota: Option<i64>, is_alarmed: bool, goal
     if one.learner {
         goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag --data-dir DIR`; then `mainstay compact` again");
     } else if is_alarmed || bytes >= quota - quota / 100 {
-        goal.left(what, MAKE_ROOM);
+        goal.left(what, cure);
     } else {
         output::eprint_text(&format!("Warning: {what}\n"));
     }

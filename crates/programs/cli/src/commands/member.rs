@@ -5,9 +5,9 @@ pub(crate) mod lead;
 mod pages;
 mod retire;
 
-use std::net::IpAddr;
+use std::{net::IpAddr, time::Duration};
 
-use client::Client;
+use client::{Client, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
@@ -21,6 +21,9 @@ use crate::{
     table::Row,
 };
 
+/// How long the remaining members may take to elect a leader, and the pause between two looks.
+const ELECTION_MAX: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_millis(200);
 const HEADS: &[&str] = &["ID", "NAME", "ROLE", "PEERS", "CLIENTS", "RELEASE"];
 
 pub(crate) async fn list(context: Context) -> Done {
@@ -204,13 +207,29 @@ pub(crate) async fn remove(context: Context) -> Done {
             .next("add another member first, with `mainstay member add NAME PEER_URL`; or stop the server to shut down the cluster"));
     }
     let mut remaining = status::members(&client).await?;
+    // Behind a tunnel or a proxy, no member may be reachable at its own address.
+    let is_known = remaining.iter().any(|one| one.status.is_ok());
     remaining.retain(|one| one.id != member.id && !one.learner);
-    let plan = Plan::new(removal(&member, &remaining));
-    let Some(goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
+    let mut plan = Plan::new(removal(&member, if is_known { &remaining } else { &[] }, left));
+    if !is_known {
+        plan.not_checked("whether the other members run: none answers at its client URL");
+    } else if !member.is_learner && doctor::states(&remaining).count() <= left / 2 {
+        return Err(Failed::new(format!("not done: {}", removal(&member, &remaining, left))).next(
+            "start or remove those members first; if they only cannot be reached from here, `mainstay etcdctl member remove ID`",
+        ));
+    }
+    let Some(mut goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     let retires =
         !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
     client.member_remove(pb::MemberRemoveRequest { id: member.id }).await?;
     let mut plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
+    if !has_quorum(&context, &client, &remaining).await {
+        plain = format!("removed {:x}; keep its data directory\n", member.id);
+        goal.left(
+            "the remaining members have no quorum",
+            "`mainstay status`, and start the members that are down",
+        );
+    }
     if retires {
         plain += &retire::advice(&member.name);
     }
@@ -218,11 +237,26 @@ pub(crate) async fn remove(context: Context) -> Done {
     goal.reached()
 }
 
-/// What the removal of a member means, given the voters that remain.
-fn removal(member: &pb::Member, remaining: &[doctor::Seen]) -> String {
+/// Whether those of the members that answered before confirm a quorum. They may have to elect a leader first.
+async fn has_quorum(context: &Context, client: &Client, members: &[doctor::Seen]) -> bool {
+    let endpoints: Vec<String> = doctor::states(members).map(|(one, _)| one.endpoint.clone()).collect();
+    if endpoints.is_empty() {
+        return true;
+    }
+    let settings = Settings { endpoints, token: client.token(), ..client.settings().clone() };
+    let confirmed = async {
+        while async { all(&Client::open(&settings).await?).await }.await.is_err() {
+            tokio::time::sleep(RETRY).await;
+        }
+    };
+    tokio::time::timeout(context.timeout().max(ELECTION_MAX), confirmed).await.is_ok()
+}
+
+/// What the removal of a member means, given the number of voters that remain, and what is known of them.
+fn removal(member: &pb::Member, remaining: &[doctor::Seen], left: usize) -> String {
     let silent: Vec<String> =
         remaining.iter().filter(|one| one.status.is_err()).map(doctor::Seen::label).collect();
-    let spare = (remaining.len().saturating_sub(1) / 2).checked_sub(silent.len());
+    let spare = (left.saturating_sub(1) / 2).checked_sub(silent.len());
     let outlook = match (spare, silent.join(" and ")) {
         (Some(spare), names) if names.is_empty() => format!("and the cluster can then lose {spare}"),
         (Some(spare), names) => {
@@ -230,17 +264,24 @@ fn removal(member: &pb::Member, remaining: &[doctor::Seen]) -> String {
         }
         (None, names) => format!("but without {names}, which cannot be reached, they are no quorum"),
     };
-    let voters = output::count(remaining.len() as i64, "voting member");
+    let voters = output::count(left as i64, "voting member");
     format!("this removes member {:x} ({}); {voters} will remain, {outlook}", member.id, member.name)
 }
 
 pub(crate) async fn update(context: Context) -> Done {
     check_urls(&context.args[1..])?;
     let client = context.connect().await?;
-    let mut member = find(&client, context.arg(0)).await?;
+    let members = all(&client).await?;
+    let mut member = called(&members, context.arg(0))?.ok_or_else(|| no_member(context.arg(0)))?;
+    let is_moved = members.len() > 1 && !member.peer_ur_ls.iter().any(|url| context.args[1..].contains(url));
     member.peer_ur_ls = context.args[1..].to_vec();
     let request = pb::MemberUpdateRequest { id: member.id, peer_ur_ls: member.peer_ur_ls.clone() };
     client.member_update(request).await?;
+    if is_moved {
+        output::eprint_text(
+            "Warning: the other members cannot reach it until it listens there. Restart it with these URLs before you stop or move another\n",
+        );
+    }
     let plain = format!("member {:x} has the peer URLs {}\n", member.id, member.peer_ur_ls.join(","));
     output::one(context.format, row(&member), plain)
 }
@@ -292,8 +333,11 @@ mod tests {
                 endpoint: String::new(),
                 status: if state == 'u' { Ok(pb::StatusResponse::default()) } else { Err("down".into()) },
             };
-            let summary =
-                removal(&pb::Member::default(), &(0..).zip(states.chars()).map(seen).collect::<Vec<_>>());
+            let summary = removal(
+                &pb::Member::default(),
+                &(0..).zip(states.chars()).map(seen).collect::<Vec<_>>(),
+                states.len(),
+            );
             assert!(summary.ends_with(outlook), "{summary}");
         }
     }

@@ -89,10 +89,14 @@ struct Tally {
 pub(crate) async fn import(context: Context) -> Done {
     let cas = context.flags.get(flag::CAS);
     let server = ApiServer::new(&context)?;
-    let (wanted, left_out) = select(file::read(context.arg(0))?, context.flags.get(flag::INCLUDE_LEASED));
-    let total = wanted.len();
+    let with_leased = context.flags.get(flag::INCLUDE_LEASED);
+    let (wanted, mut left_out) = select(file::read(context.arg(0))?, with_leased);
+    let has_values = wanted.iter().any(|pair| !pair.lacks_value);
+    let selected = wanted.len();
     let client = context.connect().await?;
-    let batches = differences(&client, wanted).await?;
+    let (batches, claims) = differences(&client, wanted, with_leased).await?;
+    left_out.add(Class::Claim, claims as i64);
+    let total = selected - claims;
     let differing = || batches.iter().flatten();
     if context.flags.get(flag::DRY_RUN) {
         for (pair, now) in differing() {
@@ -102,6 +106,13 @@ pub(crate) async fn import(context: Context) -> Done {
     left_out.tell("left out", how_to_copy);
     let planned = differing().count();
     let changed = differing().filter(|(_, now)| *now != 0).count();
+    if changed > 0 && !has_values {
+        let what = format!(
+            "not done: the file has no values, and would empty {}",
+            output::count(changed as i64, "key")
+        );
+        return Err(Failed::new(what).next("a file that was made without --keys-only"));
+    }
     let same = total - planned;
     let counts = format!("{} new, {changed} changed, {same} unchanged", planned - changed);
     let overwrites = changed > 0 && !context.flags.get(flag::DRY_RUN);
@@ -217,18 +228,29 @@ fn select(mut all: Vec<Wanted>, with_leased: bool) -> (Vec<Wanted>, LeftOut) {
     (all, left_out)
 }
 
-/// The pairs that differ from the cluster's, in batches.
-async fn differences(client: &Client, wanted: Vec<Wanted>) -> Done<Vec<Vec<Difference>>> {
+/// The pairs that differ from the cluster's, in batches, and the number of those that are left out because a process has
+/// claimed their key meanwhile.
+async fn differences(
+    client: &Client,
+    wanted: Vec<Wanted>,
+    with_leased: bool,
+) -> Done<(Vec<Vec<Difference>>, usize)> {
+    let takes_claims = Class::Claim.is_included(|rules| rules.import, Selection { prefix: &[], with_leased });
     let mut batches = Vec::new();
+    let mut claims = 0;
     for batch in batches_of(wanted) {
         let there = lookup(client, &batch).await?;
-        let differing = batch.into_iter().zip(there).filter_map(|(pair, there)| match there {
-            Some(there) if there.value == pair.value => None,
-            there => Some((pair, there.map_or(0, |there| there.mod_revision))),
-        });
-        batches.push(differing.collect());
+        let mut differing = Vec::new();
+        for (pair, there) in batch.into_iter().zip(there) {
+            match there {
+                Some(there) if there.value == pair.value => {}
+                Some(there) if there.lease != 0 && !takes_claims => claims += 1,
+                there => differing.push((pair, there.map_or(0, |there| there.mod_revision))),
+            }
+        }
+        batches.push(differing);
     }
-    Ok(batches)
+    Ok((batches, claims))
 }
 
 /// Splits the pairs into batches that fit into a transaction.

@@ -140,7 +140,8 @@ static IMPORT: Command<Run> = Command {
     flags: &[
         flag::DRY_RUN.help("only show what would be written"),
         flag::CAS.help("overwrite a key only if it still has its exported mod_revision"),
-        flag::INCLUDE_LEASED.help("also write keys that had a lease; they get none, and never expire"),
+        flag::INCLUDE_LEASED
+            .help("also write keys that had a lease, or have one now; they get none, and never expire"),
         undo::ETCD_PREFIX,
         undo::ENCRYPTION_PROVIDER_CONFIG,
         undo::ASSUME_READABLE,

@@ -105,7 +105,7 @@ fn reasons(
     match log {
         None => {}
         Some(WalError::NotFound { dir }) => reasons
-            .push(format!("there is no log in {} (--wal-dir names a log that is elsewhere)", dir.display())),
+            .push(format!("there is no log in {} (if the member runs with --wal-dir, stop here and give that flag to this command, or its last writes are lost)", dir.display())),
         Some(WalError::Damaged { .. } | WalError::Unusable { .. }) => {
             reasons.push("its log is damaged".into());
         }

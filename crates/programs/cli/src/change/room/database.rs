@@ -3,7 +3,7 @@
 use doctor::Seen;
 use units::format_size;
 
-use super::{BATCH_KEYS, Shortage, Verdict, with_spare};
+use super::{BATCH_KEYS, Shortage, Verdict};
 
 const PAGE_BYTES: u64 = 4096;
 const PAGE_HEADER_BYTES: u64 = 16;
@@ -48,6 +48,11 @@ fn in_pages(row: u64) -> u64 {
         }
     }
     best
+}
+
+/// A quota with a tenth to spare, as a plain number, because etcd takes no units.
+fn plain_with_spare(bytes: u64) -> u64 {
+    bytes.saturating_add(bytes / 10).next_multiple_of(if bytes < 10_000_000 { 1000 } else { 1_000_000 })
 }
 
 impl Growth {
@@ -105,7 +110,7 @@ impl Growth {
             if needed < quota {
                 continue;
             }
-            let raise = format!("restart {title} with --quota-backend-bytes {}", with_spare(needed));
+            let raise = format!("restart {title} with --quota-backend-bytes {}", plain_with_spare(needed));
             let [has, more, max] = [size, needed - size, quota].map(format_size);
             verdict.shortages.push(Shortage {
                 what: format!(
@@ -168,11 +173,11 @@ mod tests {
         for (status, cure, not_checked) in [
             (Ok((50, 50, 64, "")), "", 0),
             (Ok((60, 40, 64, "")), "", 0),
-            (Ok((52, 52, 64, "")), "restart member m2 with --quota-backend-bytes 73MB", 0),
+            (Ok((52, 52, 64, "")), "restart member m2 with --quota-backend-bytes 73000000", 0),
             (
                 Ok((64, 10, 64, "")),
                 "mainstay etcdctl defrag --cluster, which keeps the history; or restart member m2 with \
-                 --quota-backend-bytes 71MB",
+                 --quota-backend-bytes 71000000",
                 0,
             ),
             (

@@ -30,6 +30,8 @@ pub(super) struct Wanted {
     pub(super) revision: Option<i64>,
     /// Whether it had a lease then.
     pub(super) is_leased: bool,
+    /// Whether the file omits the value, as etcdctl does for an empty one and with `--keys-only`.
+    pub(super) lacks_value: bool,
 }
 
 pub(super) fn read(path: &str) -> Done<Vec<Wanted>> {
@@ -140,9 +142,10 @@ fn wanted<'a>(
     if key.is_empty() {
         return Err("the key is empty".into());
     }
+    let lacks_value = field("value").or(field("value_base64")).is_none();
     let is_leased =
         field("lease").is_some_and(|lease| !lease.is_null() && *lease != 0 && *lease != "" && *lease != "0");
-    Ok(Wanted { key, value, revision: field("mod_revision").and_then(Value::as_i64), is_leased })
+    Ok(Wanted { key, value, revision: field("mod_revision").and_then(Value::as_i64), is_leased, lacks_value })
 }
 
 /// # Errors
