@@ -129,7 +129,7 @@ pub(super) fn doubts(amendment: &Amendment) -> String {
     };
     if !amendment.spared.is_empty() {
         text.push_str(&format!(
-            "Warning: restored {} with a lease that a later deletion took together with data, which counts as a mistake. If it \
+            "Note: restored {} with a lease that a later deletion took together with data, which counts as a mistake. If it \
              released a lock, delete that key again: {}\n",
             count(amendment.spared.len() as i64, "key"),
             some(amendment.spared.iter().map(|key| shown(key)).collect())
