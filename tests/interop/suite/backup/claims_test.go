@@ -133,8 +133,8 @@ func TestClaims(t *testing.T) {
 		member, said, stderr := startRestored(t, earlier...)
 		member.has(expected)
 		equal(t, fmt.Sprint(said), "{ 2 [{jobs/ 2} {db/ 1}] [{mainstay/quota/prefix/a} {mainstay/removed/db4}]}")
-		if strings.Contains(stderr, "with a lease") {
-			t.Errorf("the later changes are known: %s", stderr)
+		if strings.Contains(stderr, "Warning") || !strings.Contains(stderr, "delete that key again: app/session\n") {
+			t.Errorf("the later changes are known, and one deletion was a mistake: %s", stderr)
 		}
 		mustSay(t, "jobs/ 2 ended db/ 1 changed hands carried forward: limits mainstay/quota/prefix/a deleted later",
 			slices.Concat([]string{"restore", "--data-dir", filepath.Join(t.TempDir(), "d")}, earlier)...)
