@@ -106,6 +106,7 @@ fn advice(text: &str) -> &'static str {
         ("required revision has been compacted", "a newer --rev; older revisions are gone"),
         ("future revision", "a lower --rev; `mainstay status` shows the newest revision"),
         ("not enough started members", "start the members that are down first; `mainstay status` shows them"),
+        ("unhealthy cluster", "again in five seconds, if `mainstay status` shows all members"),
         ("no leader", "`mainstay status`; a majority of the members must run and reach each other"),
         ("certificate has expired", RENEW),
         ("CertificateExpired", RENEW),

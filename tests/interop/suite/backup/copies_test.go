@@ -203,6 +203,13 @@ func TestCopies(t *testing.T) {
 func TestAllKeysDeleted(t *testing.T) {
 	for name, then := range map[string]func(h *holder){
 		"compacted": func(h *holder) { h.run("compact", "--yes", "--accept-loss") },
+		// The compaction waits for the writer, whose lock is gone.
+		"written and compacted": func(h *holder) {
+			key, revision := h.write()
+			h.write()
+			h.run("compact", "--yes")
+			mainstay(h.t, "get", key, "--from", h.target, "--key-file", h.keyFile, "--rev", strconv.FormatInt(revision, 10))
+		},
 		"killed": func(h *holder) {
 			h.member.Kill()
 			h.member = h.member.StartAgain(h.t)
@@ -234,7 +241,7 @@ func TestCompactKeepsWhatTheBackupLacks(t *testing.T) {
 	h.member = h.member.StartAgain(t)
 	key, revision := h.write()
 	h.run("del", key, "--yes")
-	denied(t, []string{"compact", "--yes", "--endpoints", h.member.Addr}, "not done", "the backup lacks it", "--accept-loss")
+	denied(t, []string{"compact", "--yes", "--endpoints", h.member.Addr}, "not done", "the backup lacks stays", "--accept-loss")
 	h.run("get", key, "--rev", strconv.FormatInt(revision, 10))
 	h.run("compact", "--yes", "--accept-loss")
 }

@@ -7,6 +7,7 @@ use client::{Client, Endpoint, Reason, Settings};
 use doctor::{Metrics, Seen, states};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::status::{NOT_STARTED, members};
 use crate::{
@@ -26,6 +27,10 @@ const FREE_BYTES: i64 = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(500);
 /// The default of `--max-request-bytes`, which members do not report.
 const REQUEST_BYTES: u64 = 3 << 19;
+/// How long another member may take to become the backup's writer and to catch up.
+const WRITER_RETURNS: Duration = Duration::from_secs(45);
+/// Looks at the backup before the wait is announced.
+const ROUNDS_SILENT: usize = 6;
 const MAKE_ROOM: &str = "delete keys (`mainstay du` shows what holds the space), or restart the members with a larger \
                          --quota-backend-bytes; then `mainstay compact` again";
 
@@ -38,17 +43,14 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     let mut seen = members(&client).await?;
     seen.retain(|one| one.status.as_ref().err().is_none_or(|why| why != NOT_STARTED));
-    let backup = behind(&context, client.settings(), &seen).await.filter(|backup| stored(backup) < wanted);
-    let revision = backup.as_ref().map_or(wanted, stored);
-    let Some(mut goal) = plan(revision, &seen, backup.as_ref()).ask(&context, Some(&client)).await? else {
+    let backup = behind(&context, client.settings(), &seen, wanted).await;
+    let revision = backup.as_ref().map_or(wanted, |backup| stored(backup).min(wanted));
+    let Some(mut goal) = plan(revision, &seen, backup.is_some()).ask(&context, Some(&client)).await? else {
         return Ok(());
     };
-    if let Some(backup) = &backup {
+    if backup.is_some() {
         goal.left(
-            format!(
-                "the history after revision {revision} stays, because the backup lacks it: {}",
-                backup.headline
-            ),
+            "the history that the backup lacks stays",
             "`mainstay status` says how to mend the backup; or --accept-loss, which leaves a gap in it",
         );
     }
@@ -101,26 +103,45 @@ pub(crate) async fn run(context: Context) -> Done {
         [("revision", json!(revision)), ("bytes_freed", json!(freed))],
         vec![revision.to_string(), freed.to_string()],
     );
-    let plain = format!("compacted to revision {revision}, freed {}\n", size(freed.max(0)));
+    let compacted =
+        if revision > 0 { format!("compacted to revision {revision}") } else { "compacted nothing".into() };
+    let plain = format!("{compacted}, freed {}\n", size(freed.max(0)));
     output::one(context.format, row, plain)?;
     goal.reached()
 }
 
-/// The members' backup, if it lacks recent changes, which its writer will read from the history.
-async fn behind(context: &Context, settings: &Settings, seen: &[Seen]) -> Option<Summary> {
+/// The members' backup, if it lacks changes up to `revision`, which its writer will read from the history. A verdict is
+/// good for a while after its writer has gone, so this waits until the changes are known to be stored.
+async fn behind(context: &Context, settings: &Settings, seen: &[Seen], revision: i64) -> Option<Summary> {
     if context.flags.get(flag::ACCEPT_LOSS) {
         return None;
     }
+    let (begun, deadline) = (backup::clock(), Instant::now() + WRITER_RETURNS);
     let mut backup = super::backup::members::ask(settings, seen).await?;
-    // A member that has just started has not looked at the location yet.
-    for _ in 0..TRIES {
-        if backup.verdict != Verdict::Unknown || backup.obstacle.is_some() {
+    // The member's clock may be ahead, so its time must also move.
+    let since = backup.until.map_or(begun, |until| until.max(begun));
+    for round in 0.. {
+        let is_failing = matches!(backup.verdict, Verdict::Late | Verdict::Incomplete | Verdict::Unknown);
+        let is_stored = match (backup.revision, backup.until) {
+            (Some(stored), _) if stored >= revision => true,
+            _ if is_failing => false,
+            (_, Some(until)) => until > since,
+            // Members with a second port for HTTP report only their verdict, and an empty backup needs no history.
+            (_, None) => true,
+        };
+        if is_stored {
+            return None;
+        }
+        if is_failing && backup.obstacle.is_some() || Instant::now() >= deadline {
             break;
         }
+        if round == ROUNDS_SILENT {
+            output::eprint_text("waiting for the backup to store the last changes\n");
+        }
         tokio::time::sleep(PAUSE).await;
-        backup = super::backup::members::ask(settings, seen).await?;
+        backup = super::backup::members::ask(settings, seen).await.unwrap_or(backup);
     }
-    matches!(backup.verdict, Verdict::Late | Verdict::Incomplete | Verdict::Unknown).then_some(backup)
+    Some(backup)
 }
 
 /// The revision up to which a backup needs no history. Its writer compares the newest one with the cluster's.
@@ -128,7 +149,7 @@ fn stored(backup: &Summary) -> i64 {
     backup.revision.map_or(0, |revision| (revision - 1).max(0))
 }
 
-fn plan(revision: i64, seen: &[Seen], behind: Option<&Summary>) -> Plan {
+fn plan(revision: i64, seen: &[Seen], is_behind: bool) -> Plan {
     let voters = states(seen).filter(|(one, _)| !one.learner).count();
     let mut summary = format!(
         "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
@@ -138,11 +159,8 @@ fn plan(revision: i64, seen: &[Seen], behind: Option<&Summary>) -> Plan {
     for one in seen.iter().filter(|one| one.status.is_err()) {
         summary.push_str(&format!(";\n{} does not answer, and is left out", one.title()));
     }
-    if let Some(backup) = behind {
-        summary.push_str(&format!(
-            ";\nlater revisions stay, because the backup lacks them: {}",
-            backup.headline
-        ));
+    if is_behind {
+        summary.push_str(";\nlater revisions stay, because the backup lacks them");
     }
     Plan::new(summary)
 }

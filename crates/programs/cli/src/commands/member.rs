@@ -221,7 +221,17 @@ pub(crate) async fn remove(context: Context) -> Done {
     let Some(mut goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     let retires =
         !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
-    client.member_remove(pb::MemberRemoveRequest { id: member.id }).await?;
+    if let Err(error) = client.member_remove(pb::MemberRemoveRequest { id: member.id }).await {
+        let mut failed = Failed::from(error);
+        // The member would be locked out when it replaces itself. Without an answer, it may have been removed.
+        if retires && (failed.unanswered || retire::unmark(&client, &member.name).await.is_err()) {
+            failed = failed.next(format!(
+                "the same command again; or, if the member stays, {}",
+                retire::undo(&member.name)
+            ));
+        }
+        return Err(failed);
+    }
     let mut plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
     if !has_quorum(&context, &client, &remaining).await {
         plain = format!("removed {:x}; keep its data directory\n", member.id);

@@ -23,6 +23,17 @@ pub(super) async fn mark(client: &Client, member: &pb::Member, members: &[pb::Me
     Ok(true)
 }
 
+/// Takes the mark back.
+pub(super) async fn unmark(client: &Client, name: &str) -> Done {
+    client.delete(pb::DeleteRangeRequest { key: key(name).into(), ..Default::default() }).await?;
+    Ok(())
+}
+
+/// The command that takes the mark back.
+pub(super) fn undo(name: &str) -> String {
+    format!("`mainstay del {}`", quoted(&key(name)))
+}
+
 fn key(name: &str) -> String {
     format!("{}{name}", Own::Removal.prefix())
 }
@@ -30,8 +41,8 @@ fn key(name: &str) -> String {
 pub(super) fn advice(name: &str) -> String {
     format!(
         "its certificate is no longer a member's. If the machine is given away, also run `mainstay cert revoke {}`;\n\
-         to let it join again, run `mainstay del {}`\n",
+         to let it join again, run {}\n",
         quoted(name),
-        quoted(&key(name))
+        undo(name)
     )
 }
