@@ -76,13 +76,31 @@ pub struct Observer {
     seen: VecDeque<pb::RangeResponse>,
     /// The revision of the last returned proposal, which is not returned again.
     last: i64,
+    skips_copies: bool,
 }
 
 impl Observer {
     /// Observes the election with this name.
     pub fn new(client: &Client, name: impl AsRef<[u8]>) -> Observer {
         let prefix = [name.as_ref(), b"/"].concat();
-        Observer { client: client.clone(), prefix, watches: None, seen: VecDeque::new(), last: 0 }
+        Observer {
+            client: client.clone(),
+            prefix,
+            watches: None,
+            seen: VecDeque::new(),
+            last: 0,
+            skips_copies: false,
+        }
+    }
+
+    /// Passes over keys that a tool has copied without their lease. etcd's observers take them for candidates.
+    #[must_use]
+    pub fn without_copies(self) -> Observer {
+        Observer { skips_copies: true, ..self }
+    }
+
+    fn is_candidate(&self, kv: &mvccpb::KeyValue) -> bool {
+        !self.skips_copies || lost_lease(&kv.key, kv.lease != 0).is_none()
     }
 
     /// Returns the leader's key and proposal: first the current state, then each change.
@@ -135,10 +153,10 @@ impl Observer {
             ..Default::default()
         };
         let mut reply = self.client.range(oldest.clone()).await?;
-        if !reply.kvs.iter().all(is_candidate) {
+        if !reply.kvs.iter().all(|kv| self.is_candidate(kv)) {
             reply = self.client.range(pb::RangeRequest { limit: 0, ..oldest }).await?;
         }
-        Ok(one(reply.header, reply.kvs.into_iter().find(is_candidate)))
+        Ok(one(reply.header, reply.kvs.into_iter().find(|kv| self.is_candidate(kv))))
     }
 
     /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the wait for a leader fails
@@ -170,7 +188,7 @@ impl Observer {
                     .events
                     .into_iter()
                     .filter(|event| event.r#type() == EventType::Put)
-                    .find_map(|event| event.kv.filter(is_candidate));
+                    .find_map(|event| event.kv.filter(|kv| self.is_candidate(kv)));
             }
             if let (Some(header), Some(kv)) = (&mut header, &kv) {
                 header.revision = kv.mod_revision;
@@ -188,11 +206,6 @@ impl Observer {
         self.seen.push_back(one(header, Some(kv)));
         Ok(())
     }
-}
-
-/// A key that a tool has copied without its lease is none.
-fn is_candidate(kv: &mvccpb::KeyValue) -> bool {
-    lost_lease(&kv.key, kv.lease != 0).is_none()
 }
 
 fn one(header: Option<pb::ResponseHeader>, kv: Option<mvccpb::KeyValue>) -> pb::RangeResponse {

@@ -178,7 +178,7 @@ pub(crate) async fn elect(context: Context) -> Done {
 /// Prints the current leader.
 async fn leader(context: &Context) -> Done {
     let client = context.connect().await?;
-    match Observer::new(&client, context.bytes(0)).current().await?.kvs.first() {
+    match Observer::new(&client, context.bytes(0)).without_copies().current().await?.kvs.first() {
         Some(pair) => show(context, pair),
         None => Err(Failed::new(format!("the election {:?} has no leader", shown(&context.bytes(0))))),
     }
@@ -226,7 +226,7 @@ async fn campaign(context: &Context, client: &Client, value: &str) -> Done {
 }
 
 async fn observe(context: &Context, client: &Client) -> Done {
-    let mut observer = Observer::new(client, context.bytes(0));
+    let mut observer = Observer::new(client, context.bytes(0)).without_copies();
     let mut reply = patiently("a leader; the election has none", observer.next()).await?;
     loop {
         reply.kvs.iter().try_for_each(|pair| show(context, pair))?;
