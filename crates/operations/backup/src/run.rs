@@ -15,7 +15,14 @@ mod take_full;
 mod unlocked;
 mod writer;
 
-use std::{path::Path, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    future::poll_fn,
+    path::Path,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Poll, ready},
+    time::Duration,
+};
 
 use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
@@ -149,6 +156,19 @@ enum Held {
     Retry,
 }
 
+/// Stays complete once `stop` has completed. A writer that is stopping can still fail or lose its lock, and is then asked
+/// again whether to stop.
+fn lasting(stop: impl Future<Output = ()>) -> impl Future<Output = ()> {
+    let mut stop = Some(Box::pin(stop));
+    poll_fn(move |context| {
+        if let Some(pending) = &mut stop {
+            ready!(pending.as_mut().poll(context));
+        }
+        stop = None;
+        Poll::Ready(())
+    })
+}
+
 /// Tries to be the writer until `stop` completes.
 async fn keep(
     settings: &Settings,
@@ -156,7 +176,7 @@ async fn keep(
     report: &Report,
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
-    tokio::pin!(stop);
+    let mut stop = pin!(lasting(stop));
     let mut pause = PAUSE_MIN;
     loop {
         // While a call to the target hangs, a new writer would hang too, and would keep the lock from other processes.
@@ -320,5 +340,22 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + '
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => Err(Error::Damaged(format!("a task of the backup has failed: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_stop_can_be_awaited_again() {
+        let (send, receive) = oneshot::channel();
+        let mut stop = pin!(lasting(async { receive.await.unwrap() }));
+        let mut is_stopped = || stop.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        assert!(!is_stopped());
+        send.send(()).unwrap();
+        assert!(is_stopped() && is_stopped());
     }
 }
