@@ -1,7 +1,6 @@
 //! An earlier state of all keys, from a backup or a snapshot file. Nothing is left on disk: the state of a backup is an
 //! encrypted file without a name, and a snapshot is read in place.
 
-mod cluster;
 mod loaded;
 
 use std::{
@@ -24,10 +23,7 @@ use snapshots::{
 };
 use types::{KeyRange, Revision, bucket};
 
-pub use self::{
-    cluster::{End, Live},
-    loaded::Loaded,
-};
+pub use self::loaded::Loaded;
 use crate::{
     Full, Target, Time, Until,
     database::{self, compare::Extent},
@@ -97,7 +93,7 @@ impl Source {
 }
 
 /// Runs blocking reads on another thread, and calls `tick` at intervals.
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
     tick: &dyn Fn(),
 ) -> Result<T> {

@@ -6,6 +6,7 @@
 //!
 //! The keys and the journal are in files. Memory holds the key index of the backup's database, and one batch.
 
+mod cluster;
 mod compare;
 mod earlier;
 mod journal;
@@ -23,6 +24,7 @@ use types::KeyRange;
 
 pub(crate) use self::compare::range_of;
 pub use self::{
+    cluster::{End, Live},
     earlier::not_in_history,
     write::{commit, is_rate_limit},
 };
@@ -33,7 +35,7 @@ use self::{
 use crate::{
     Time, Until,
     error::{Error, Result},
-    past::{self, Live, Source},
+    past::{self, Source},
     private::Private,
 };
 

@@ -5,7 +5,6 @@
 //! Exit code 0 comes only from [`Goal::reached`].
 
 pub(crate) mod readable;
-pub(crate) mod room;
 
 use std::io::{self, IsTerminal};
 

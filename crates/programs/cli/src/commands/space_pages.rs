@@ -76,11 +76,6 @@ pub(crate) async fn first<T: DeserializeOwned>(
     Err(failed.next("--http-endpoints, if members use --listen-client-http-urls"))
 }
 
-/// All members, with the sizes and quotas of their databases.
-pub(crate) async fn members(client: &Client) -> Done<Vec<Seen>> {
-    super::status::members(client).await
-}
-
 /// The endpoints of the members that answer, and do not have these pages.
 pub(crate) async fn without_pages(seen: &[Seen], client: &Client) -> Vec<String> {
     let members = quotas_of(seen, &logged_in(client)).await.into_iter();

@@ -15,8 +15,8 @@ use crate::{
     change::{
         Goal, Plan,
         readable::{ApiServer, Needs, Store},
-        room::{Put, Room},
     },
+    commands::room::{Put, Room},
     context::Context,
     fail::{Done, Failed},
     flag,

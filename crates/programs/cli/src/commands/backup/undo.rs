@@ -20,8 +20,8 @@ use crate::{
     change::{
         Goal, Plan,
         readable::{ApiServer, Findings, Needs, Store},
-        room::{Put, Room, Verdict},
     },
+    commands::room::{Put, Room, Verdict},
     context::Context,
     fail::{Done, Failed, INCOMPLETE},
     flag,

@@ -14,8 +14,8 @@ mod write;
 
 use backup::{
     Time, Until,
-    past::{Live, Source},
-    undo::Action,
+    past::Source,
+    undo::{Action, Live},
 };
 use client::Client;
 use kube_model::{
@@ -35,11 +35,13 @@ use crate::{
     change::{
         Goal,
         readable::{ApiServer, Needs, Store},
-        room::{self, Room, Verdict},
     },
-    commands::backup::{
-        past::{self, Keys, Reading},
-        until,
+    commands::{
+        backup::{
+            past::{self, Keys, Reading},
+            until,
+        },
+        room::{self, Room, Verdict},
     },
     context::Context,
     fail::{Done, Failed},

@@ -8,7 +8,8 @@ mod search;
 use backup::{
     Time,
     history::{Since, When},
-    past::{Live, Source},
+    past::Source,
+    undo::Live,
 };
 
 use self::search::{Choice, Found, Present, Search};

@@ -3,7 +3,7 @@
 use backup::{
     Time,
     history::{Change, Event, Version, When},
-    past::End,
+    undo::End,
 };
 
 use crate::commands::backup::undo::namespace::objects::Object;

@@ -8,13 +8,13 @@ use keyspace::Own;
 use proto::etcdserverpb as pb;
 use tokio::time::{Instant, sleep};
 
-use super::{Progress, Source, State, blocking};
+use super::range_of;
 use crate::{
     Archive, Target, Time, Until,
     error::{Error, Result},
     history::{self, Event, Since},
+    past::{Progress, Source, State, blocking, no_times},
     restore::RAISED_BY,
-    undo::range_of,
 };
 
 /// How long a backup is waited for. One in a bucket is up to ten seconds behind.
@@ -180,7 +180,7 @@ impl Source {
     pub async fn end(&self, live: Live<'_>, revision: i64, report: &dyn Fn(Progress)) -> Result<End> {
         let (target, lineage) = match self {
             Source::Backup { target, lineage } => (target, lineage),
-            Source::Snapshot(path) => return Err(super::no_times(path)),
+            Source::Snapshot(path) => return Err(no_times(path)),
         };
         let cluster = live.header().await?.cluster_id;
         let deadline = Instant::now() + WAIT_MAX;

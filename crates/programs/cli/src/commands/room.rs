@@ -23,9 +23,9 @@ use self::{
     database::Growth,
     limits::{Account, Accounts},
 };
-use super::Goal;
+use super::{quota::rule_keys, space_pages, status};
 use crate::{
-    commands::{quota::rule_keys, space_pages},
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
     kv,
@@ -67,7 +67,7 @@ pub(crate) struct Room<'a> {
 /// The result of [`Room::check`].
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
-    /// What the user may not check, or what did not answer. It is for [`super::Plan::not_checked`].
+    /// What the user may not check, or what did not answer. It is for [`crate::change::Plan::not_checked`].
     pub(crate) not_checked: Vec<String>,
     /// The keys whose values the server would refuse for their size.
     pub(crate) too_large: Vec<Bytes>,
@@ -142,7 +142,7 @@ impl<'a> Room<'a> {
             return verdict;
         }
         verdict.not_checked = std::mem::take(&mut self.not_checked);
-        let members = space_pages::members(self.client).await.unwrap_or_else(|failed| {
+        let members = status::members(self.client).await.unwrap_or_else(|failed| {
             verdict.not_checked.push(format!("the room in the members' databases: {}", failed.what));
             Vec::new()
         });
