@@ -5,6 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use client::{Client, Settings, Tls};
 use e2e::{
     client::Status,
+    cluster::{Cluster, OWN_URL},
     exposition::Page,
     http1,
     server::{Server, poll},
@@ -330,13 +331,16 @@ fn deleted_ranges_invalidate_owned_keys() {
 }
 
 fn endpoints_follow_the_members() {
-    let target = Server::start(&[]);
+    // It advertises its real address, so that the proxy stays with it.
+    let urls = ["--listen-client-urls", "--advertise-client-urls"].map(|flag| format!("{flag}={OWN_URL}"));
+    let cluster = Cluster::start(1, &[&urls[0], &urls[1]]);
+    let target = &cluster.members[0];
     let advertised = format!("--advertise-client-urls=http://{}", target.address());
     let first = Server::start(&[&advertised]);
     let proxy = before(&first, &["--endpoints-auto-sync-interval=20ms"]);
     let client = proxy.client();
     let moved = poll(|| {
-        // The put may fail: `target` advertises an unused address, and the proxy may already have switched to it.
+        // The put may fail while the proxy switches.
         let _ = client.call(put("k", "v"));
         get(&target.client(), "k")
     });
