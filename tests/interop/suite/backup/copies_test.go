@@ -90,6 +90,13 @@ func (h *holder) isBackedUp() int64 {
 	return revision
 }
 
+// noteEarlier waits until the backup runs. A write before its first full backup has no revision of its own there.
+func (h *holder) noteEarlier() {
+	h.t.Helper()
+	h.isBackedUp()
+	h.earlier = h.isBackedUp()
+}
+
 func (h *holder) imports(text string) {
 	file := filepath.Join(h.t.TempDir(), "keys.jsonl")
 	must(h.t, os.WriteFile(file, []byte(text), 0o600))
@@ -138,7 +145,7 @@ var copySteps = []struct {
 		}
 		restore(h.t, args...)
 		h.start(dir)
-		h.earlier = h.isBackedUp()
+		h.noteEarlier()
 	}},
 	{"undo", func(h, _ *holder) {
 		h.run("undo", "--prefix", "", "--revision", strconv.FormatInt(h.earlier, 10), "--yes")
@@ -173,7 +180,7 @@ func TestCopies(t *testing.T) {
 			random := rand.New(rand.NewPCG(uint64(seed), 90))
 			both := []*holder{startHolder(t, "a", 0xa11ce, false), startHolder(t, "b", 0xb0b, true)}
 			for _, h := range both {
-				h.earlier = h.isBackedUp()
+				h.noteEarlier()
 			}
 			for range 4 {
 				step, at := copySteps[random.IntN(len(copySteps))], random.IntN(2)
