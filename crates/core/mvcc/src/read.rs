@@ -281,11 +281,6 @@ impl Store {
         Ok(totals)
     }
 
-    /// Counts the remaining part of a walk.
-    pub fn rest_totals(&self, walk: &Walk) -> Totals {
-        walk.rest.as_ref().map(|rest| self.index.totals(rest, walk.at)).unwrap_or_default()
-    }
-
     /// The encoded `mvccpb.KeyValue` of a row. It is often part of a backend page, so it should be copied if
     /// it is kept for long.
     ///

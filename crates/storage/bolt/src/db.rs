@@ -213,16 +213,6 @@ impl Db {
         self.open_or_create(name).map(|_| ())
     }
 
-    /// The value of a key, including uncommitted changes.
-    ///
-    /// # Errors
-    /// Like [`Snapshot::get`].
-    pub fn get_applied(&mut self, bucket: &str, key: &[u8]) -> Result<Option<Bytes>, BoltError> {
-        let Some(at) = self.open_bucket(bucket.as_bytes())? else { return Ok(None) };
-        let item = self.buckets[at].tree.find(&self.current, key)?;
-        Ok(item.filter(|item| !item.is_bucket()).map(|item| item.value))
-    }
-
     pub(crate) fn check_writable(&self) -> Result<(), BoltError> {
         if self.read_only {
             return Err(BoltError::ReadOnly);

@@ -63,6 +63,3 @@ pub(crate) const LOST_RECORDS_MAX: usize = 1 << 16;
 /// Maximum size of a `.snap` file, in bytes. Longer ones are not read. They only contain the membership as
 /// JSON.
 pub const SNAP_FILE_BYTES_MAX: u64 = 1 << 30;
-
-/// Number of `.snap` files and segments that etcd keeps by default (`--max-snapshots`, `--max-wals`).
-pub const FILES_KEPT: usize = 5;
