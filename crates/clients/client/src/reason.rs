@@ -21,10 +21,11 @@ pub enum Reason {
     TooManyOperations,
     UserExists,
     UserNotFound,
+    Unhealthy,
 }
 
 /// The messages of etcd.
-const MESSAGES: [(Reason, &str); 14] = [
+const MESSAGES: [(Reason, &str); 15] = [
     (Reason::Compacted, "etcdserver: mvcc: required revision has been compacted"),
     (Reason::Corrupt, "etcdserver: corrupt cluster"),
     (Reason::FutureRevision, "etcdserver: mvcc: required revision is a future revision"),
@@ -37,6 +38,7 @@ const MESSAGES: [(Reason, &str); 14] = [
     (Reason::RootWithoutRole, "etcdserver: root user does not have root role"),
     (Reason::TooLarge, "etcdserver: request is too large"),
     (Reason::TooManyOperations, "etcdserver: too many operations in txn request"),
+    (Reason::Unhealthy, "etcdserver: unhealthy cluster"),
     (Reason::UserExists, "etcdserver: user name already exists"),
     (Reason::UserNotFound, "etcdserver: user name not found"),
 ];

@@ -224,7 +224,8 @@ pub(crate) async fn remove(context: Context) -> Done {
     if let Err(error) = client.member_remove(pb::MemberRemoveRequest { id: member.id }).await {
         let mut failed = Failed::from(error);
         // The member would be locked out when it replaces itself. Without an answer, it may have been removed.
-        if retires && (failed.unanswered || retire::unmark(&client, &member.name).await.is_err()) {
+        let is_in_doubt = failed.unanswered && failed.reason != Some(client::Reason::Unhealthy);
+        if retires && (is_in_doubt || retire::unmark(&client, &member.name).await.is_err()) {
             failed = failed.next(format!(
                 "the same command again; or, if the member stays, {}",
                 retire::undo(&member.name)
