@@ -11,7 +11,7 @@ use client::{Client, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use super::{releases::Releases, status};
+use super::{releases::Releases, space_pages, status};
 use crate::{
     change::Plan,
     context::Context,
@@ -254,7 +254,7 @@ async fn has_quorum(context: &Context, client: &Client, members: &[doctor::Seen]
     if endpoints.is_empty() {
         return true;
     }
-    let settings = Settings { endpoints, token: client.token(), ..client.settings().clone() };
+    let settings = Settings { endpoints, ..space_pages::logged_in(client) };
     let confirmed = async {
         while async { all(&Client::open(&settings).await?).await }.await.is_err() {
             tokio::time::sleep(RETRY).await;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{all, find, pages, row};
 use crate::{
     change::Goal,
-    commands::backup::span,
+    commands::{backup::span, space_pages::logged_in},
     context::Context,
     fail::{Done, Failed},
     flag, output,
@@ -65,11 +65,7 @@ pub(crate) async fn run(context: Context) -> Done {
 
 /// The leader according to this member, or to another if it cannot be reached at its client URL.
 async fn leader_by(client: &Client, member: &pb::Member) -> Done<u64> {
-    let settings = Settings {
-        token: client.token(),
-        endpoints: member.client_ur_ls.clone(),
-        ..client.settings().clone()
-    };
+    let settings = Settings { endpoints: member.client_ur_ls.clone(), ..logged_in(client) };
     let own = async { Client::open(&settings).await?.status(pb::StatusRequest {}).await };
     match own.await {
         Ok(status) => Ok(status.leader),
@@ -98,7 +94,7 @@ enum Held {
 async fn hold(context: &Context, client: &Client, leader: &pb::Member, duration: Duration) -> Done<Held> {
     let address = leader.client_ur_ls.first().ok_or_else(|| Failed::new("it has no client URL"))?;
     // The token is used again, because each login costs the cluster a password hash.
-    let settings = Settings { token: client.token(), ..client.settings().clone() };
+    let settings = logged_in(client);
     // The other members may learn of the election first. Once the member has answered, its pages know of it too.
     Client::open(&settings.only(address)).await?.status(pb::StatusRequest {}).await?;
     let separate =
