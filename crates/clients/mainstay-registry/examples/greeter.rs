@@ -3,7 +3,7 @@
 //! ```sh
 //! mainstay demo --stay                       # shows its endpoint
 //! export ETCDCTL_ENDPOINTS=http://127.0.0.1:PORT
-//! cargo run --example greeter                # run it in several terminals: each is a server and a client
+//! cargo run --example greeter -F greeter     # run it in several terminals: each is a server and a client
 //! ```
 
 use std::{convert::Infallible, error::Error, time::Duration};
