@@ -5,7 +5,7 @@ mod known;
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         mpsc::{Receiver, channel},
     },
     thread,
@@ -15,6 +15,7 @@ use std::{
 use anyhow::{Context, Result, anyhow};
 use backup::{Access, Coverage, Event, Inspection, Packing, Retention, Schedule, Target};
 use config::{ClusterState, Settings};
+use os::IgnorePoison;
 use telemetry::{
     log, metrics,
     scope::{self, Scope},
@@ -179,7 +180,7 @@ type Logged = Mutex<Option<(String, Instant)>>;
 /// Whether an error should be logged: it differs from the last one, or the last one was logged long enough
 /// ago. Without this limit, a full disk would be logged every second.
 fn is_news(logged: &Logged, error: &str) -> bool {
-    let mut last = logged.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = logged.lock().ignore_poison();
     let is_known = last.as_ref().is_some_and(|(text, at)| text == error && at.elapsed() < AGAIN);
     if !is_known {
         *last = Some((error.to_owned(), Instant::now()));

@@ -13,7 +13,7 @@ use std::{
     collections::BTreeMap,
     env,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
@@ -22,6 +22,7 @@ use std::{
 use doctor::{Awaited, Finding, Kind};
 use http::{Method, StatusCode};
 use node::Caller;
+use os::IgnorePoison;
 use proto::etcdserverpb::MemberListRequest;
 use routes::{Mount, Route};
 use serde_json::{Value, json};
@@ -58,7 +59,7 @@ pub(crate) struct Findings {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock().ignore_poison()
 }
 
 impl Findings {

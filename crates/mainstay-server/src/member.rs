@@ -1,12 +1,13 @@
 //! A member that runs on a thread of the embedding program.
 
 use std::{
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard},
     thread::{self, JoinHandle},
     time::Duration,
 };
 
 use mainstay_client::{Client, Settings};
+use os::IgnorePoison;
 use telemetry::scope::{self, Scope};
 
 use crate::{
@@ -96,7 +97,7 @@ impl Member {
     pub(crate) fn wait_ready(&self) -> Result<(), Error> {
         let starts = |state: &mut State| state.serving.is_none() && state.ended.is_none();
         let waited = self.shared.changed.wait_timeout_while(self.shared.state(), self.start_timeout, starts);
-        match &*waited.unwrap_or_else(PoisonError::into_inner).0 {
+        match &*waited.ignore_poison().0 {
             State { ended: Some(ended), .. } => {
                 ended.clone().and(Err(Error::Failed("it has stopped".into())))
             }
@@ -192,7 +193,7 @@ impl Drop for Member {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Freezes a member, as SIGSTOP would freeze its process.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc, Mutex,
     mpsc::{Receiver, sync_channel},
 };
 
+use os::IgnorePoison;
 use tokio::runtime::Handle;
 
 /// The threads on which a member makes decisions and communicates. All other threads only act on their instructions.
@@ -28,7 +29,7 @@ impl Threads {
 
     /// Adds the network thread that calls this.
     pub(crate) fn add_current(&self) {
-        self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).push(Handle::current());
+        self.runtimes.lock().ignore_poison().push(Handle::current());
     }
 
     /// Returns when all threads are paused.
@@ -37,7 +38,7 @@ impl Threads {
         let (gate, core) = sync_channel(0);
         self.core.pause(gate);
         let mut gates = vec![core];
-        for runtime in self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for runtime in self.runtimes.lock().ignore_poison().iter() {
             let (gate, thread) = sync_channel(0);
             runtime.spawn(async move { while gate.send(()).is_ok() {} });
             gates.push(thread);

@@ -6,7 +6,7 @@ mod waiting;
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
@@ -15,6 +15,7 @@ use std::{
 use config::certs_dir::MEMBERS;
 use doctor::PeerPort;
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
+use os::IgnorePoison;
 use routes::{Mount, Route};
 use serve::{Answer, Listen, Routes, Traffic};
 use telemetry::log;
@@ -60,7 +61,7 @@ impl Exposure {
     }
 
     fn trust(&self) -> Trust {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.cached.lock().ignore_poison();
         if let Some((_, trust)) = cached.filter(|(at, _)| at.elapsed() < FRESH_FOR) {
             return trust;
         }

@@ -2,11 +2,13 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
+        Arc, Condvar, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
+
+use os::IgnorePoison;
 
 /// Interval between checks of whether a member has exited.
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,7 +34,7 @@ impl Stop {
     }
 
     fn set(&self, is_kill: bool) {
-        self.state.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(is_kill);
+        self.state.0.lock().ignore_poison().get_or_insert(is_kill);
         self.flag.store(true, Ordering::Relaxed);
         self.state.1.notify_all();
     }
@@ -43,14 +45,14 @@ impl Stop {
     }
 
     pub(crate) fn is_kill(&self) -> bool {
-        *self.state.0.lock().unwrap_or_else(PoisonError::into_inner) == Some(true)
+        *self.state.0.lock().ignore_poison() == Some(true)
     }
 
     /// Waits for the request, for at most `time`. Returns whether it was made.
     pub(crate) fn comes_within(&self, time: Duration) -> bool {
-        let state = self.state.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.0.lock().ignore_poison();
         let waited = self.state.1.wait_timeout_while(state, time, |state| state.is_none());
-        waited.unwrap_or_else(PoisonError::into_inner).0.is_some()
+        waited.ignore_poison().0.is_some()
     }
 
     /// Waits until a stop is requested or `ended` returns `true`. Calls `ended` twice a second. Returns whether a stop

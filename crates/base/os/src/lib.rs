@@ -7,7 +7,10 @@ pub mod file;
 pub mod memory;
 pub mod names;
 pub mod net;
+mod poison;
 pub mod prefetch;
 pub mod process;
 pub mod removal;
 pub mod usage;
+
+pub use poison::IgnorePoison;

@@ -13,7 +13,7 @@ use std::{
     io::{self, Write},
     path::Path,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering},
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
@@ -21,6 +21,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
+use os::IgnorePoison;
 use serde_json::Value;
 
 use self::journal::Journal;
@@ -183,7 +184,7 @@ fn write_lines(
     since: &Mutex<Option<Instant>>,
     sinks: &mut [Box<dyn Write + Send>],
 ) {
-    let mark = |now| *since.lock().unwrap_or_else(PoisonError::into_inner) = now;
+    let mark = |now| *since.lock().ignore_poison() = now;
     while let Ok(message) = lines.recv() {
         match message {
             Message::Line(line) => {
@@ -203,7 +204,7 @@ fn write_lines(
 
 /// How long the writer has been waiting for an output, such as a full pipe. `None` between lines.
 pub fn blocked_for() -> Option<Duration> {
-    WRITING_SINCE.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
+    WRITING_SINCE.lock().ignore_poison().map(|since| since.elapsed())
 }
 
 /// Whether lines of this level are written.

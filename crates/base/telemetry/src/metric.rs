@@ -3,10 +3,12 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc, RwLock,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
 };
+
+use os::IgnorePoison;
 
 /// A number that only increases.
 #[derive(Debug, Default)]
@@ -162,10 +164,10 @@ impl<M> Family<M> {
     /// `is_open` accepts.
     pub(crate) fn within(&self, max: usize, values: &[&str], is_open: impl Fn(usize) -> bool) -> Arc<M> {
         let mut key = key_of(values.iter().copied());
-        if let Some(child) = self.children.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+        if let Some(child) = self.children.read().ignore_poison().get(&key) {
             return Arc::clone(child);
         }
-        let mut children = self.children.write().unwrap_or_else(PoisonError::into_inner);
+        let mut children = self.children.write().ignore_poison();
         if children.len() >= max && !children.contains_key(&key) {
             key = key_of(
                 values.iter().enumerate().map(|(index, value)| if is_open(index) { OTHER } else { *value }),
@@ -176,14 +178,14 @@ impl<M> Family<M> {
 
     /// Removes the children whose label values `keeps` refuses, unless a caller still holds them.
     pub(crate) fn retain(&self, keeps: impl Fn(&[&str]) -> bool) {
-        let mut children = self.children.write().unwrap_or_else(PoisonError::into_inner);
+        let mut children = self.children.write().ignore_poison();
         children.retain(|key, child| Arc::strong_count(child) > 1 || keeps(&values_of(key)));
     }
 
     /// Calls `visit` for each child, sorted by label values.
     pub(crate) fn each(&self, mut visit: impl FnMut(&[&str], &M)) {
         // A copy, so that requests do not wait for the lock while a page is written.
-        let children = self.children.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let children = self.children.read().ignore_poison().clone();
         for (key, metric) in children {
             visit(&values_of(&key), &metric);
         }

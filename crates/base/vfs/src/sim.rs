@@ -21,10 +21,11 @@ mod tests;
 use std::{
     fmt, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 pub use fault::{CrashPlan, Fate, Fault, Unsynced};
+use os::IgnorePoison;
 use state::{Ino, State};
 
 use crate::{DirEntry, Disk, File, LockKind, OpenMode};
@@ -47,7 +48,7 @@ impl SimDisk {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // After a panic the state is still consistent enough for tests that continue.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Number of modifying calls so far, which is also the number of the next call. It includes creating files, writes,

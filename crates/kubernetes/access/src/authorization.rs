@@ -14,7 +14,7 @@ mod webhook;
 use std::{
     path::Path,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc, RwLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -25,6 +25,7 @@ use kube_model::{
     status::{Named, Result, Status},
     user::User,
 };
+use os::IgnorePoison;
 
 pub use contents::Submission;
 pub use effort::Effort;
@@ -210,12 +211,12 @@ impl Authorizers {
                 }
             });
         }
-        *self.chain.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(chain);
+        *self.chain.write().ignore_poison() = Arc::new(chain);
         Ok(())
     }
 
     fn chain(&self) -> Arc<Chain> {
-        Arc::clone(&self.chain.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.chain.read().ignore_poison())
     }
 
     /// Whether a decision with unlimited effort can block its thread while it waits for a webhook.

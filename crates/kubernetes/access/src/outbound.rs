@@ -15,7 +15,7 @@ mod trust;
 use std::{
     collections::BTreeMap,
     future::{Future, poll_fn},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     task::Poll,
     time::Duration,
 };
@@ -25,6 +25,7 @@ use http::{Request, header};
 use kube_json::Value;
 use kube_model::webhook::{Address, Url};
 use kube_model::{footprint, json, object::DEPTH_MAX};
+use os::IgnorePoison;
 
 pub use self::{
     client::{Client, Failure, Socket},
@@ -126,7 +127,7 @@ impl Outbound {
     }
 
     fn clients(&self) -> MutexGuard<'_, BTreeMap<Server, Client>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clients.lock().ignore_poison()
     }
 
     fn client(&self, server: Server) -> Result<Client, String> {

@@ -3,11 +3,12 @@
 use std::{
     collections::HashMap,
     path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
 use kube_json::{Value, json};
+use os::IgnorePoison;
 use ring::digest::{SHA256, digest};
 
 use crate::{
@@ -52,7 +53,7 @@ impl Reviewer {
     }
 
     fn answers(&self) -> MutexGuard<'_, HashMap<Vec<u8>, (Value, Instant)>> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answers.lock().ignore_poison()
     }
 
     /// The cached status for this spec, if any.

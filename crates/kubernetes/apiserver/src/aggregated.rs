@@ -5,7 +5,7 @@ pub(crate) mod local;
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, RwLock},
+    sync::{Arc, Mutex, RwLock},
 };
 
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -15,6 +15,7 @@ use kube_model::{
     api::apiregistration_v1::APIService, object::meta, user::User, view::View, webhook::Wanted,
 };
 use kube_validation::kinds::Availability;
+use os::IgnorePoison;
 use tokio::sync::Notify;
 
 use crate::{
@@ -54,7 +55,7 @@ pub(crate) struct Aggregated {
 
 impl Aggregated {
     pub(crate) fn all(&self) -> Arc<Remotes> {
-        Arc::clone(&self.remotes.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.remotes.read().ignore_poison())
     }
 
     /// The server for a path at or below `/apis/GROUP/VERSION`, or for its document in `/openapi/v3`.
@@ -100,7 +101,7 @@ impl Aggregated {
             };
             remotes.insert(key, remote);
         }
-        *self.remotes.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(remotes);
+        *self.remotes.write().ignore_poison() = Arc::new(remotes);
         self.changed.notify_one();
     }
 }
@@ -117,11 +118,11 @@ impl Remote {
     }
 
     pub(crate) fn documents(&self) -> Option<Arc<Documents>> {
-        self.documents.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.documents.lock().ignore_poison().clone()
     }
 
     pub(crate) fn learn(&self, documents: Option<Documents>) {
-        *self.documents.lock().unwrap_or_else(PoisonError::into_inner) = documents.map(Arc::new);
+        *self.documents.lock().ignore_poison() = documents.map(Arc::new);
     }
 
     pub(crate) fn backend(&self, cluster: &ClusterView, path: String) -> Result<Backend, String> {

@@ -1,9 +1,10 @@
 //! Keeps the documents that list all APIs until an API changes. Every run of kubectl asks for them.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use kube_model::{catalog::Catalog, status::Result};
+use os::IgnorePoison;
 use ring::digest::{SHA256, digest};
 
 use crate::aggregated::{self, Aggregated};
@@ -68,7 +69,7 @@ impl Documents {
         build: impl FnOnce() -> Result<Vec<u8>>,
     ) -> Result<Document> {
         let sources = Sources::of(catalog, aggregated);
-        let mut kept = self.0[listing as usize].lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0[listing as usize].lock().ignore_poison();
         if let Some((_, document)) = kept.as_ref().filter(|(known, _)| known.is_same(&sources)) {
             return Ok(document.clone());
         }

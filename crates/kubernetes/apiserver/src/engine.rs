@@ -29,7 +29,7 @@ mod watch;
 use std::{
     future::Future,
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        Mutex, MutexGuard, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -47,6 +47,7 @@ use kube_model::{
 };
 use kube_storage::{Entry, Revision, Store, raw};
 use kube_validation::{Context, Options, Write};
+use os::IgnorePoison;
 use tokio::time::timeout;
 
 use self::options::WriteOptions;
@@ -164,7 +165,7 @@ impl<'a> Call<'a> {
     }
 
     fn warnings(&self) -> MutexGuard<'_, Vec<String>> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.warnings.lock().ignore_poison()
     }
 
     pub(crate) fn take_warnings(&self) -> Vec<String> {

@@ -6,13 +6,14 @@ mod rules;
 mod seats;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::{Arc, Mutex, MutexGuard, RwLock},
     time::{Duration, Instant},
 };
 
 use http::{HeaderMap, HeaderName};
 use kube_json::Value;
 use kube_model::{request::Target, user::User};
+use os::IgnorePoison;
 use tokio::{sync::oneshot, time::timeout};
 
 pub(crate) use self::config::{AUTO_UPDATE, GROUP, LEVELS, SCHEMAS, defaults};
@@ -84,12 +85,12 @@ impl FlowControl {
             )
         }));
         self.metrics.flows.set_schemas(config.schemas.iter().map(|own| [own.name.as_str(), &own.level]));
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+        *self.config.write().ignore_poison() = config;
     }
 
     /// A request that matches no schema gets `catch-all`, even if its user is in neither of that schema's groups.
     pub(crate) fn classify(&self, user: &User, target: &Target) -> Option<Class> {
-        let config = self.config.read().unwrap_or_else(PoisonError::into_inner);
+        let config = self.config.read().ignore_poison();
         let matching =
             config.schemas.iter().find(|own| own.rules.iter().any(|rule| rule.matches(user, target)));
         let schema = matching.or_else(|| config.schemas.iter().find(|own| own.name == "catch-all"))?;
@@ -140,7 +141,7 @@ impl FlowControl {
     }
 
     fn seats(&self) -> MutexGuard<'_, Seats> {
-        self.seats.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seats.lock().ignore_poison()
     }
 }
 

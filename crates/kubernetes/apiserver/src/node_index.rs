@@ -1,14 +1,11 @@
 //! Keeps the node authorizer up to date with the cache.
 
-use std::{
-    cell::LazyCell,
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::{cell::LazyCell, collections::BTreeMap, sync::Mutex};
 
 use kube_access::authorization::Nodes;
 use kube_model::codec::Projection;
 use kube_storage::raw;
+use os::IgnorePoison;
 
 use crate::{
     cluster::{ClusterView, read_parts},
@@ -23,7 +20,7 @@ impl NodeIndex {
     /// Updates the authorizer with the changes since the last call. An unreadable object gives no node access to
     /// anything.
     pub(crate) fn update(&self, cluster: &ClusterView, nodes: &Nodes) {
-        let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut indexed = self.0.lock().ignore_poison();
         let catalog = cluster.registry.catalog();
         let recoveries = cluster.registry.plugins.recoveries();
         for (group, plural) in Nodes::sources() {

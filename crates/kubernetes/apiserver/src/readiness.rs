@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -11,6 +11,7 @@ use std::{
 use kube_access::{Lookup, Unreadable};
 use kube_model::catalog::Resource;
 use kube_storage::Revision;
+use os::IgnorePoison;
 use tokio::{sync::watch, time::timeout};
 
 /// Longest wait until a new definition or role takes effect. It usually takes milliseconds.
@@ -69,11 +70,11 @@ impl Readiness {
 
     /// Why the last attempt to create the system objects has failed.
     pub(crate) fn start_failure(&self) -> Option<String> {
-        self.start_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.start_failure.lock().ignore_poison().clone()
     }
 
     pub(crate) fn fail_start(&self, why: String) {
-        *self.start_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+        *self.start_failure.lock().ignore_poison() = Some(why);
     }
 
     pub(crate) fn begin(&self) {
@@ -83,11 +84,11 @@ impl Readiness {
     /// # Errors
     /// One of the rules that cannot be read.
     pub(crate) fn rules(&self) -> Lookup<()> {
-        self.unreadable_rule.lock().unwrap_or_else(PoisonError::into_inner).clone().map_or(Ok(()), Err)
+        self.unreadable_rule.lock().ignore_poison().clone().map_or(Ok(()), Err)
     }
 
     pub(crate) fn set_rules(&self, state: Lookup<()>) {
-        *self.unreadable_rule.lock().unwrap_or_else(PoisonError::into_inner) = state.err();
+        *self.unreadable_rule.lock().ignore_poison() = state.err();
     }
 
     /// Marks roles and other rules up to a revision as in effect.

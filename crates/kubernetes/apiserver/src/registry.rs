@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
 };
 
 use kube_access::{Lookup, Unreadable};
@@ -11,6 +11,7 @@ use kube_model::{
     request::Target,
     status::{Details, Result, Status},
 };
+use os::IgnorePoison;
 use telemetry::log;
 use tokio::sync::Notify;
 
@@ -68,12 +69,12 @@ impl Registry {
     /// All resources, including those that `--runtime-config` turns off. Stored roles and policies apply even if their
     /// API is turned off.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
-        Arc::clone(&self.catalogs.read().unwrap_or_else(PoisonError::into_inner)[0])
+        Arc::clone(&self.catalogs.read().ignore_poison()[0])
     }
 
     /// The resources that clients may use now.
     pub(crate) fn served(&self) -> Arc<Catalog> {
-        Arc::clone(&self.catalogs.read().unwrap_or_else(PoisonError::into_inner)[1])
+        Arc::clone(&self.catalogs.read().ignore_poison()[1])
     }
 
     pub(crate) fn is_built_in(&self, group: &str, version: &str) -> bool {
@@ -97,7 +98,7 @@ impl Registry {
     /// # Errors
     /// `ServiceUnavailable` until the CRDs and API services have been read.
     pub(crate) fn unreadable(&self) -> Result<Arc<UnreadableApis>> {
-        let unreadable = self.unreadable.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let unreadable = self.unreadable.read().ignore_poison().clone();
         unreadable.ok_or_else(|| Status {
             details: Some(Box::new(Details { retry_after: 1, ..Details::default() })),
             ..Status::unavailable("the server is starting, and has not read its CRDs yet: try again")
@@ -133,13 +134,10 @@ impl Registry {
         let all = Arc::new(Catalog::with(&self.built_in, custom));
         let served = fewer.map_or_else(|| Arc::clone(&all), Arc::new);
         // This lock is held while the catalogs are replaced, so that no reader misses a resource in both.
-        let mut known = self.unreadable.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.unreadable.write().ignore_poison();
         *known = Some(Arc::new(unreadable));
         // The old catalogs are freed after the lock is released.
-        let _old = std::mem::replace(
-            &mut *self.catalogs.write().unwrap_or_else(PoisonError::into_inner),
-            [all, served],
-        );
+        let _old = std::mem::replace(&mut *self.catalogs.write().ignore_poison(), [all, served]);
         drop(known);
         self.changed.notify_one();
     }

@@ -1,11 +1,12 @@
 //! Keeps the index of roles and bindings up to date with the cache.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use kube_access::{
     Lookup,
     authorization::{Authorizers, RbacKind},
 };
+use os::IgnorePoison;
 
 use crate::{
     cluster::{ClusterView, read},
@@ -22,7 +23,7 @@ impl Indexed {
     /// # Errors
     /// When a role or a binding cannot be read. It grants nothing, and the other objects are in effect.
     pub(crate) fn update(&self, cluster: &ClusterView, authorizers: &Authorizers) -> Lookup<()> {
-        let mut indexed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut indexed = self.0.lock().ignore_poison();
         let recoveries = cluster.registry.plugins.recoveries();
         let catalog = cluster.registry.catalog();
         let state = cluster.store.cache.any();

@@ -1,9 +1,10 @@
 //! A change of one object, with the forms in which watchers have encoded it.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use mainstay_client::{Key, Revision};
+use os::IgnorePoison;
 
 use crate::{keys::hash, object::Object};
 
@@ -69,19 +70,19 @@ impl Event {
 
     /// The bytes that another watcher has cached.
     pub fn encoded(&self, encoding: Encoding) -> Option<Bytes> {
-        let encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
+        let encodings = self.encodings.lock().ignore_poison();
         encodings.iter().flatten().find(|(known, _)| *known == encoding).map(|(_, bytes)| bytes.clone())
     }
 
     /// Caches bytes for other watchers, while the event is among the newest of its resource.
     pub fn keep(&self, encoding: Encoding, bytes: &Bytes) {
-        let mut encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut encodings = self.encodings.lock().ignore_poison();
         if let Some(encodings) = encodings.as_mut().filter(|known| known.len() < ENCODINGS_MAX) {
             encodings.push((encoding, bytes.clone()));
         }
     }
 
     pub(crate) fn forget_encodings(&self) {
-        *self.encodings.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.encodings.lock().ignore_poison() = None;
     }
 }

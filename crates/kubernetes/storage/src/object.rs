@@ -5,7 +5,7 @@
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     ops::Deref,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use kube_json::Value;
@@ -17,6 +17,7 @@ use kube_model::{
     status::Result,
 };
 use mainstay_client::Entry;
+use os::IgnorePoison;
 
 /// Maximum number of extracts that an object caches: labels and fields, for two versions of its resource.
 const EXTRACTS_MAX: usize = 4;
@@ -70,12 +71,12 @@ impl Object {
     }
 
     fn extract(&self, id: u64) -> Option<Texts> {
-        let extracts = self.extracts.lock().unwrap_or_else(PoisonError::into_inner);
+        let extracts = self.extracts.lock().ignore_poison();
         extracts.iter().find(|(known, _)| *known == id).map(|(_, texts)| texts.clone())
     }
 
     fn keep(&self, id: u64, texts: Texts) {
-        let mut extracts = self.extracts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut extracts = self.extracts.lock().ignore_poison();
         extracts.retain(|(known, _)| *known != id);
         if extracts.len() == EXTRACTS_MAX {
             extracts.remove(0);

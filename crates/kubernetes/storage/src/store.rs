@@ -5,12 +5,13 @@ mod own_writes;
 
 use std::{
     fmt::Debug,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
 use kube_model::{catalog::Storage, status::Status};
 use mainstay_client::{Client, Entry, LeaseId, Revision, Value};
+use os::IgnorePoison;
 
 pub use self::overrides::Followers;
 use self::own_writes::OwnWrites;
@@ -241,7 +242,7 @@ impl Store {
         }
         if matches!(outcome, Err(Error::LeaseNotFound)) {
             // A restored store does not have the shared lease.
-            *store.lease.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *store.lease.lock().ignore_poison() = None;
         }
         outcome
     }
@@ -288,7 +289,7 @@ impl Store {
     /// # Errors
     /// When the store does not answer.
     pub async fn shared_lease(&self, ttl: Duration) -> Result<LeaseId, Error> {
-        let shared = || self.lease.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = || self.lease.lock().ignore_poison();
         if let Some((lease, since, objects)) = shared().as_mut() {
             *objects += 1;
             if since.elapsed() < SHARED_LEASE_TIME && *objects <= SHARED_LEASE_OBJECTS {

@@ -3,10 +3,11 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use backup::{Coverage, Full, Inspection, MemberAnswer, Range, Time, Verdict};
+use os::IgnorePoison;
 use serde_json::{Value, json};
 use telemetry::metrics;
 
@@ -76,7 +77,7 @@ impl Known {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {

@@ -7,7 +7,7 @@ mod pages;
 use std::{
     io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     thread,
@@ -16,6 +16,7 @@ use std::{
 
 use cipher::Keys;
 use keysource::{KeyReport, Problem, Report, Source};
+use os::IgnorePoison;
 use telemetry::metrics;
 use tokio::sync::oneshot;
 
@@ -86,7 +87,7 @@ impl Handle {
                         None
                     }
                 };
-                *handle.problem.lock().unwrap_or_else(PoisonError::into_inner) = keeper.problem();
+                *handle.problem.lock().ignore_poison() = keeper.problem();
                 handle.export();
                 if let Some((reply, result)) = answer {
                     let _ = reply.send(result);
@@ -105,7 +106,7 @@ impl Handle {
                 next_rotation: encryption
                     .rotate_every
                     .map(|every| stored.since.saturating_add(every.as_secs())),
-                problem: *self.problem.lock().unwrap_or_else(PoisonError::into_inner),
+                problem: *self.problem.lock().ignore_poison(),
                 ..stored
             }
         });
@@ -140,6 +141,6 @@ impl Handle {
 
 impl Drop for KeyThread {
     fn drop(&mut self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.0.lock().ignore_poison() = true;
     }
 }

@@ -2,11 +2,12 @@
 
 use std::{
     cell::OnceCell,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Instant,
 };
 
 use doctor::{Awaited, Finding};
+use os::IgnorePoison;
 use serve::{Listen, Server, Traffic};
 use ui::StartupSite;
 
@@ -41,10 +42,7 @@ impl KeyWait<'_> {
             return;
         }
         let finding = Finding { at: vec![self.plan.node.name.clone()], ..Awaited::Key.finding() };
-        self.announced
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .update(vec![finding.clone()], Instant::now());
+        self.announced.lock().ignore_poison().update(vec![finding.clone()], Instant::now());
         self.server.get_or_init(|| self.serve(finding));
     }
 
@@ -56,9 +54,7 @@ impl KeyWait<'_> {
         let announced = Arc::clone(&self.announced);
         let pages = StartupPages {
             reasons: Arc::new(move || Box::pin(std::future::ready(vec![finding.clone()]))),
-            series: Arc::new(move || {
-                announced.lock().unwrap_or_else(PoisonError::into_inner).series(Instant::now())
-            }),
+            series: Arc::new(move || announced.lock().ignore_poison().series(Instant::now())),
             site: StartupSite::new(site_names(&self.plan.node, listen)),
             has_ui: self.plan.network.ui,
         };

@@ -5,10 +5,11 @@ use std::{
     borrow::Cow,
     fs, io,
     os::unix::fs::MetadataExt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, MutexGuard, Weak},
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use rustls::ServerConfig;
 use tls::{DeferredTls, Extras, ServerTls, TlsError, TlsSide, der};
 use tokio::{
@@ -126,7 +127,7 @@ impl Acceptor {
 
     /// Like [`Acceptor::refreshed`], but checks the files at most once per second.
     fn refreshed_in(&self, second: u64) -> MutexGuard<'_, Current> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock().ignore_poison();
         if current.checked != second {
             drop(current);
             current = self.refreshed();
@@ -139,7 +140,7 @@ impl Acceptor {
     fn refreshed(&self) -> MutexGuard<'_, Current> {
         let in_force = with_revocations(&self.tls, self.members);
         let seen = stamps(&in_force, &self.extras);
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock().ignore_poison();
         let has_changed = current.seen != seen;
         if has_changed || current.retry.is_some_and(|time| time <= Instant::now()) {
             current.seen = seen;

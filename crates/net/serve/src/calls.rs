@@ -5,11 +5,12 @@ use std::{
     future::{Future, poll_fn},
     pin::Pin,
     rc::Rc,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     task::{Context, Poll, Wake, Waker},
     time::Duration,
 };
 
+use os::IgnorePoison;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::{
@@ -241,7 +242,7 @@ struct List {
 
 impl Woken {
     fn lock(&self) -> MutexGuard<'_, List> {
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
+        self.list.lock().ignore_poison()
     }
 
     fn add(&self, slot: usize) {

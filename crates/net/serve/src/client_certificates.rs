@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use tls::validity::Validity;
 
 /// How long a client is remembered after its last connection has ended.
@@ -51,7 +52,7 @@ struct Remembered {
 impl ClientCertificates {
     /// The client counts as connected until the result is dropped.
     pub(crate) fn connected(&self, certificate: ClientCertificate, now: Instant) -> Option<Arc<()>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock().ignore_poison();
         if all.len() >= NAMES_MAX && !all.contains_key(&certificate.name) {
             return None;
         }
@@ -66,7 +67,7 @@ impl ClientCertificates {
 
     /// The clients that are connected, or were within the last hour. It forgets the others, so call it regularly.
     pub fn recent(&self, now: Instant) -> Vec<ClientCertificate> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock().ignore_poison();
         all.retain(|_, known| {
             if Arc::strong_count(&known.connections) > 1 {
                 known.seen = now;

@@ -7,13 +7,14 @@ use std::{
     future::poll_fn,
     io::{self, Cursor, IoSlice},
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     task::{Context, Poll, Wake, Waker, ready},
     time::Duration,
 };
 
 use bytes::{Buf, Bytes, buf::Chain};
 use hyper::body::{Body, Frame};
+use os::IgnorePoison;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::{Sleep, sleep},
@@ -44,7 +45,7 @@ pub(crate) async fn send(socket: Socket, body: DirectBody, timeout: Duration) ->
     // been written when it started.
     let mut timer: Option<(u64, Pin<Box<Sleep>>)> = None;
     let sent = poll_fn(|cx| {
-        let mut writer = owner.0.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = owner.0.writer.lock().ignore_poison();
         let writer = writer.as_mut().expect("only the owner removes the writer");
         if writer.has_failed || writer.poll_closed(cx).is_ready() {
             return Poll::Ready(false);
@@ -73,7 +74,7 @@ struct Owner(Arc<Shared>);
 
 impl Owner {
     fn take(&self) -> Option<Writer> {
-        self.0.writer.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.writer.lock().ignore_poison().take()
     }
 }
 

@@ -9,12 +9,13 @@ use std::{
     collections::HashMap,
     net::{IpAddr, Ipv6Addr, SocketAddr},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
+use os::IgnorePoison;
 use tokio::time::Instant;
 
 use crate::frame_police::{CREDIT_MAX, CREDIT_SUSPECT};
@@ -112,7 +113,7 @@ impl Offenders {
 
     fn records(&self) -> MutexGuard<'_, HashMap<IpAddr, Record>> {
         // A poisoned lock is harmless: each change is a single operation.
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock().ignore_poison()
     }
 }
 

@@ -3,11 +3,12 @@
 use std::{
     collections::VecDeque,
     fmt,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
 use cipher::{KeyBytes, KeyWrapper, WrapError, WrappedKey};
+use os::IgnorePoison;
 use ring::digest::{Digest, SHA256, digest};
 use zeroize::Zeroizing;
 
@@ -144,7 +145,7 @@ impl Source {
     }
 
     fn samples(&self) -> MutexGuard<'_, VecDeque<(WrappedKey, Digest)>> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
+        self.samples.lock().ignore_poison()
     }
 
     fn remember(&self, wrapped: WrappedKey, data_key: Digest) {

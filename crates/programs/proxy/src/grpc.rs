@@ -26,7 +26,7 @@ mod writes;
 
 use std::{
     rc::Rc,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     thread::available_parallelism,
     time::Duration,
 };
@@ -34,6 +34,7 @@ use std::{
 use bytes::Bytes;
 use client::Reason;
 use cmdline::Flags;
+use os::IgnorePoison;
 use prost::Message;
 use proto::etcdserverpb::{LeaseTimeToLiveResponse, RangeRequest};
 use serve::{Answer, App, Code, Config, Notice, Peer, RequestBody, Routes, Sockets, Status, Thread};
@@ -87,11 +88,11 @@ pub(crate) struct Proxy {
 
 impl Proxy {
     fn cache(&self) -> MutexGuard<'_, RangeCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock().ignore_poison()
     }
 
     fn hub(&self) -> MutexGuard<'_, Hub> {
-        self.hub.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hub.lock().ignore_poison()
     }
 
     /// Translates the reply to a `LeaseTimeToLive`: removes the namespace from its keys.

@@ -24,10 +24,11 @@ pub(crate) mod steps;
 use std::{
     fmt,
     path::PathBuf,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Condvar, Mutex, MutexGuard, Weak},
     time::Duration,
 };
 
+use os::IgnorePoison;
 use telemetry::log;
 use types::mutant::{self, Mutant};
 use vfs::{Disk, File, OpenMode};
@@ -176,12 +177,12 @@ impl Space {
     }
 
     fn segments(&self) -> MutexGuard<'_, Option<SegmentPreparer>> {
-        self.segments.lock().unwrap_or_else(PoisonError::into_inner)
+        self.segments.lock().ignore_poison()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // A poisoned lock is harmless, because each update leaves a valid state.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Measures the free space, and updates the level. Returns the free bytes. If measuring fails, the disk is assumed

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http::HeaderValue;
+use os::IgnorePoison;
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::secret::fingerprint;
@@ -31,7 +32,7 @@ impl Confirmations {
     }
 
     fn known(&self) -> std::sync::MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.known.lock().ignore_poison()
     }
 
     /// The answer, if the member need not be asked.

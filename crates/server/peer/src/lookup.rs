@@ -10,10 +10,11 @@ use std::{
     future::Future,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use tokio::net::lookup_host;
 
 /// A result is reused for this long after its lookup. A changed address is noticed after that.
@@ -72,7 +73,7 @@ impl Lookups {
     }
 
     fn lookup_of(&self, host: &str) -> Arc<Lookup> {
-        let mut lookups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lookups = self.0.lock().ignore_poison();
         Arc::clone(lookups.entry(host.to_owned()).or_default())
     }
 }

@@ -1,8 +1,9 @@
 //! The state of another member: its addresses, its queues, and whether it can be reached.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use consensus::{Message, MessageKind};
+use os::IgnorePoison;
 use telemetry::{log, metrics};
 use tokio::task::AbortHandle;
 use types::MemberId;
@@ -60,11 +61,11 @@ impl Peer {
 
     /// The server that answered the last dial, if it belongs to another cluster.
     pub(crate) fn stranger(&self) -> Option<Stranger> {
-        self.stranger.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.stranger.lock().ignore_poison().clone()
     }
 
     pub(crate) fn set_stranger(&self, stranger: Option<Stranger>) {
-        *self.stranger.lock().unwrap_or_else(PoisonError::into_inner) = stranger;
+        *self.stranger.lock().ignore_poison() = stranger;
     }
 
     pub(crate) fn queue(&self, stream: Stream) -> &Queue {
@@ -76,7 +77,7 @@ impl Peer {
 
     /// Registers tasks that are aborted when the peer is stopped.
     pub(crate) fn own(&self, tasks: impl IntoIterator<Item = AbortHandle>) {
-        let mut owned = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owned = self.tasks.lock().ignore_poison();
         // Finished tasks are dropped, because each handle keeps the memory of its task, and failing snapshots
         // are retried ten times a second.
         owned.retain(|task| !task.is_finished());
@@ -85,7 +86,7 @@ impl Peer {
 
     /// Registers tasks that are replaced when the peer's addresses change.
     pub(crate) fn own_probes(&self, tasks: impl IntoIterator<Item = AbortHandle>) {
-        let mut probes = self.probes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut probes = self.probes.lock().ignore_poison();
         probes.drain(..).for_each(|task| task.abort());
         probes.extend(tasks);
     }
@@ -93,7 +94,7 @@ impl Peer {
     /// Closes all connections to this member and aborts its tasks.
     pub(crate) fn stop(&self) {
         for tasks in [&self.tasks, &self.probes] {
-            tasks.lock().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|task| task.abort());
+            tasks.lock().ignore_poison().drain(..).for_each(|task| task.abort());
         }
         [&self.msgapp, &self.message, &self.pipeline].into_iter().for_each(Queue::close);
     }

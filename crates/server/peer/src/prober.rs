@@ -4,13 +4,14 @@
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
+use os::IgnorePoison;
 use telemetry::{log, metrics};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use types::MemberId;
@@ -40,7 +41,7 @@ const ANSWER_BYTES_MAX: usize = 4 << 10;
 static DRIFTS: Mutex<BTreeMap<MemberId, Duration>> = Mutex::new(BTreeMap::new());
 
 fn drifts() -> MutexGuard<'static, BTreeMap<MemberId, Duration>> {
-    DRIFTS.lock().unwrap_or_else(PoisonError::into_inner)
+    DRIFTS.lock().ignore_poison()
 }
 
 /// How far a peer's clock is from ours. `None` if the peer does not answer.

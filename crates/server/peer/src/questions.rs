@@ -11,12 +11,13 @@ mod promote;
 use std::{
     future::Future,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
+use os::IgnorePoison;
 use tokio::{sync::Semaphore, task::JoinHandle};
 use types::MemberId;
 
@@ -141,7 +142,7 @@ impl Lane {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Link>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock().ignore_poison()
     }
 
     fn take_idle(&self, url: &Url) -> Option<Link> {

@@ -2,11 +2,12 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     task::{Context, Poll, Waker},
 };
 
 use consensus::{Message, MessageKind};
+use os::IgnorePoison;
 
 /// Estimated memory of a message besides its entries and context.
 const MESSAGE_COST: usize = 128;
@@ -56,7 +57,7 @@ impl Queue {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Queues a message; it is held until [`Queue::flush`] is called. An empty queue accepts a message of any size.

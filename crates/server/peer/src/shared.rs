@@ -7,6 +7,7 @@ use std::{
 
 use consensus::Message;
 use node::{BatchPermit, PeerAddress, PeerInput, Standing};
+use os::IgnorePoison;
 use telemetry::{log, metrics};
 use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
 use types::MemberId;
@@ -128,11 +129,11 @@ impl Shared {
 
     /// The lock may be poisoned, but the maps are consistent: every change is a single insertion or removal.
     fn read(&self) -> RwLockReadGuard<'_, Others> {
-        self.others.read().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.others.read().ignore_poison()
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, Others> {
-        self.others.write().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.others.write().ignore_poison()
     }
 
     /// A member of the configuration.
@@ -141,13 +142,13 @@ impl Shared {
     }
 
     pub(crate) fn announce(&self, standing: Standing) {
-        *self.standing.write().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(standing);
+        *self.standing.write().ignore_poison() = Some(standing);
     }
 
     /// See [`node::Peers::standing`].
     pub(crate) fn standing(&self, id: MemberId) -> Option<Standing> {
         if id == self.config.id {
-            return *self.standing.read().unwrap_or_else(std::sync::PoisonError::into_inner);
+            return *self.standing.read().ignore_poison();
         }
         // If etcd has taken a member's place, its streams show that before the next request for an announcement.
         let peer = self.peer(id.0).filter(|peer| peer.status.fails_over())?;

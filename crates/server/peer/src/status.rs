@@ -3,12 +3,13 @@
 use std::{
     fmt,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU8, Ordering},
     },
     time::Instant,
 };
 
+use os::IgnorePoison;
 use telemetry::{log, metrics};
 
 use crate::{Stream, announcement::Location};
@@ -46,7 +47,7 @@ impl Status {
     }
 
     fn since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.since.lock().unwrap_or_else(PoisonError::into_inner)
+        self.since.lock().ignore_poison()
     }
 
     pub(crate) fn active_since(&self) -> Option<Instant> {
@@ -59,15 +60,15 @@ impl Status {
 
     /// The member's server version; `None` while it does not respond.
     pub(crate) fn version(&self) -> Option<String> {
-        self.version.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.version.lock().ignore_poison().clone()
     }
 
     pub(crate) fn set_version(&self, version: Option<String>) {
-        *self.version.lock().unwrap_or_else(PoisonError::into_inner) = version;
+        *self.version.lock().ignore_poison() = version;
     }
 
     pub(crate) fn location(&self) -> MutexGuard<'_, Location> {
-        self.location.lock().unwrap_or_else(PoisonError::into_inner)
+        self.location.lock().ignore_poison()
     }
 
     /// See [`node::Peers::fails_over`].

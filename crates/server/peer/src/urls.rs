@@ -2,8 +2,10 @@
 
 use std::{
     fmt,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
+
+use os::IgnorePoison;
 
 /// A parsed peer URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +77,7 @@ impl Picker {
     }
 
     fn state(&self) -> MutexGuard<'_, (Vec<Url>, usize)> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Replaces the addresses. Returns `false`, and changes nothing, when they are the same or none is valid.

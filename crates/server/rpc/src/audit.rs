@@ -18,13 +18,14 @@ use std::{
     io,
     path::PathBuf,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
         mpsc::{SyncSender, sync_channel},
     },
     thread::{self, JoinHandle},
 };
 
+use os::IgnorePoison;
 use sha2::{Digest, Sha256};
 use telemetry::metrics;
 
@@ -103,7 +104,7 @@ impl AuditLog {
 
     /// Writes the queued lines and closes the log; later lines are dropped.
     pub fn close(&self) {
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let writer = self.writer.lock().ignore_poison().take();
         if let Some(writer) = writer
             && self.queue.send(Message::End).is_ok()
         {

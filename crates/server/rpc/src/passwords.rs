@@ -8,7 +8,7 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock,
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
     thread,
@@ -16,6 +16,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use os::IgnorePoison;
 use ring::rand::{SecureRandom, SystemRandom};
 use sha2::{Digest, Sha256};
 use tokio::sync::oneshot;
@@ -130,7 +131,7 @@ fn start() -> SyncSender<Job> {
 fn work(jobs: &Mutex<Receiver<Job>>) {
     os::process::lower_thread_priority();
     loop {
-        let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
+        let job = jobs.lock().ignore_poison().recv();
         match job {
             Ok(job) => job(),
             Err(_) => return,
@@ -194,7 +195,7 @@ impl Verified {
     }
 
     fn marks(&self) -> MutexGuard<'_, Marks> {
-        self.marks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.marks.lock().ignore_poison()
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     collections::VecDeque,
     io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     thread::{self, JoinHandle},
@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use os::IgnorePoison;
 use serde_json::{Value, json};
 use telemetry::metrics;
 
@@ -152,7 +153,7 @@ impl History {
                 if ends.load(Ordering::Relaxed) {
                     return;
                 }
-                own.lock().unwrap_or_else(PoisonError::into_inner).push(Totals::now());
+                own.lock().ignore_poison().push(Totals::now());
                 sample();
             }
         };
@@ -162,12 +163,12 @@ impl History {
 
     /// All series, as JSON.
     pub(crate) fn text(&self) -> Bytes {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner).text()
+        self.ring.lock().ignore_poison().text()
     }
 
     /// The 99th percentile of the duration of log syncs in the last step; 0 if there were none.
     pub(crate) fn sync_seconds(&self) -> f64 {
-        let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
+        let ring = self.ring.lock().ignore_poison();
         ring.samples.back().map_or(0.0, |sample| sample.sync_seconds)
     }
 }

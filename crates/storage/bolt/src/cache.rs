@@ -11,10 +11,11 @@
 
 mod index;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::{format::PageId, page::Page};
 use index::PageIndex;
+use os::IgnorePoison;
 
 const SHARDS: usize = 16;
 /// The cache shrinks by this fraction of the pages that it evicts, and grows by each page that readers miss
@@ -99,14 +100,14 @@ impl Cache {
     /// Shrinks towards the minimum size, by dropping pages that were not used since the last call.
     pub(crate) fn drop_unused(&self) {
         for shard in &self.shards {
-            shard.lock().unwrap_or_else(PoisonError::into_inner).drop_unused();
+            shard.lock().ignore_poison().drop_unused();
         }
     }
 
     fn shard(&self, id: PageId) -> MutexGuard<'_, Shard> {
         // Neighbouring pages go to different shards. A poisoned lock is harmless.
         let index = (id % SHARDS as u64) as usize;
-        self.shards[index].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[index].lock().ignore_poison()
     }
 }
 

@@ -1,6 +1,8 @@
 //! A snapshot in the form of a separate file, for backups and for followers that are far behind.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use os::IgnorePoison;
 
 use crate::{
     error::BoltError,
@@ -83,7 +85,7 @@ impl Image {
     /// is the same.
     fn kind(&self, start: PageId, end: PageId) -> Result<(bool, usize), BoltError> {
         let store = self.snapshot.store();
-        let mut found = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = self.usage.lock().ignore_poison();
         // Take the value out of `self.usage`, so that an error cannot leave it there half updated.
         let mut usage = match found.take() {
             Some(usage) => usage,

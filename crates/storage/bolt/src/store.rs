@@ -3,11 +3,12 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc::Receiver},
+    sync::{Arc, Mutex, MutexGuard, mpsc::Receiver},
 };
 
 use bytes::Bytes;
 use cipher::Unauthentic;
+use os::IgnorePoison;
 use types::mutant::{self, Mutant};
 
 use crate::{
@@ -210,7 +211,7 @@ impl Store {
     }
 
     fn readers(&self) -> MutexGuard<'_, BTreeMap<Txid, Readers>> {
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.readers.lock().ignore_poison()
     }
 
     /// Prevents the pages of state `txid` from being reused, until the reader is removed.
@@ -261,6 +262,6 @@ impl FeedSlot {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Option<(PageId, Receiver<Batch>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }

@@ -9,6 +9,8 @@ use std::sync::{
     atomic::{AtomicU32, Ordering},
 };
 
+use os::IgnorePoison;
+
 use crate::format::PageId;
 
 /// Number of pages in one block of the side file.
@@ -41,7 +43,7 @@ pub(crate) fn sum_of(page: &[u8]) -> u32 {
 
 impl SumTable {
     fn blocks(&self) -> RwLockReadGuard<'_, Vec<Block>> {
-        self.blocks.read().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.blocks.read().ignore_poison()
     }
 
     /// Compares the content of a page with its checksum.
@@ -89,7 +91,7 @@ impl SumTable {
     pub(crate) fn reserve(&self, high_water: PageId) {
         let needed = block_count(high_water);
         if self.blocks().len() < needed {
-            let mut blocks = self.blocks.write().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut blocks = self.blocks.write().ignore_poison();
             blocks.resize_with(needed, || (0..PAGES_PER_BLOCK).map(|_| AtomicU32::new(UNKNOWN)).collect());
         }
     }

@@ -10,9 +10,10 @@ mod layout;
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, RwLock},
+    sync::{Arc, Mutex, RwLock},
 };
 
+use os::IgnorePoison;
 use vfs::{File, SECTOR_BYTES};
 
 pub use layout::BLOCK_BYTES;
@@ -178,7 +179,7 @@ impl EncryptedFile {
         };
         let data_key = self.keys.current();
         let cipher = self.cipher(data_key).ok_or_else(|| io::Error::other("the current key is unknown"))?;
-        let mut next = next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = next.lock().ignore_poison();
         let first = *next;
         *next += u128::from(count);
         Ok(Nonces { data_key, cipher, unused: first..*next })
@@ -272,13 +273,13 @@ impl EncryptedFile {
     }
 
     fn cipher(&self, data_key: u32) -> Option<Arc<Cipher>> {
-        let known = self.ciphers.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.ciphers.read().ignore_poison();
         if let Some((_, cipher)) = known.iter().rfind(|(number, _)| *number == data_key) {
             return Some(Arc::clone(cipher));
         }
         drop(known);
         let cipher = Arc::new(self.keys.cipher(data_key, b"mainstay blocks", &self.id)?);
-        self.ciphers.write().unwrap_or_else(PoisonError::into_inner).push((data_key, Arc::clone(&cipher)));
+        self.ciphers.write().ignore_poison().push((data_key, Arc::clone(&cipher)));
         Some(cipher)
     }
 }

@@ -5,9 +5,10 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
+use os::IgnorePoison;
 use vfs::{Disk, File, LockKind, OpenMode};
 
 use crate::{
@@ -52,7 +53,7 @@ impl SegmentPreparer {
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock().ignore_poison()
     }
 
     /// Whether it is time to create the next segment. A nearly empty segment needs no successor yet: the writes

@@ -3,11 +3,12 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
 };
 
 use kube_json::Value;
 use kube_model::status::Result;
+use os::IgnorePoison;
 
 use super::attributes::Attributes;
 use crate::cluster::{BuiltIn, Cluster, Lookup};
@@ -57,7 +58,7 @@ impl<T> Compiled<T> {
     /// All compiled objects, sorted by name. While one of them is unreadable, each call tries to read it again.
     pub(super) fn get(&self, cluster: &dyn Cluster) -> Lookup<Arc<[Arc<T>]>> {
         let catalog = cluster.catalog();
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write().ignore_poison();
         let Some(resource) = catalog.resource(self.resource.0, "v1", self.resource.1) else {
             *state = State { change: Some(0), all: Arc::new([]), known: HashMap::new() };
             return Ok(Arc::new([]));

@@ -3,9 +3,10 @@
 use std::{
     io::{self, Write},
     path::Path,
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
 };
 
+use os::IgnorePoison;
 use telemetry::{
     log,
     log::{RotatingFile, Rotation},
@@ -26,7 +27,7 @@ impl LogFile {
         let written = match &self.0 {
             None => io::stdout().write_all(text.as_bytes()),
             Some(file) => {
-                let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut file = file.lock().ignore_poison();
                 if let Err(error) = file.make_room(text.len()) {
                     log!(Error, "the audit log cannot be rotated", "error" => error.to_string());
                 }

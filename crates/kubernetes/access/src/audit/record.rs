@@ -4,7 +4,7 @@ use std::{
     borrow::Cow,
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use http::{HeaderMap, HeaderName, HeaderValue, header, request::Parts, uri::PathAndQuery};
@@ -18,6 +18,7 @@ use kube_model::{
     user::{User, user_info},
     view::ViewMut,
 };
+use os::IgnorePoison;
 
 use super::{
     Audit,
@@ -110,7 +111,7 @@ impl Record {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock().ignore_poison()
     }
 
     /// Logs the receipt of the request. The authenticated user determines the level, so that impersonating an unaudited
@@ -223,7 +224,7 @@ impl Record {
 
 impl Drop for Request {
     fn drop(&mut self) {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock().ignore_poison();
         // As in Kubernetes, a request that is not authenticated has only the stage `ResponseStarted`.
         if state.user.is_some() {
             self.log(&state, Stage::ResponseComplete);

@@ -4,10 +4,11 @@ mod config;
 mod keys;
 mod mapping;
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use kube_json::Value;
 use kube_model::{clock::Moment, user::User};
+use os::IgnorePoison;
 
 pub use self::config::{AuthenticationConfig, OidcFlags};
 use self::{keys::Keys, mapping::Mapping};
@@ -59,7 +60,7 @@ impl Issuers {
 
     /// An issuer that stays keeps its keys, because it may be down just now.
     pub(super) fn set(&self, config: AuthenticationConfig) {
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write().ignore_poison();
         for issuer in &config.issuers {
             current.iter().for_each(|old| issuer.keys.take_over(&old.keys));
         }
@@ -70,7 +71,7 @@ impl Issuers {
         // The unverified contents of the token are used only to select a configured issuer and one of its keys.
         let token = SignedToken::parse(token)?;
         let mut claims = token.claims()?;
-        let issuers = Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner));
+        let issuers = Arc::clone(&self.current.read().ignore_poison());
         let issuer = issuers
             .iter()
             .find(|own| claims["iss"] == own.url && own.algorithms.contains(&token.algorithm()))?;

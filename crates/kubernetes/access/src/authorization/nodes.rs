@@ -4,7 +4,7 @@
 
 mod relations;
 
-use std::sync::{LazyLock, PoisonError, RwLock};
+use std::sync::{LazyLock, RwLock};
 
 use golang::quote;
 use kube_json::Value;
@@ -16,6 +16,7 @@ use kube_model::{
     user::User,
     view::View,
 };
+use os::IgnorePoison;
 
 use self::relations::{Object, Relations, SOURCES, made_by};
 use super::{
@@ -63,7 +64,7 @@ impl Nodes {
         let [old, new] = [old, new]
             .map(|object| object.map(|object| made_by(BuiltIn(group, plural), object)).unwrap_or_default());
         if old != new {
-            let mut relations = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let mut relations = self.0.write().ignore_poison();
             old.into_iter().for_each(|relation| relations.remove(relation));
             new.into_iter().for_each(|relation| relations.add(relation));
         }
@@ -203,7 +204,7 @@ impl Question<'_> {
     fn is_needed(&self, resource: BuiltIn) -> Verdict {
         let Target { namespace, name, .. } = self.target;
         demand(!name.is_empty(), "No Object name found")?;
-        let relations = self.nodes.0.read().unwrap_or_else(PoisonError::into_inner);
+        let relations = self.nodes.0.read().ignore_poison();
         match relations.is_needed(&Object::new(resource, namespace, name), self.node, || self.effort.spend(1))
         {
             true => Ok(()),

@@ -9,7 +9,7 @@ mod rule;
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard},
+    sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard},
 };
 
 use golang::quote;
@@ -20,6 +20,7 @@ use kube_model::{
     user::User,
     view::View,
 };
+use os::IgnorePoison;
 
 pub use aggregation::{Aggregation, Outdated};
 pub(super) use rule::{Right, Rule};
@@ -115,18 +116,18 @@ impl Rbac {
             self.aggregation().update(name, object.map(ClusterRole::of));
         }
         let change = Change::read(kind, namespace, object);
-        let mut scopes = self.scopes.write().unwrap_or_else(PoisonError::into_inner);
+        let mut scopes = self.scopes.write().ignore_poison();
         change.apply(&mut scopes, namespace, name);
     }
 
     /// The index of the cluster roles that each aggregated role selects. Decisions use only the rules that are
     /// stored in a role.
     pub fn aggregation(&self) -> MutexGuard<'_, Aggregation> {
-        self.aggregation.lock().unwrap_or_else(PoisonError::into_inner)
+        self.aggregation.lock().ignore_poison()
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Scopes> {
-        self.scopes.read().unwrap_or_else(PoisonError::into_inner)
+        self.scopes.read().ignore_poison()
     }
 
     /// The rules of `role`, as referenced by a binding in `namespace`; `None` if the role does not exist.

@@ -6,7 +6,7 @@ use std::{
     fmt, io,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     task::{Context, Poll},
@@ -27,6 +27,7 @@ use hyper_util::{
     },
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
+use os::IgnorePoison;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
@@ -174,7 +175,7 @@ impl Client {
 
 impl Inner {
     fn failed(&self) -> MutexGuard<'_, BTreeMap<Socket, Instant>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failed.lock().ignore_poison()
     }
 
     /// Begins at a random endpoint, so that all share the calls.

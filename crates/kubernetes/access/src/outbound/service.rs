@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
 
 use kube_model::{
@@ -14,6 +14,7 @@ use kube_model::{
     view::View,
     webhook::Wanted,
 };
+use os::IgnorePoison;
 
 use super::client::Socket;
 use crate::cluster::{BuiltIn, Cluster, Unreadable};
@@ -59,7 +60,7 @@ fn key_of(wanted: &Wanted) -> (String, String, u16) {
 
 impl Known {
     fn found(&self) -> MutexGuard<'_, Found> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 
     pub(super) fn get(&self, cluster: &dyn Cluster, wanted: &Wanted) -> Option<Vec<Socket>> {

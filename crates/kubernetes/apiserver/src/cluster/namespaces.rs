@@ -2,12 +2,13 @@
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use kube_json::Value;
 use kube_model::{catalog::Resource, codec, status::Result};
 use kube_storage::{Entry, raw};
+use os::IgnorePoison;
 
 /// Namespaces share the slots.
 const SLOTS: usize = 64;
@@ -35,8 +36,7 @@ impl Namespaces {
         }
         let mut hasher = DefaultHasher::new();
         entry.key[..].hash(&mut hasher);
-        let mut slot =
-            self.0[hasher.finish() as usize % SLOTS].lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.0[hasher.finish() as usize % SLOTS].lock().ignore_poison();
         // The values are compared too, because a restored store uses its revisions again.
         if let Some((_, decoded)) = slot.as_ref().filter(|(known, _)| known == entry) {
             return Ok(Arc::clone(decoded));

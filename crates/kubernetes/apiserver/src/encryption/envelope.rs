@@ -8,7 +8,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::{RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread,
     time::{Duration, Instant},
 };
@@ -19,6 +19,7 @@ use keysource::Kms;
 use kube_access::files::check_fields;
 use kube_json::Value;
 use kube_model::object::text;
+use os::IgnorePoison;
 use prost::Message;
 use ring::hkdf::{HKDF_SHA256, Prk};
 use telemetry::log;
@@ -376,11 +377,11 @@ impl Envelope {
     }
 
     fn state(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read().ignore_poison()
     }
 
     fn state_mut(&self) -> RwLockWriteGuard<'_, State> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write().ignore_poison()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -13,6 +13,7 @@ use kube_model::{
     codec::is_sealed,
     object::{list, text},
 };
+use os::IgnorePoison;
 
 use super::{envelope::Envelope, modes::Mode};
 
@@ -26,11 +27,11 @@ impl Cipher {
     }
 
     pub(super) fn providers(&self) -> Arc<[Provider]> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read().ignore_poison())
     }
 
     pub(super) fn set(&self, providers: Vec<Provider>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = providers.into();
+        *self.0.write().ignore_poison() = providers.into();
     }
 }
 

@@ -6,13 +6,14 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use bytes::Bytes;
+use os::IgnorePoison;
 use tokio::time::{Instant, sleep};
 
 use super::MIB;
@@ -64,7 +65,7 @@ impl Accounts {
     }
 
     fn open(&self) -> MutexGuard<'_, HashMap<String, Weak<Account>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().ignore_poison()
     }
 }
 

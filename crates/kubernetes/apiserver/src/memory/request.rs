@@ -4,10 +4,11 @@
 //! memory is not free at some step, the request does not wait while it holds the rest. It fails before it has had any
 //! effect, waits for the whole amount, and is served again.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use kube_model::{catalog::Resource, codec};
 use kube_storage::{Entry, raw};
+use os::IgnorePoison;
 use tokio::{
     sync::OwnedSemaphorePermit,
     time::{Instant, timeout_at},
@@ -195,7 +196,7 @@ impl RequestMemory {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Instant,
 };
 
+use os::IgnorePoison;
 use telemetry::{Counter, Declared, Gauge, Histogram};
 
 const TIMES: &[f64] = &[0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0];
@@ -142,19 +143,18 @@ impl Flows {
 
     /// The nominal, the lower and the upper limit of each level.
     pub(crate) fn set_limits<'a>(&self, levels: impl Iterator<Item = (&'a str, [u32; 3])>) {
-        *self.limits.lock().unwrap_or_else(PoisonError::into_inner) =
+        *self.limits.lock().ignore_poison() =
             levels.map(|(name, limits)| (name.to_owned(), limits)).collect();
     }
 
     /// The name of each schema that is in effect, and that of its level.
     pub(crate) fn set_schemas<'a>(&self, schemas: impl Iterator<Item = [&'a str; 2]>) {
-        *self.schemas.lock().unwrap_or_else(PoisonError::into_inner) =
-            schemas.map(|names| names.map(str::to_owned)).collect();
+        *self.schemas.lock().ignore_poison() = schemas.map(|names| names.map(str::to_owned)).collect();
     }
 
     /// Removes the series of schemas that are no longer in effect.
     pub(super) fn forget_deleted(&self) {
-        let schemas = self.schemas.lock().unwrap_or_else(PoisonError::into_inner);
+        let schemas = self.schemas.lock().ignore_poison();
         let labels = ["flow_schema", "priority_level"];
         let keeps =
             |names: [&str; 2]| names == [telemetry::OTHER; 2] || schemas.contains(&names.map(str::to_owned));
@@ -167,7 +167,7 @@ impl Flows {
         [&self.dispatched, &self.rejected].iter().for_each(|metric| metric.write(page));
         [&self.wait_times, &self.execution_times].iter().for_each(|metric| metric.write(page));
         self.waiting.iter().chain(&self.executing).for_each(|metric| metric.write(page));
-        let levels = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.limits.lock().ignore_poison();
         for (index, (name, help)) in LIMITS.into_iter().enumerate() {
             let family = Declared::gauge(name, &OF_FLOW[1..], help);
             levels.iter().for_each(|(level, limits)| family.with(&[level]).add(limits[index].into()));

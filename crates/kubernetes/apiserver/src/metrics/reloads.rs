@@ -1,12 +1,9 @@
 //! The series about files that are read again. Distributions wait for them during a rotation of keys.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Write,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fmt::Write, sync::Mutex};
 
 use kube_model::clock::Moment;
+use os::IgnorePoison;
 
 /// A file that is read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +21,7 @@ pub(crate) struct Reloads(Mutex<BTreeMap<Config, Outcomes>>);
 
 impl Reloads {
     pub(crate) fn count(&self, config: Config, has_succeeded: bool) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock().ignore_poison();
         let status = if has_succeeded { "success" } else { "failure" };
         let (count, time) = all.entry(config).or_default().entry(status).or_default();
         *count += 1;
@@ -32,7 +29,7 @@ impl Reloads {
     }
 
     pub(super) fn write(&self, page: &mut String) {
-        for (config, outcomes) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for (config, outcomes) in self.0.lock().ignore_poison().iter() {
             let prefix = format!("apiserver_{config:?}_config_controller_automatic_reload").to_lowercase();
             // Writing to a string cannot fail.
             let _ =

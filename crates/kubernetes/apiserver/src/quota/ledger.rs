@@ -5,13 +5,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use kube_access::quota::{Usage, covers, usage};
 use kube_json::Value;
 use kube_model::{api::core_v1::Pod, catalog::Resource, clock::Moment, codec, view::View};
 use kube_storage::{Entry, Objects, raw};
+use os::IgnorePoison;
 
 /// The totals of all resources, by their key prefixes.
 #[derive(Debug, Default)]
@@ -64,14 +65,9 @@ struct Account {
 impl Ledger {
     /// The first call for a quota is slow, so this must not be called on a network thread.
     pub(super) fn total(&self, question: Question<'_>) -> Total {
-        let resource_usage = Arc::clone(
-            self.0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(question.prefix.to_owned())
-                .or_default(),
-        );
-        let mut kept = resource_usage.lock().unwrap_or_else(PoisonError::into_inner);
+        let resource_usage =
+            Arc::clone(self.0.lock().ignore_poison().entry(question.prefix.to_owned()).or_default());
+        let mut kept = resource_usage.lock().ignore_poison();
         // The `ResourceUsage` is taken out of the mutex, so that it starts empty again after a panic.
         let mut resource_usage = std::mem::take(&mut *kept);
         let total = resource_usage.total(question, Moment::now().seconds);
@@ -81,7 +77,7 @@ impl Ledger {
 
     /// Keeps a resource's totals only if `is_needed` returns true for its key prefix.
     pub(super) fn retain(&self, is_needed: impl Fn(&str) -> bool) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|prefix, _| is_needed(prefix));
+        self.0.lock().ignore_poison().retain(|prefix, _| is_needed(prefix));
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use serve::Notice;
 use telemetry::log;
 
@@ -34,7 +35,7 @@ impl Notices {
     }
 
     fn is_new(&self, reason: &str, now: Instant) -> bool {
-        let (reasons, start) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (reasons, start) = &mut *self.0.lock().ignore_poison();
         if start.is_none_or(|start| now >= start + WINDOW) {
             reasons.clear();
             *start = Some(now);

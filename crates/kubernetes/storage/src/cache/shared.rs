@@ -1,11 +1,12 @@
 //! The state that the cache's readers share with the task that fills the cache.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{Mutex, MutexGuard, atomic::AtomicBool},
     time::Duration,
 };
 
 use mainstay_client::Revision;
+use os::IgnorePoison;
 use tokio::{
     runtime::Handle,
     sync::{Notify, watch},
@@ -46,7 +47,7 @@ impl Shared {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Changes the state, and wakes the readers that wait for a revision.

@@ -6,9 +6,10 @@
 use std::{
     fmt,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
+use os::IgnorePoison;
 use tokio::{runtime::Handle, sync::oneshot, task::yield_now};
 
 type Call = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -27,7 +28,7 @@ impl Batches {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Vec<Call>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().ignore_poison()
     }
 
     /// Returns `None` if the runtime has ended. If the caller stops waiting, the call is dropped.

@@ -4,12 +4,13 @@
 //! by mistake, or a plugin of another cluster, therefore changes nothing on disk.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
 use cipher::{KeyError, Keys, WrapError};
 use keysource::Problem;
+use os::IgnorePoison;
 use telemetry::log;
 
 use super::{Encryption, now};
@@ -52,12 +53,12 @@ impl Keeper {
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        *self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.stopped.lock().ignore_poison()
     }
 
     /// Changes the key ring, unless another process may own the directory by now.
     fn change(&self, change: impl FnOnce(&Keys) -> Result<(), KeyError>) -> Result<(), String> {
-        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let stopped = self.stopped.lock().ignore_poison();
         if *stopped {
             return Err("the member is stopping".to_owned());
         }

@@ -3,10 +3,11 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, PoisonError, RwLock, Weak},
+    sync::{Arc, RwLock, Weak},
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use rustls::{
     CertificateError, Error,
     pki_types::{CertificateDer, UnixTime},
@@ -26,11 +27,11 @@ pub struct RemovedMembers(Arc<RwLock<BTreeSet<String>>>);
 impl RemovedMembers {
     /// Replaces the names.
     pub fn set(&self, names: BTreeSet<String>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = names;
+        *self.0.write().ignore_poison() = names;
     }
 
     pub(super) fn contains(&self, name: &str) -> bool {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).contains(name)
+        self.0.read().ignore_poison().contains(name)
     }
 }
 

@@ -7,11 +7,12 @@ use std::{
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown},
     path::{Path, PathBuf},
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use os::IgnorePoison;
 use rustix::fs::{Mode, OFlags};
 use snapshots::LocalFile;
 
@@ -225,8 +226,7 @@ impl Store for Directory {
 
     fn share(&self) {
         let sharing = Sharing::of(&self.path);
-        let before =
-            std::mem::replace(&mut *self.mended.lock().unwrap_or_else(PoisonError::into_inner), sharing);
+        let before = std::mem::replace(&mut *self.mended.lock().ignore_poison(), sharing);
         if let Some(sharing) = sharing.filter(|sharing| before != Some(*sharing)) {
             sharing.mend(&self.path);
         }

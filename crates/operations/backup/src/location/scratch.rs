@@ -8,12 +8,13 @@ use std::{
     os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use os::IgnorePoison;
 use snapshots::LocalFile;
 
 use super::{in_time, is_left};
@@ -58,7 +59,7 @@ impl Scratch {
         if let Ok(dir) = fs::File::open(&self.path)
             && dir.try_lock_shared().is_ok()
         {
-            *self.locked.lock().unwrap_or_else(PoisonError::into_inner) = Some(dir);
+            *self.locked.lock().ignore_poison() = Some(dir);
         }
         LocalFile::scratch(self.path.join(self.drafts.fetch_add(1, Ordering::Relaxed).to_string()))
     }
@@ -71,7 +72,7 @@ impl Drop for Scratch {
         }
         // The temporary directory may be on a file server too, and the thread that stops a member may get here.
         let path = std::mem::take(&mut self.path);
-        let locked = self.locked.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let locked = self.locked.get_mut().ignore_poison().take();
         in_time(REMOVAL, move || drop((fs::remove_dir(path), locked)));
     }
 }

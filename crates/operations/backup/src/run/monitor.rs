@@ -3,10 +3,11 @@
 
 use std::{
     convert::Infallible,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
+use os::IgnorePoison;
 use tokio::{sync::Notify, time::timeout};
 use types::ClusterId;
 
@@ -64,7 +65,7 @@ struct Shared {
 
 impl Monitor {
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock().ignore_poison()
     }
 
     /// Must be called when a writer starts, and when it stops.

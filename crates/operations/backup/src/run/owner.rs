@@ -6,9 +6,8 @@
 //! recovered from one member, inherits the key with the data. If the data is older than the key, the cluster is
 //! recognised by its rows. Other clusters never have the key, even if the first cluster stopped writing long ago.
 
-use std::sync::PoisonError;
-
 use bytes::Bytes;
+use os::IgnorePoison;
 use proto::etcdserverpb as pb;
 
 use super::{blocking, rival};
@@ -219,7 +218,7 @@ fn read(target: &Target) -> Result<Option<Owner>> {
 /// The value of the owner's key, which is put back if a deletion of all keys has taken it. The checksums of an encrypted
 /// backup are masked with it, so no other value lets the cluster continue.
 async fn secret(source: &Source, archive: &Archive, key: &str, at: &Now) -> Result<Option<Bytes>> {
-    let seen_key = || archive.target.seen_key.lock().unwrap_or_else(PoisonError::into_inner);
+    let seen_key = || archive.target.seen_key.lock().ignore_poison();
     let mut secret = source.value(key).await?;
     if secret.is_none() {
         let own = archive.catalogue.lineages.last().filter(|last| last.lineage.cluster == at.cluster);

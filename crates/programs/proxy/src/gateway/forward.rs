@@ -3,12 +3,13 @@
 use std::{
     io,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     thread,
     time::{Duration, Instant},
 };
 
 use client::{CHECK_INTERVAL, Health, Roster};
+use os::IgnorePoison;
 use socket2::{SockRef, TcpKeepalive};
 use telemetry::log;
 use tokio::{
@@ -114,7 +115,7 @@ fn start_worker(shared: &Arc<Shared>) -> io::Result<UnboundedSender<std::net::Tc
 
 impl Shared {
     fn remotes(&self) -> MutexGuard<'_, Remotes> {
-        self.remotes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.remotes.lock().ignore_poison()
     }
 
     async fn forward_all(self: Arc<Self>, mut clients: UnboundedReceiver<std::net::TcpStream>) {
@@ -197,7 +198,7 @@ impl Shared {
                 Health::Serving => log!(Info, "endpoint serves again", "address" => self.address(at)),
                 Health::Unknown => {}
             }
-            let mut roster = self.roster.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut roster = self.roster.lock().ignore_poison();
             let now = self.begun.elapsed();
             roster.note(at, health, now);
             if roster.must_leave(at, now) {

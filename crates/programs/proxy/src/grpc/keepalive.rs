@@ -4,11 +4,12 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use bytes::Bytes;
+use os::IgnorePoison;
 use prost::Message;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use serve::{Call, Code, End, Status};
@@ -52,7 +53,7 @@ pub(crate) struct KeepAlives(Mutex<BTreeMap<Identity, UnboundedSender<Ask>>>);
 
 impl KeepAlives {
     fn streams(&self) -> MutexGuard<'_, BTreeMap<Identity, UnboundedSender<Ask>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 
     fn ask(&self, proxy: &Arc<Proxy>, identity: &Identity, lease: i64) -> oneshot::Receiver<Answer> {
@@ -226,11 +227,11 @@ async fn open(
             // Cannot fail: the receiver is still alive.
             let _ = sender.send(request(*lease));
         }
-        *latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+        *latest.lock().ignore_poison() = Some(sender);
         UnboundedReceiverStream::new(receiver)
     };
     let replies = proxy.store.upstream.stream(caller, KEEP_ALIVE, requests).await?;
-    let requests = latest.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let requests = latest.into_inner().ignore_poison();
     Ok((requests.ok_or_else(|| Status::new(Code::Internal, "a stream without requests"))?, replies))
 }
 

@@ -12,10 +12,11 @@ mod requests;
 mod state;
 mod writer;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use client::prefix_end;
+use os::IgnorePoison;
 use prost::Message;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, TxnRequest, request_op::Request};
 use serve::Status;
@@ -42,7 +43,7 @@ impl Leasing {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Drops the cached values. Callers may have other permissions now, so every key has to be read from etcd

@@ -3,12 +3,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use bytes::Bytes;
 use client::{Client, Session, prefix_end};
+use os::IgnorePoison;
 use prost::Message;
 use proto::{
     etcdserverpb::{
@@ -62,7 +63,7 @@ impl Members {
         if self.advertised.is_empty() {
             return None;
         }
-        let registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        let registered = self.registered.lock().ignore_poison();
         let mut members: Vec<Member> = registered.values().cloned().collect();
         if members.is_empty() {
             members.push(member(os::net::host_name(), self.advertised.clone()));
@@ -77,7 +78,7 @@ impl Members {
     fn put(&self, pair: KeyValue) {
         match read(&pair.value) {
             Ok(member) => {
-                self.registered.lock().unwrap_or_else(PoisonError::into_inner).insert(pair.key, member);
+                self.registered.lock().ignore_poison().insert(pair.key, member);
             }
             Err(error) => log!(Warn, "unmarshal endpoint update failed",
                 "key" => String::from_utf8_lossy(&pair.key).into_owned(), "error" => error.to_string()),
@@ -85,7 +86,7 @@ impl Members {
     }
 
     fn remove(&self, key: &Bytes) {
-        self.registered.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.registered.lock().ignore_poison().remove(key);
     }
 }
 
@@ -172,7 +173,7 @@ async fn follow_once(proxy: &Proxy) -> Result<(), client::Error> {
     let range_end: Bytes = prefix_end(&key).into();
     let range = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..Default::default() };
     let found = client.range(range).await?;
-    proxy.members.registered.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    proxy.members.registered.lock().ignore_poison().clear();
     found.kvs.into_iter().for_each(|pair| proxy.members.put(pair));
     let start_revision = found.header.map_or(0, |header| header.revision) + 1;
     let mut watch =

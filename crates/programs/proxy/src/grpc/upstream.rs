@@ -1,13 +1,14 @@
 //! Connections to the members.
 
 use std::{
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
     time::Duration,
 };
 
 use bytes::Bytes;
 use client::{Client, Relay, RelayedReplies, Settings};
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
+use os::IgnorePoison;
 use proto::etcdserverpb::MemberListRequest;
 use serve::{Code, Status};
 use telemetry::log;
@@ -85,12 +86,12 @@ impl Upstream {
 
     /// The client of a thread.
     pub(crate) fn client(&self, thread: usize) -> Client {
-        self.clients.read().unwrap_or_else(PoisonError::into_inner)[thread].clone()
+        self.clients.read().ignore_poison()[thread].clone()
     }
 
     /// The index of the client for background tasks.
     pub(crate) fn background(&self) -> usize {
-        self.clients.read().unwrap_or_else(PoisonError::into_inner).len() - 1
+        self.clients.read().ignore_poison().len() - 1
     }
 
     /// The current settings, with the endpoints of the last synchronization.
@@ -173,7 +174,7 @@ impl Upstream {
             log!(Info, "the cluster's endpoints have changed", "endpoints" => endpoints.clone());
             let settings = Settings { endpoints, ..self.settings.clone() };
             match open_all(&settings, self.background()).await {
-                Ok(clients) => *self.clients.write().unwrap_or_else(PoisonError::into_inner) = clients,
+                Ok(clients) => *self.clients.write().ignore_poison() = clients,
                 Err(error) => log!(Warn, "Auto sync endpoints failed.", "error" => error.to_string()),
             }
         }

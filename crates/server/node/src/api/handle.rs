@@ -2,12 +2,13 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use os::IgnorePoison;
 use proto::etcdserverpb::AlarmMember;
 use types::{ClusterId, MemberId};
 
@@ -180,7 +181,7 @@ impl Summary {
     }
 
     fn texts(&self) -> MutexGuard<'_, Texts> {
-        self.texts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.texts.lock().ignore_poison()
     }
 
     pub(crate) fn set_versions(&self, cluster: Option<String>, storage: Option<String>) {

@@ -2,8 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
 };
+
+use os::IgnorePoison;
 
 use super::simple_token;
 
@@ -14,12 +16,12 @@ pub(crate) struct Holders(Arc<RwLock<HashMap<Arc<str>, Arc<str>>>>);
 
 impl Holders {
     pub(crate) fn user_of(&self, token: &str) -> Option<Arc<str>> {
-        let holders = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let holders = self.0.read().ignore_poison();
         holders.get(token).or_else(|| holders.get(simple_token::from_legacy(token)?.as_str())).cloned()
     }
 
     /// Changes the map.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut HashMap<Arc<str>, Arc<str>>) -> T) -> T {
-        change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.0.write().ignore_poison())
     }
 }

@@ -1,9 +1,11 @@
 //! Carries answers from the core to one network thread.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     task::Waker,
 };
+
+use os::IgnorePoison;
 
 use crate::inbox::move_all;
 
@@ -28,7 +30,7 @@ impl<T> Default for Mailbox<T> {
 
 impl<T> Mailbox<T> {
     fn lock(&self) -> MutexGuard<'_, Inner<T>> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().ignore_poison()
     }
 
     /// Adds `deliveries` with a single wake-up, and leaves the vector empty.

@@ -2,9 +2,11 @@
 
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     task::{Poll, Waker},
 };
+
+use os::IgnorePoison;
 
 /// A value that changes rarely.
 #[derive(Debug, Default)]
@@ -44,6 +46,6 @@ impl<T: Copy + PartialEq> Signal<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Current<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
+use os::IgnorePoison;
 use proto::etcdserverpb::RangeRequest;
 use state::{RangeRest, Rejection, State, Subject};
 use types::Moment;
@@ -41,7 +42,7 @@ pub(super) type OldState = Arc<Mutex<State>>;
 /// Calls `read` with `old` if there is one, and otherwise with `current`.
 pub(super) fn with_state<T>(old: &Option<OldState>, current: &State, read: impl FnOnce(&State) -> T) -> T {
     match old {
-        Some(old) => read(&old.lock().unwrap_or_else(PoisonError::into_inner)),
+        Some(old) => read(&old.lock().ignore_poison()),
         None => read(current),
     }
 }

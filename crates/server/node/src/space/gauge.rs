@@ -2,12 +2,13 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc, Condvar, Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 
+use os::IgnorePoison;
 use telemetry::log;
 
 /// Time between two measurements, unless one is requested, or the disk has plenty of space.
@@ -156,7 +157,7 @@ impl Gauge {
 
     fn looks(&self) -> MutexGuard<'_, Looks> {
         // A poisoned lock is harmless, because any combination of the flags is valid.
-        self.0.looks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.looks.lock().ignore_poison()
     }
 
     /// Waits until `pause` has passed, or a measurement is requested. Returns `false` when the member has stopped.
@@ -164,10 +165,10 @@ impl Gauge {
         let begun = Instant::now();
         let idle = |looks: &mut Looks| !looks.wanted && !looks.ended;
         let waited = self.0.wanted.wait_timeout_while(self.looks(), pause, idle);
-        let (mut looks, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let (mut looks, _) = waited.ignore_poison();
         if let Some(rest) = LOOK_PAUSE.checked_sub(begun.elapsed()) {
             let paused = self.0.wanted.wait_timeout_while(looks, rest, |looks| !looks.ended);
-            (looks, _) = paused.unwrap_or_else(PoisonError::into_inner);
+            (looks, _) = paused.ignore_poison();
         }
         looks.wanted = false;
         !looks.ended

@@ -2,7 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -12,6 +12,7 @@ use base64::{
     engine::{GeneralPurpose, GeneralPurposeConfig, general_purpose::NO_PAD},
 };
 use node::{Claims, Subject};
+use os::IgnorePoison;
 use serde_json::{Value, json};
 
 use super::keys::{Key, KeyError, SigningKeys};
@@ -79,7 +80,7 @@ impl Signer {
     pub(crate) fn claims_of(&self, token: &str) -> Option<Claims> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock().ignore_poison();
         if let Some(claims) = known.get(token) {
             return Some(claims.clone()).filter(|claims| claims.are_good_at(now_ms));
         }
@@ -88,7 +89,7 @@ impl Signer {
         if token.len() > KNOWN_BYTES_MAX {
             return Some(claims);
         }
-        known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known = self.known.lock().ignore_poison();
         if known.len() >= KNOWN_MAX {
             known.clear();
         }

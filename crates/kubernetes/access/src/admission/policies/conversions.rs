@@ -4,7 +4,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
 
 use kube_json::Value;
@@ -13,6 +13,7 @@ use kube_model::{
     object::{api_version_of, memory_of, meta},
     status::Result,
 };
+use os::IgnorePoison;
 
 use crate::cluster::Cluster;
 
@@ -80,6 +81,6 @@ impl Conversions {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }

@@ -1,12 +1,9 @@
 //! The limits of `EventRateLimit`, with their token buckets.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Instant,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Instant};
 
 use kube_json::Value;
+use os::IgnorePoison;
 use ring::digest::{SHA256, digest};
 
 use crate::{
@@ -112,8 +109,7 @@ impl Limit {
     /// Whether the bucket of `key` had a token.
     fn take(&self, key: &str, now: Instant) -> bool {
         let key = digest(&SHA256, key.as_bytes()).as_ref().to_vec();
-        let Buckets { by_key, by_use, uses } =
-            &mut *self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let Buckets { by_key, by_use, uses } = &mut *self.buckets.lock().ignore_poison();
         *uses += 1;
         let bucket =
             by_key.entry(key.clone()).or_insert(Bucket { tokens: self.burst, filled: now, last_use: 0 });

@@ -1,13 +1,14 @@
 //! The public keys of an issuer. They are fetched when they are needed, so the issuer can run in the cluster itself.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kube_json::Value;
 use kube_model::object::{list, text};
+use os::IgnorePoison;
 use rustls::ClientConfig;
 use signing::{KeyType, PublicKey};
 use telemetry::log;
@@ -101,7 +102,7 @@ impl Keys {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().ignore_poison()
     }
 
     async fn get(&self, url: &str) -> Result<Value, String> {

@@ -2,7 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use async_trait::async_trait;
@@ -11,6 +11,7 @@ use object_store::{
     client::HttpRequest,
     gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder},
 };
+use os::IgnorePoison;
 
 use super::{
     address::Endpoint,
@@ -87,7 +88,7 @@ impl Authorizer {
             |(path, _)| path.display().to_string(),
         );
         let text = file.as_ref().map(|(_, text)| text);
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock().ignore_poison();
         if let Some((_, provider)) = last.as_ref().filter(|(known, _)| known.as_ref() == text) {
             return Ok((source, Arc::clone(provider)));
         }

@@ -5,7 +5,7 @@ use std::{
     error::Error,
     fmt, io,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -22,6 +22,7 @@ use object_store::{
     ClientOptions, RetryConfig,
     client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService},
 };
+use os::IgnorePoison;
 use reqwest::{Client, NoProxy, Proxy, Url, redirect};
 use tokio::time::timeout;
 
@@ -288,7 +289,7 @@ impl Transport {
         let broken = |error: reqwest::Error| {
             if error.is_connect() {
                 // The next attempt reloads the CA certificates: they may have been renewed.
-                self.clients.lock().unwrap_or_else(PoisonError::into_inner).remove(&route);
+                self.clients.lock().ignore_poison().remove(&route);
             }
             self.network.failure(route, &uri, &error)
         };
@@ -313,7 +314,7 @@ impl Transport {
     }
 
     fn client(&self, route: Route) -> Result<Client, Failure> {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock().ignore_poison();
         if let Some(client) = clients.get(&route) {
             return Ok(client.clone());
         }

@@ -3,11 +3,12 @@
 
 use std::{
     io::{self, IsTerminal, Write},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
 use backup::Event;
+use os::IgnorePoison;
 
 use super::bytes;
 use crate::output::{self, size};
@@ -51,7 +52,7 @@ impl ProgressPrinter {
 
     /// Updates the progress. Has no effect without a terminal.
     pub(super) fn draw(&self, text: &str) {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock().ignore_poison();
         if self.is_terminal && last.drawn.is_none_or(|drawn| drawn.elapsed() >= STEP) {
             last.drawn = Some(Instant::now());
             let _ = write!(io::stderr(), "\r\x1b[K{text}");
@@ -59,7 +60,7 @@ impl ProgressPrinter {
     }
 
     pub(super) fn wipe(&self) {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock().ignore_poison();
         if last.drawn.take().is_some() {
             let _ = write!(io::stderr(), "\r\x1b[K");
         }
@@ -103,7 +104,7 @@ impl ProgressPrinter {
 
     fn trouble(&self, what: &str) {
         let is_new = {
-            let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last = self.last.lock().ignore_poison();
             let is_new =
                 last.trouble.as_ref().is_none_or(|(printed, at)| printed != what || at.elapsed() >= AGAIN);
             if is_new {

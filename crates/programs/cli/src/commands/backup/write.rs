@@ -1,12 +1,13 @@
 //! `backup run` and `backup now`. Both look at the location before they report success.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use backup::{Archive, Coverage, Depth, Event, Inspector, Target, Verdict};
 use client::Interrupt;
+use os::IgnorePoison;
 use serde_json::json;
 
 use super::{bytes, progress::ProgressPrinter, settings};
@@ -55,14 +56,13 @@ pub(crate) async fn run(context: Context) -> Done {
     let report = {
         let (printer, outcome) = (Arc::clone(&printer), Arc::clone(&outcome));
         Arc::new(move |event: Event| {
-            outcome.lock().unwrap_or_else(PoisonError::into_inner).hear(&event);
+            outcome.lock().ignore_poison().hear(&event);
             printer.hear(&event);
         })
     };
     backup::run(settings, report, async { interrupt.wait().await }).await?;
     printer.line("stopped");
-    let Outcome { unfinished, foreign } =
-        std::mem::take(&mut *outcome.lock().unwrap_or_else(PoisonError::into_inner));
+    let Outcome { unfinished, foreign } = std::mem::take(&mut *outcome.lock().ignore_poison());
     let mut goal = Goal::new();
     if let Some(reason) = unfinished {
         goal.left(format!("the last changes are not stored: {reason}"), RESUME);

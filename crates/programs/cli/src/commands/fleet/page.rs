@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
@@ -13,6 +13,7 @@ use http::{
     HeaderValue, Request, Response, StatusCode,
     header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS},
 };
+use os::IgnorePoison;
 use routes::{Mount, Open, Program, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Config, Listen, Listener, Peer, RequestBody, Routes, Traffic};
@@ -78,7 +79,7 @@ pub(super) async fn serve(address: &str, clusters: Vec<Cluster>) -> Done {
     let sockets = serve::open(&listen).map_err(|error| wrong(error.to_string()))?;
     let latest = Arc::new(Mutex::new(Latest::default()));
     let reports = look_at(&clusters).await;
-    latest.lock().unwrap_or_else(PoisonError::into_inner).take(reports);
+    latest.lock().ignore_poison().take(reports);
     let app = Open { program: Program::Fleet, routes: routes(&latest) };
     let server = serve::start(Config::default(), sockets, move |_| app.clone())
         .map_err(|error| Failed::new(format!("the page cannot be served: {error}")))?;
@@ -98,7 +99,7 @@ pub(super) async fn serve(address: &str, clusters: Vec<Cluster>) -> Done {
         tokio::select! {
             () = interrupt.wait() => return Ok(()),
             reports = next => {
-                latest.lock().unwrap_or_else(PoisonError::into_inner).take(reports);
+                latest.lock().ignore_poison().take(reports);
             }
         }
     }
@@ -128,7 +129,7 @@ fn routes(latest: &Arc<Mutex<Latest>>) -> Routes {
     for (route, kind, write) in pages {
         let latest = Arc::clone(latest);
         routes = routes.mount(route, move |peer, request| {
-            let text = write(&latest.lock().unwrap_or_else(PoisonError::into_inner));
+            let text = write(&latest.lock().ignore_poison());
             let misled = is_misled(&peer, &request);
             async move {
                 if misled {
