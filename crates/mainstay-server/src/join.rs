@@ -51,14 +51,15 @@ fn next_step(
     };
     if let Some(member) = member_at(members, own) {
         // If the member at these URLs has started before, it had a log here, and that log is now lost.
-        return match member.name.is_empty() || may_replace {
-            true => Step::Start,
-            false => Step::Refuse(format!(
+        return if member.name.is_empty() || may_replace {
+            Step::Start
+        } else {
+            Step::Refuse(format!(
                 "member {} of the cluster is already registered at {}. If that is this member and it has lost its data directory, start with --replace-lost-member, too; else choose other addresses, or remove it with `mainstay member remove {:x}`",
                 label(member),
                 own.join(","),
                 member.id
-            )),
+            ))
         };
     }
     if !own.iter().all(|url| is_local(url))

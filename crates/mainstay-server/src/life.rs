@@ -151,9 +151,10 @@ impl Helpers {
     ) -> Result<Helpers> {
         let summary = running.member.handle().summary();
         let joins = !settings.cluster.join.is_empty();
-        let promotion = match joins || settings.cluster.replace_lost_member {
-            true => Promotion::start(node, settings, summary.member_id, joins && summary.is_learner())?,
-            false => None,
+        let promotion = if joins || settings.cluster.replace_lost_member {
+            Promotion::start(node, settings, summary.member_id, joins && summary.is_learner())?
+        } else {
+            None
         };
         let backup = backup.map(Backup::start).transpose()?;
         maintenance::start(running, settings)?;

@@ -72,9 +72,10 @@ pub(crate) fn start(running: &Running, settings: &Settings) -> io::Result<()> {
 /// # Errors
 /// Fails if a thread cannot be started.
 pub fn maintain_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> io::Result<()> {
-    let remedy = match compacts {
-        true => "delete objects, or restart with a higher --quota-backend-bytes",
-        false => "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes",
+    let remedy = if compacts {
+        "delete objects, or restart with a higher --quota-backend-bytes"
+    } else {
+        "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes"
     };
     spawn(running, None, request_bytes_max, remedy, compacts)
 }

@@ -136,9 +136,10 @@ fn node(settings: &Settings) -> node::Config {
         watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),
         compaction_batch_limit: size(compaction.batch_limit),
         // With this gate, members compare the hashes of their compactions.
-        compaction_hash_bytes_max: match gates.enabled(Gate::CompactHashCheck) {
-            true => u64::MAX,
-            false => node::Config::COMPACTION_HASH_BYTES_MAX,
+        compaction_hash_bytes_max: if gates.enabled(Gate::CompactHashCheck) {
+            u64::MAX
+        } else {
+            node::Config::COMPACTION_HASH_BYTES_MAX
         },
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {

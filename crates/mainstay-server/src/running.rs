@@ -394,9 +394,8 @@ impl Running {
         // Traces are sent last, because the collector may be slow and must not delay the leadership transfer.
         #[cfg(feature = "traces")]
         self.traces.into_iter().for_each(traces::Exporter::close);
-        stopped.map_err(|reason| match summary.has_lost_log() {
-            true => replace::Lost(reason).into(),
-            false => anyhow::Error::msg(reason),
+        stopped.map_err(|reason| {
+            if summary.has_lost_log() { replace::Lost(reason).into() } else { anyhow::Error::msg(reason) }
         })?;
         if has_lost_server {
             bail!("a network thread has panicked: standard error contains the reason");

@@ -131,11 +131,10 @@ impl TestCluster {
             }
             thread::sleep(LOOK_INTERVAL);
         }
-        Err(Error::Failed(match self.has_majority() {
-            true => format!("there is no leader after {ELECTION_TIMEOUT:?}"),
-            false => {
-                "there can be no leader, because no majority is running: restart or resume members".into()
-            }
+        Err(Error::Failed(if self.has_majority() {
+            format!("there is no leader after {ELECTION_TIMEOUT:?}")
+        } else {
+            "there can be no leader, because no majority is running: restart or resume members".into()
         }))
     }
 

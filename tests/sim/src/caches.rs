@@ -238,12 +238,11 @@ impl World {
         }
         let right = model.pairs(&key, &range_end, at.0);
         let equal = state.len() == right.len() && state.iter().zip(&right).all(|(entry, kv)| same(entry, kv));
-        match equal {
-            true => Ok(()),
-            false => {
-                let has: Vec<_> = state.iter().collect();
-                violation(format!("at revision {at} a cache has {has:?}, not {right:?}"))
-            }
+        if equal {
+            Ok(())
+        } else {
+            let has: Vec<_> = state.iter().collect();
+            violation(format!("at revision {at} a cache has {has:?}, not {right:?}"))
         }
     }
 

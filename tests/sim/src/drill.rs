@@ -130,9 +130,10 @@ impl World {
                     self.run_until(self.now + tick)?;
                 }
                 self.run_until(self.now + 2 * timeout + 2 * SECOND)?;
-                match self.history.model.leases.contains_key(&LEASE) {
-                    true => violation("the renewals of a deposed leader keep a lease alive"),
-                    false => Ok(()),
+                if self.history.model.leases.contains_key(&LEASE) {
+                    violation("the renewals of a deposed leader keep a lease alive")
+                } else {
+                    Ok(())
                 }
             }
             FalseEvidence => {

@@ -36,9 +36,10 @@ impl World {
         self.take_step(lost, machine_index, cluster, members).unwrap_or_else(|_| {
             // The process dies, and the next process resumes from the recorded progress.
             self.count("replacement interrupted");
-            match self.machines[lost].disk.power_lost() {
-                true => self.power_lost(lost),
-                false => self.ended(lost, None),
+            if self.machines[lost].disk.power_lost() {
+                self.power_lost(lost);
+            } else {
+                self.ended(lost, None);
             }
             true
         })

@@ -74,9 +74,10 @@ impl World {
             let Some(next) = self.cache_begins(watcher, machine_index) else { return };
             self.watchers[watcher].watched.next = next;
         }
-        let opened_by = match self.settling || cached {
-            true => Who::Internal,
-            false => self.load.who(self.history.model.users.now()),
+        let opened_by = if self.settling || cached {
+            Who::Internal
+        } else {
+            self.load.who(self.history.model.users.now())
         };
         let Watcher { watched, at, who, applied, .. } = &mut self.watchers[watcher];
         *at = Some(machine_index);

@@ -77,12 +77,11 @@ impl<R: Copy + 'static> Program<R> {
             return Outcome::Failed(no_command(&path, word));
         }
         let usage = |problem: Problem| {
-            Outcome::Failed(match self.root.plain {
-                true => Failure { error: problem.plain(), advice: Advice::Hint(help::hint(&path)) },
-                false => {
-                    let advice = Advice::Usage(format!("{}\n", help::usage(self, &path)));
-                    Failure { error: problem.to_string(), advice }
-                }
+            Outcome::Failed(if self.root.plain {
+                Failure { error: problem.plain(), advice: Advice::Hint(help::hint(&path)) }
+            } else {
+                let advice = Advice::Usage(format!("{}\n", help::usage(self, &path)));
+                Failure { error: problem.to_string(), advice }
             })
         };
         let args = match read_words(&mut flags, &rest) {

@@ -23,8 +23,9 @@ pub(crate) fn near(
 pub(crate) fn for_word<R>(command: &Command<R>, word: &str) -> String {
     let shown = command.commands.iter().filter(|command| !matches!(command.action, Action::Help));
     let names = near(word, false, shown.map(|command| command.name));
-    match names.is_empty() {
-        true => String::new(),
-        false => format!("\n\nDid you mean this?\n\t{}\n", names.join("\n\t")),
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("\n\nDid you mean this?\n\t{}\n", names.join("\n\t"))
     }
 }

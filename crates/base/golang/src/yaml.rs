@@ -81,9 +81,10 @@ fn scalar(text: &str, style: Style) -> String {
         .next()
         .is_some_and(|byte| byte.is_ascii_alphabetic() || (byte == b'/' && style == Style::Kubernetes));
     let words = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    match first && text.bytes().all(plain) && !words.contains(&text.to_ascii_lowercase().as_str()) {
-        true => text.to_owned(),
-        false => Value::from(text).to_string().chars().fold(String::new(), |mut out, sign| {
+    if first && text.bytes().all(plain) && !words.contains(&text.to_ascii_lowercase().as_str()) {
+        text.to_owned()
+    } else {
+        Value::from(text).to_string().chars().fold(String::new(), |mut out, sign| {
             // YAML does not allow these characters, or reads them as line breaks.
             match sign {
                 '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
@@ -95,7 +96,7 @@ fn scalar(text: &str, style: Style) -> String {
                 _ => out.push(sign),
             }
             out
-        }),
+        })
     }
 }
 

@@ -156,9 +156,10 @@ pub fn allocate(_: &File, _offset: u64, _len: u64) -> io::Result<bool> {
 /// # Errors
 /// Fails if the file system has no locks.
 pub fn try_flock(file: &File, is_shared: bool) -> io::Result<bool> {
-    let operation = match is_shared {
-        true => FlockOperation::NonBlockingLockShared,
-        false => FlockOperation::NonBlockingLockExclusive,
+    let operation = if is_shared {
+        FlockOperation::NonBlockingLockShared
+    } else {
+        FlockOperation::NonBlockingLockExclusive
     };
     match rustix::fs::flock(file, operation) {
         Ok(()) => Ok(true),

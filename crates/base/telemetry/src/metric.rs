@@ -136,9 +136,10 @@ fn key_of<'a>(values: impl Iterator<Item = &'a str>) -> String {
     let mut key = String::with_capacity(128);
     for value in values {
         // Splitting is slow, and hardly ever needed.
-        match value.bytes().any(|byte| char::from(byte) == END) {
-            true => key.extend(value.split(END)),
-            false => key.push_str(value),
+        if value.bytes().any(|byte| char::from(byte) == END) {
+            key.extend(value.split(END));
+        } else {
+            key.push_str(value);
         }
         key.push(END);
     }

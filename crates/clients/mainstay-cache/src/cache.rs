@@ -240,10 +240,13 @@ impl Cache {
     /// `Compacted` if the cache no longer has this state, or `Unavailable` as for [`Cache::at_least`].
     pub async fn exactly(&self, revision: Revision) -> Result<Snapshot, Error> {
         self.wait(revision).await?;
-        self.shared.read(|history| match history.seen() < revision {
-            // The cache has just noticed a restore.
-            true => Err(Error::Compacted { oldest: history.seen() }),
-            false => history.at(revision),
+        self.shared.read(|history| {
+            if history.seen() < revision {
+                // The cache has just noticed a restore.
+                Err(Error::Compacted { oldest: history.seen() })
+            } else {
+                history.at(revision)
+            }
         })
     }
 

@@ -61,9 +61,10 @@ pub struct Refused {
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Refused { revision, reason } = self;
-        match reason.starts_with(NOT_WATCHED) {
-            true => write!(f, "the configuration stays at revision {revision}, because {reason}"),
-            false => write!(f, "the configuration at revision {revision} was rejected: {reason}"),
+        if reason.starts_with(NOT_WATCHED) {
+            write!(f, "the configuration stays at revision {revision}, because {reason}")
+        } else {
+            write!(f, "the configuration at revision {revision} was rejected: {reason}")
         }
     }
 }

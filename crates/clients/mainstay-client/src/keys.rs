@@ -103,10 +103,7 @@ impl<K: Into<Key>> From<K> for Keys {
 }
 
 pub(crate) fn join(namespace: &Bytes, key: &Bytes) -> Bytes {
-    match namespace.is_empty() {
-        true => key.clone(),
-        false => [&namespace[..], &key[..]].concat().into(),
-    }
+    if namespace.is_empty() { key.clone() } else { [&namespace[..], &key[..]].concat().into() }
 }
 
 /// The first key after all keys with `prefix`; `None` if there is none.

@@ -166,9 +166,10 @@ impl Client {
             identity
                 .renewed(Some(value.ok_or_else(|| BadEndpoint::Tls("the token is not ASCII".to_owned()))?));
         }
-        let retry_limits = match options.wait {
-            true => RetryLimits { unreached: Duration::MAX, refusals: REFUSALS_MAX, ..RetryLimits::NONE },
-            false => RetryLimits::NONE,
+        let retry_limits = if options.wait {
+            RetryLimits { unreached: Duration::MAX, refusals: REFUSALS_MAX, ..RetryLimits::NONE }
+        } else {
+            RetryLimits::NONE
         };
         Ok(Client {
             engine: Arc::new(Engine::new(pool, identity, retry_limits)),
@@ -382,9 +383,10 @@ pub fn connect<'a>(
     limit: Duration,
 ) -> Boxed<'a, Result<Box<dyn Io>, Unconnected>> {
     Box::pin(async move {
-        let config = match endpoint.secure {
-            true => Some(Arc::new(read_tls(tls, protocol).map_err(Unconnected::Tls)?)),
-            false => None,
+        let config = if endpoint.secure {
+            Some(Arc::new(read_tls(tls, protocol).map_err(Unconnected::Tls)?))
+        } else {
+            None
         };
         let dialed = timeout(limit, dial(endpoint, config, tls.server_name.as_deref())).await;
         let dialed = dialed.unwrap_or_else(|_: Elapsed| Err(io::Error::new(io::ErrorKind::TimedOut, SILENT)));

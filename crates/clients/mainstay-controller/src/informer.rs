@@ -131,9 +131,12 @@ async fn follow<T>(cache: Cache, mut follower: Follower, shared: Ending<T>) {
             Err(Error::Compacted { .. }) => {
                 let all = cache.any();
                 follower = cache.follow_from(&all).with_progress();
-                shared.0.change(Position::of(&all), |store| match all.restores() == restores {
-                    true => store.replace(all.revision(), all.iter()),
-                    false => store.restore(all.revision(), all.iter()),
+                shared.0.change(Position::of(&all), |store| {
+                    if all.restores() == restores {
+                        store.replace(all.revision(), all.iter())
+                    } else {
+                        store.restore(all.revision(), all.iter())
+                    }
                 });
             }
             Err(error) => return shared.0.end(error),
@@ -159,11 +162,10 @@ struct Ending<T>(Arc<Shared<T>>);
 
 impl<T> Drop for Ending<T> {
     fn drop(&mut self) {
-        self.0.end(match std::thread::panicking() {
-            true => {
-                Error::Panicked { reason: "the informer panicked while it replaced an object".to_owned() }
-            }
-            false => Error::Unavailable { reason: "the runtime of the informer has shut down".to_owned() },
+        self.0.end(if std::thread::panicking() {
+            Error::Panicked { reason: "the informer panicked while it replaced an object".to_owned() }
+        } else {
+            Error::Unavailable { reason: "the runtime of the informer has shut down".to_owned() }
         });
     }
 }

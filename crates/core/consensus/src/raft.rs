@@ -118,10 +118,7 @@ impl<S: LogStore> Raft<S> {
     }
 
     fn require_peer(&self, message: &Message) -> Result<(), Error> {
-        match self.core.tracker.progress.contains_key(&message.from) {
-            true => Ok(()),
-            false => Err(Error::UnknownPeer),
-        }
+        if self.core.tracker.progress.contains_key(&message.from) { Ok(()) } else { Err(Error::UnknownPeer) }
     }
 
     /// Handles any message: first by its term, then by the node's role.

@@ -280,9 +280,10 @@ impl HistoryQuery {
                 last_bytes += row.row.len();
                 rows.push(row);
                 if rows.len() - last_start > large_rows || last_bytes > large_bytes {
-                    return match main == self.from {
-                        true => Ok(HistoryChunk::large(self)),
-                        false => HistoryChunk::new(self, &rows[..last_start], main - 1),
+                    return if main == self.from {
+                        Ok(HistoryChunk::large(self))
+                    } else {
+                        HistoryChunk::new(self, &rows[..last_start], main - 1)
                     };
                 }
             }

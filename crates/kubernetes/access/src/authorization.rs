@@ -83,9 +83,10 @@ struct AllowAll(Option<&'static str>);
 
 impl Authorizer for AllowAll {
     fn decide(&self, user: &User, _: &Target, _: &Effort) -> Decision {
-        match self.0.is_none_or(|group| user.is_in(group)) {
-            true => Decision::Allow(String::new()),
-            false => Decision::NoOpinion(String::new()),
+        if self.0.is_none_or(|group| user.is_in(group)) {
+            Decision::Allow(String::new())
+        } else {
+            Decision::NoOpinion(String::new())
         }
     }
 
@@ -301,13 +302,14 @@ impl Decision {
             "" => "at the cluster scope".to_owned(),
             namespace => format!("in the namespace {}", quote(namespace)),
         };
-        let what = match target.is_resource {
-            true => format!(
+        let what = if target.is_resource {
+            format!(
                 "resource {} in API group {} {scope}",
                 quote(&target.full_resource()),
                 quote(&target.group)
-            ),
-            false => format!("path {}", quote(&target.path)),
+            )
+        } else {
+            format!("path {}", quote(&target.path))
         };
         let colon = if reason.is_empty() { "" } else { ": " };
         let why = format!("User {} cannot {} {what}{colon}{reason}", quote(&user.name), target.verb);

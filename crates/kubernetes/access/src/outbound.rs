@@ -135,9 +135,10 @@ impl Outbound {
             return Ok(client.clone());
         }
         let config = Trust::Pem(&server.authorities).config(None)?;
-        let route = match server.is_service {
-            true => self.egress.cluster.clone(),
-            false => self.egress.or_proxy(&self.egress.control_plane, &server.name),
+        let route = if server.is_service {
+            self.egress.cluster.clone()
+        } else {
+            self.egress.or_proxy(&self.egress.control_plane, &server.name)
         };
         let client = Client::new(route, Some(Tls { config, name: server.name.clone() }));
         let mut known = self.clients();

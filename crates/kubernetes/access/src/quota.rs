@@ -123,10 +123,9 @@ fn check_specified(quota: ResourceQuota<'_>, pod: Pod<'_>) -> Result<(), String>
             faults.push(format!("{limited} for: {}", names.join(",")));
         }
     }
-    match faults.is_empty() {
-        true => Ok(()),
-        false => {
-            Err(format!("failed quota: {}: must specify {}", quota.metadata().name(), faults.join("; ")))
-        }
+    if faults.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("failed quota: {}: must specify {}", quota.metadata().name(), faults.join("; ")))
     }
 }

@@ -100,9 +100,10 @@ pub(crate) fn of_pod(pod: Pod<'_>) -> Vec<(BuiltIn, String)> {
 
 /// The name of the claim behind a volume of a pod; empty if there is none.
 pub(crate) fn claim_of(pod: Pod<'_>, volume: Volume<'_>) -> String {
-    match volume.ephemeral().is_set() {
-        true => format!("{}-{}", pod.metadata().name(), volume.name()),
-        false => volume.persistent_volume_claim().claim_name().to_string(),
+    if volume.ephemeral().is_set() {
+        format!("{}-{}", pod.metadata().name(), volume.name())
+    } else {
+        volume.persistent_volume_claim().claim_name().to_string()
     }
 }
 

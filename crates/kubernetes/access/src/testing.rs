@@ -46,9 +46,10 @@ impl Objects {
     /// As when a key service fails or recovers: the objects do not change.
     pub(crate) fn set_readable(&self, plural: &str, is_readable: bool) {
         let mut unreadable = self.unreadable.lock().unwrap();
-        match is_readable {
-            true => unreadable.remove(plural),
-            false => unreadable.insert(plural.to_owned()),
+        if is_readable {
+            unreadable.remove(plural)
+        } else {
+            unreadable.insert(plural.to_owned())
         };
     }
 

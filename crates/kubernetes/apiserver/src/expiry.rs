@@ -50,9 +50,10 @@ fn ends(settings: &Settings) -> Vec<End<'_>> {
             let Some(file) = file else { continue };
             let certificates = tls::certificates(file).unwrap_or_default();
             let all = certificates.iter().filter_map(|der| Validity::of(der));
-            let counted = match is_bundle {
-                true => all.max_by_key(|one| one.not_after),
-                false => all.min_by_key(|one| one.not_after),
+            let counted = if is_bundle {
+                all.max_by_key(|one| one.not_after)
+            } else {
+                all.min_by_key(|one| one.not_after)
             };
             ends.extend(counted.map(|validity| End { flag, file, validity }));
         }

@@ -132,9 +132,10 @@ async fn answer(api: &Api, thread: &Rc<Thread>, peer: &Peer, request: Request<Re
     }
     let origin = api.browsers.allowed(request.headers());
     // A browser sends its preflight request without credentials.
-    let mut answer = match origin.is_some() && request.method() == Method::OPTIONS {
-        true => Reply::new(204, "text/plain", "").into(),
-        false => thread.relayed(pin!(recorded(api, thread, peer, request))).await,
+    let mut answer = if origin.is_some() && request.method() == Method::OPTIONS {
+        Reply::new(204, "text/plain", "").into()
+    } else {
+        thread.relayed(pin!(recorded(api, thread, peer, request))).await
     };
     api.browsers.add_to(answer.response.headers_mut(), origin);
     answer
@@ -291,9 +292,10 @@ async fn serve(
     if !is_watch {
         return limited(api, lanes, request, body, measure).await.map(Answer::from);
     }
-    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(&[]) {
-        true => request.watch().await?,
-        false => engine.workers.run_in(lanes, 0, async move || request.watch().await).await?,
+    let (head, watching) = if weigh(&request, &engine.registry.catalog()).is_light(&[]) {
+        request.watch().await?
+    } else {
+        engine.workers.run_in(lanes, 0, async move || request.watch().await).await?
     };
     let measured = measured.take().expect("it was set above");
     Ok(websocket::carry(
@@ -346,9 +348,10 @@ async fn limited(
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
     let served = pin!(async {
         let announced = charges::announced(&request.headers);
-        let body = match is_read {
-            true => Bytes::new(),
-            false => charges::read_body(body, announced, request.memory.account()).await?,
+        let body = if is_read {
+            Bytes::new()
+        } else {
+            charges::read_body(body, announced, request.memory.account()).await?
         };
         // The wait for memory ends well before the timeout, so that the client learns that nothing was done.
         let deadline = tokio::time::Instant::now() + (time / 2).min(MEMORY_TIMEOUT);

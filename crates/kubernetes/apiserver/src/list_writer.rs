@@ -167,12 +167,11 @@ impl<'r> ListWriter<'r> {
             Media::Protobuf => (self.message_head(&list)?, codec::ENVELOPE_TAIL),
         };
         self.out.extend_from_slice(tail);
-        match self.pieces.is_empty() {
-            true => self.pieces.push([head, self.out].concat().into()),
-            false => {
-                self.pieces.insert(0, head.into());
-                self.pieces.push(Bytes::copy_from_slice(&self.out));
-            }
+        if self.pieces.is_empty() {
+            self.pieces.push([head, self.out].concat().into());
+        } else {
+            self.pieces.insert(0, head.into());
+            self.pieces.push(Bytes::copy_from_slice(&self.out));
         }
         let kept =
             self.kept.map(|(_, items)| format!("{},\"{field}\":[{items}]}}", unclosed(list.to_string())));

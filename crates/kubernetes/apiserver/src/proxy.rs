@@ -63,19 +63,18 @@ impl Backend {
     ) -> Result<Response<Incoming>, String> {
         let only_reads =
             method == Method::GET && !is_upgrade(&headers) && !headers.contains_key(header::CONTENT_LENGTH);
-        let response = match self.is_shared && only_reads {
-            true => self.read_only(headers).await?,
-            false => {
-                let stream = TokioIo::new(self.client.connect(self.sockets.clone()).await?);
-                let (mut sender, connection) =
-                    http1::handshake(stream).await.map_err(|error| error.to_string())?;
-                // The task ends when the response is complete or dropped. Its errors surface through the response.
-                tokio::task::spawn_local(connection.with_upgrades());
-                sender
-                    .send_request(self.request(method, headers, body)?)
-                    .await
-                    .map_err(|error| error.to_string())?
-            }
+        let response = if self.is_shared && only_reads {
+            self.read_only(headers).await?
+        } else {
+            let stream = TokioIo::new(self.client.connect(self.sockets.clone()).await?);
+            let (mut sender, connection) =
+                http1::handshake(stream).await.map_err(|error| error.to_string())?;
+            // The task ends when the response is complete or dropped. Its errors surface through the response.
+            tokio::task::spawn_local(connection.with_upgrades());
+            sender
+                .send_request(self.request(method, headers, body)?)
+                .await
+                .map_err(|error| error.to_string())?
         };
         // hyper compares the lengths only if the status allows a body, and the client would get all of them.
         let first = response.headers().get(header::CONTENT_LENGTH);

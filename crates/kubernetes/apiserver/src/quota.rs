@@ -82,9 +82,10 @@ impl Quotas {
         let state = store.state(At::Latest).await?;
         let prefix = store.prefix_of(&resource.storage, "");
         let is_elsewhere = store.is_elsewhere(&prefix);
-        let objects = match is_elsewhere {
-            true => store.of(&prefix).state(At::Latest).await?.objects(&prefix),
-            false => state.objects(&prefix),
+        let objects = if is_elsewhere {
+            store.of(&prefix).state(At::Latest).await?.objects(&prefix)
+        } else {
+            state.objects(&prefix)
         };
         let mut charged = Vec::new();
         for (key, requested) in concerned {

@@ -63,9 +63,10 @@ impl AddressRange {
     /// The hosts are numbered from 1 to this number, inclusive.
     fn last_host(self) -> u128 {
         let prefix = u32::from(self.0.prefix);
-        match self.is_ipv6() {
-            true => u128::MAX.unbounded_shr(prefix),
-            false => u32::MAX.unbounded_shr(prefix).saturating_sub(1).into(),
+        if self.is_ipv6() {
+            u128::MAX.unbounded_shr(prefix)
+        } else {
+            u32::MAX.unbounded_shr(prefix).saturating_sub(1).into()
         }
     }
 

@@ -214,9 +214,10 @@ pub fn start(
     // same moment.
     let sockets = serve::reserve(&listen(address, tls, &settings))
         .map_err(|error| StartError::Listen(error.to_string()))?;
-    let address = match settings.bind_address.is_unspecified() {
-        true => format!("127.0.0.1:{}", port_of(&sockets)),
-        false => std::net::SocketAddr::new(settings.bind_address, port_of(&sockets)).to_string(),
+    let address = if settings.bind_address.is_unspecified() {
+        format!("127.0.0.1:{}", port_of(&sockets))
+    } else {
+        std::net::SocketAddr::new(settings.bind_address, port_of(&sockets)).to_string()
     };
     let secrets = Secrets { access, backends, encryption, followed, created: SystemTime::now() };
     let (engine, stop, background) = begin(settings, endpoints, secrets, address, is_interrupted)?;

@@ -302,10 +302,7 @@ impl Given {
             etcd_identity: self.pair("etcd-certfile", "etcd-keyfile")?,
             etcd_prefix: format!("/{}", self.text("etcd-prefix", "/registry").trim_matches('/')),
             bind_address: self.parsed("bind-address", address, "an IP address")?,
-            advertise_address: match self.0.contains_key("advertise-address") {
-                true => Some(self.parsed("advertise-address", "", "an IP address")?),
-                false => None,
-            },
+            advertise_address: if self.0.contains_key("advertise-address") { Some(self.parsed("advertise-address", "", "an IP address")?) } else { None },
             port: self.parsed("secure-port", "6443", "a port between 0 and 65535")?,
             cert_dir: self.path("cert-dir"),
             identity: self.pair("tls-cert-file", "tls-private-key-file")?,
@@ -426,9 +423,10 @@ impl Given {
         // not lift restrictions. So it turns plugins off only if it names none, which can have no other purpose.
         let names_none =
             |lists: &Vec<String>| lists.iter().all(|list| matches!(list.as_str(), "" | "AlwaysAdmit"));
-        let mut optional = match self.0.get("admission-control").is_some_and(names_none) {
-            true => admission::names().collect(),
-            false => admission::OPTIONAL.to_vec(),
+        let mut optional = if self.0.get("admission-control").is_some_and(names_none) {
+            admission::names().collect()
+        } else {
+            admission::OPTIONAL.to_vec()
         };
         for flag in ["enable-admission-plugins", "admission-control"] {
             for name in self.list(flag) {

@@ -34,9 +34,12 @@ impl<'v> Run<'v> {
 
     /// Evaluates a whole expression.
     pub(super) fn result_of(&mut self, root: &'v Node) -> Outcome<'v> {
-        let value = self.eval(root).and_then(|value| match value.fits(LEVELS_MAX, &self.meter.effort)? {
-            true => Ok(value),
-            false => Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into()),
+        let value = self.eval(root).and_then(|value| {
+            if value.fits(LEVELS_MAX, &self.meter.effort)? {
+                Ok(value)
+            } else {
+                Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into())
+            }
         });
         // The cost of the last comparison has not been checked yet.
         self.pay(0).and(value)

@@ -86,9 +86,10 @@ impl Program {
     /// As for [`Program::parse`].
     pub fn compile(text: &str, names: &[(&str, Form<'_>)], result: &str) -> Result<Program, String> {
         let (program, found) = Program::typed(text, names)?;
-        match result.is_empty() || found.is_unknown() || found.to_string() == result {
-            true => Ok(program),
-            false => Err(format!("must evaluate to {result} but got {found}")),
+        if result.is_empty() || found.is_unknown() || found.to_string() == result {
+            Ok(program)
+        } else {
+            Err(format!("must evaluate to {result} but got {found}"))
         }
     }
 

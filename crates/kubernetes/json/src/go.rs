@@ -92,9 +92,10 @@ fn print(value: &Value, as_syntax: bool, out: &mut String) {
         Value::Array(list) => list.iter().take(SHOWN_MAX).map(|element| (None, element)).collect(),
         Value::Object(map) => map.iter().take(SHOWN_MAX).map(|(name, value)| (Some(name), value)).collect(),
     };
-    match as_syntax {
-        true => out.extend([type_name(value), "{"]),
-        false => out.push_str(if value.is_object() { "map[" } else { "[" }),
+    if as_syntax {
+        out.extend([type_name(value), "{"]);
+    } else {
+        out.push_str(if value.is_object() { "map[" } else { "[" });
     }
     for (at, (name, value)) in parts.into_iter().enumerate() {
         if out.len() > SHOWN_MAX {

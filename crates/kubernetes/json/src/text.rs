@@ -93,9 +93,10 @@ fn write_by_library(scalar: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>
 /// `{}` writes JSON without spaces, and `{:#}` indents it.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = match f.alternate() {
-            true => serde_json::to_vec_pretty(self).map_err(|_| fmt::Error)?,
-            false => self.to_vec(),
+        let text = if f.alternate() {
+            serde_json::to_vec_pretty(self).map_err(|_| fmt::Error)?
+        } else {
+            self.to_vec()
         };
         f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }

@@ -47,9 +47,10 @@ pub fn write(media: Media, object: &Value, pretty: bool) -> Result<Vec<u8>> {
             let version = text(object, "apiVersion");
             let (group, number) = split_api_version(version);
             let metadata = kind.starts_with("PartialObjectMetadata") || kind == "Status";
-            let id = match metadata {
-                true => TYPES.named(&format!("meta.v1.{kind}")),
-                false => TYPES.of_kind(group, number, kind),
+            let id = if metadata {
+                TYPES.named(&format!("meta.v1.{kind}"))
+            } else {
+                TYPES.of_kind(group, number, kind)
             };
             let id = id.ok_or_else(|| Status::internal(format!("{kind} has no protobuf encoding")))?;
             Ok(envelope(kind, version, &protobuf::encode(id, object)))

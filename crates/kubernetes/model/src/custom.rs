@@ -61,12 +61,10 @@ impl Schema {
             faults.retain(|fault| !known.contains(fault));
         }
         faults.into_iter().next().map_or(Ok(()), Err)?;
-        match fill_in(&self.root, object, true) {
-            true => Ok(()),
-            false => Err(format!(
-                "its defaults take more than {} MiB: use fewer empty objects",
-                DEFAULTS_MAX >> 20
-            )),
+        if fill_in(&self.root, object, true) {
+            Ok(())
+        } else {
+            Err(format!("its defaults take more than {} MiB: use fewer empty objects", DEFAULTS_MAX >> 20))
         }
     }
 

@@ -60,9 +60,12 @@ pub fn is_valid(bytes: &[u8]) -> bool {
 /// # Errors
 /// The reason, in the words of `serde_json`.
 pub fn value(bytes: &[u8], levels: usize) -> Result<Value, String> {
-    let parsed = serde_json::from_slice(bytes).or_else(|error| match deep::is_too_deep_for_library(&error) {
-        true => deep::parse(bytes, levels, &mut Found::default()),
-        false => Err(error),
+    let parsed = serde_json::from_slice(bytes).or_else(|error| {
+        if deep::is_too_deep_for_library(&error) {
+            deep::parse(bytes, levels, &mut Found::default())
+        } else {
+            Err(error)
+        }
     });
     parsed.map_err(|error| error.to_string())
 }

@@ -140,17 +140,19 @@ pub fn check_depth_at(above: usize, value: &Value) -> Result<(), String> {
             _ => true,
         }
     }
-    match DEPTH_MAX.checked_sub(above).is_some_and(|levels| fits(value, levels)) {
-        true => Ok(()),
-        false => Err(format!("the object is nested too deeply: the limit is {DEPTH_MAX} levels")),
+    if DEPTH_MAX.checked_sub(above).is_some_and(|levels| fits(value, levels)) {
+        Ok(())
+    } else {
+        Err(format!("the object is nested too deeply: the limit is {DEPTH_MAX} levels"))
     }
 }
 
 /// Like [`check_depth_at`], for the length of paths. `above` is in bytes.
 pub fn check_paths_at(above: usize, value: &Value) -> Result<(), String> {
-    match PATH_MAX.checked_sub(above).is_some_and(|left| has_short_paths(value, left)) {
-        true => Ok(()),
-        false => Err(format!("the path of a nested field may have at most {PATH_MAX} bytes")),
+    if PATH_MAX.checked_sub(above).is_some_and(|left| has_short_paths(value, left)) {
+        Ok(())
+    } else {
+        Err(format!("the path of a nested field may have at most {PATH_MAX} bytes"))
     }
 }
 

@@ -55,12 +55,13 @@ impl Selector {
             if !known && !resource.selectable.contains(path) {
                 let is_plain =
                     resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
-                return Err(Status::bad_request(match is_plain {
-                    true => format!(
+                return Err(Status::bad_request(if is_plain {
+                    format!(
                         "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
                         quote(path)
-                    ),
-                    false => format!("field label not supported: {path}"),
+                    )
+                } else {
+                    format!("field label not supported: {path}")
                 }));
             }
         }

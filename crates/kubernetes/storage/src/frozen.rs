@@ -71,9 +71,10 @@ impl Backend for Frozen {
     }
 
     fn watch(&self, _prefix: &str, after: Revision, _with_previous: bool) -> Answer<Box<dyn Feed>> {
-        Box::pin(ready(match after < self.revision {
-            true => Err(Error::Compacted { oldest: self.revision }),
-            false => Ok(Box::new(Silence) as Box<dyn Feed>),
+        Box::pin(ready(if after < self.revision {
+            Err(Error::Compacted { oldest: self.revision })
+        } else {
+            Ok(Box::new(Silence) as Box<dyn Feed>)
         }))
     }
 

@@ -103,9 +103,10 @@ async fn lists_show_one_revision(store: &Store, resource: &Resource) {
 
 /// The cache that serves a watch from a revision.
 async fn cache_of(store: &Store, prefix: &str, after: Revision) -> Cache {
-    match store.is_cached(prefix) {
-        true => store.cache.clone(),
-        false => store.private_cache(prefix, At::Exactly(after.0)).await.unwrap().1,
+    if store.is_cached(prefix) {
+        store.cache.clone()
+    } else {
+        store.private_cache(prefix, At::Exactly(after.0)).await.unwrap().1
     }
 }
 

@@ -154,9 +154,12 @@ impl Watchers {
         let (resource, selection) = self.nodes.as_ref()?;
         let objects = || event.object.iter().chain(&event.previous);
         let node = |object: Option<&Arc<Object>>| selection.field(resource, object?, NODE).map(hash);
-        *event.nodes.get_or_init(|| match event.bytes() <= INDEXED_BYTES_MAX {
-            true => Some([node(objects().next())?, node(objects().next_back())?]),
-            false => None,
+        *event.nodes.get_or_init(|| {
+            if event.bytes() <= INDEXED_BYTES_MAX {
+                Some([node(objects().next())?, node(objects().next_back())?])
+            } else {
+                None
+            }
         })
     }
 

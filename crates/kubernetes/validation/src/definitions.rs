@@ -108,9 +108,10 @@ fn resource<'a>(definition: Definition<'a>, version: Version<'a>, schema: custom
     };
     let status = version.subresources().status().given().map(|_| subresource("status", &kind, "", ""));
     let scaling = scale.as_ref().map(|_| subresource("scale", "Scale", "autoscaling", "v1"));
-    let verbs = match metadata.deletion_timestamp().is_set() {
-        true => vec!["delete", "deletecollection", "get", "list", "watch"],
-        false => VERBS.to_vec(),
+    let verbs = if metadata.deletion_timestamp().is_set() {
+        vec!["delete", "deletecollection", "get", "list", "watch"]
+    } else {
+        VERBS.to_vec()
     };
     Resource {
         version: version.name().to_string(),

@@ -55,13 +55,14 @@ impl Compiled {
         if is_root {
             check.embedded(value, "");
         }
-        match check.causes.is_empty() {
-            true => [Some(value), None]
+        if check.causes.is_empty() {
+            [Some(value), None]
                 .into_iter()
                 .map(|old| rules.check(schema, value, old, false, budget))
                 .find(|causes| !causes.is_empty())
-                .unwrap_or_default(),
-            false => check.causes,
+                .unwrap_or_default()
+        } else {
+            check.causes
         }
     }
 }

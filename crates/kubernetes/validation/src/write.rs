@@ -40,10 +40,13 @@ impl<'r> Write<'r> {
                 kind => (kind, None),
             },
             (Schema::Custom(schema), "") => (custom::strategy(resource, schema), None),
-            (Schema::Custom(schema), _) => match resource.subresource(subresource)?.kind == resource.kind {
-                true => (custom::strategy(resource, schema), Some(custom::status(resource, schema))),
-                false => (kinds::strategy(Served::Apps(Apps::DeploymentScale)), None),
-            },
+            (Schema::Custom(schema), _) => {
+                if resource.subresource(subresource)?.kind == resource.kind {
+                    (custom::strategy(resource, schema), Some(custom::status(resource, schema)))
+                } else {
+                    (kinds::strategy(Served::Apps(Apps::DeploymentScale)), None)
+                }
+            }
         };
         let own = TYPES.named(kind.type_name);
         let types = match resource.schema {

@@ -170,9 +170,10 @@ impl Acceptor {
     ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
         let (config, reload_error) = self.current();
         let handshake = async {
-            let stream = match pages_only {
-                true => accept_http1(&config, stream).await?,
-                false => TlsAcceptor::from(config).accept(stream).await?,
+            let stream = if pages_only {
+                accept_http1(&config, stream).await?
+            } else {
+                TlsAcceptor::from(config).accept(stream).await?
             };
             self.identify(stream, remote).await
         };

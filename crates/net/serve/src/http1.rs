@@ -93,11 +93,13 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
                     Poll::Pending if served.direct_head.get() == DirectHead::Sent => Poll::Ready(true),
                     polled => polled.map(|done| done.is_ok()),
                 }
-            }) => match is_open {
-                true => break,
+            }) => {
+                if is_open {
+                    break;
+                }
                 // Nothing can be sent to the client after an error.
-                false => return,
-            },
+                return;
+            }
             // An error means that the server has stopped.
             _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => {
                 draining = true;

@@ -304,9 +304,8 @@ impl Archive {
         let choice = histories.iter().rev().find_map(|history| history.choose(revision));
         choice.ok_or_else(|| {
             let spans = histories.iter().flat_map(|history| {
-                history.spans().into_iter().map(|(first, last)| match first == last {
-                    true => format!("{first} alone"),
-                    false => format!("{first} to {last}"),
+                history.spans().into_iter().map(|(first, last)| {
+                    if first == last { format!("{first} alone") } else { format!("{first} to {last}") }
                 })
             });
             let spans: Vec<String> = spans.collect();

@@ -179,9 +179,10 @@ struct Clock {
 impl Clock {
     /// Returns the rows that an answer covers.
     fn hear(&mut self, moments: Moments) -> Vec<(Row, When)> {
-        let when = match moments.from.since(self.last) <= BLUR_MAX {
-            true => When::At(moments.from.rounded_up()),
-            false => When::Before(moments.from.rounded_up()),
+        let when = if moments.from.since(self.last) <= BLUR_MAX {
+            When::At(moments.from.rounded_up())
+        } else {
+            When::Before(moments.from.rounded_up())
         };
         self.last = self.last.max(moments.until);
         let covered = self.waiting.partition_point(|row| row.pair.mod_revision <= moments.revision);

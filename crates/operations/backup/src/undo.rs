@@ -353,10 +353,8 @@ impl Changes {
     }
 
     fn change_of(&self, entry: Entry) -> Result<Change> {
-        let key = match entry.key.is_empty() {
-            true => self.earlier.pair(&entry.key, entry.row)?.key,
-            false => entry.key,
-        };
+        let key =
+            if entry.key.is_empty() { self.earlier.pair(&entry.key, entry.row)?.key } else { entry.key };
         Ok(Change { key, action: entry.action, outcome: entry.outcome })
     }
 

@@ -70,9 +70,10 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
     for one in seen {
         let Err(reason) = &one.status else { continue };
         if one.endpoint.is_empty() {
-            let (weight, why) = match one.learner {
-                true => (Weight::Note, "it does not count towards the quorum until it is promoted"),
-                false => (Weight::Fail, "it counts as a member that is down"),
+            let (weight, why) = if one.learner {
+                (Weight::Note, "it does not count towards the quorum until it is promoted")
+            } else {
+                (Weight::Fail, "it counts as a member that is down")
             };
             found.push(Finding { kind: Kind::MemberDown,
                 weight,

@@ -40,9 +40,10 @@ pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
             // The shell has not been reaped, so its pid still identifies the process group.
             let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
             let _ = child.wait();
-            return Err(match is_too_long {
-                true => format!("prints more than {INPUT_BYTES_MAX} bytes"),
-                false => format!("has not exited within {timeout:?}"),
+            return Err(if is_too_long {
+                format!("prints more than {INPUT_BYTES_MAX} bytes")
+            } else {
+                format!("has not exited within {timeout:?}")
             });
         }
         match child.try_wait().map_err(|error| format!("cannot be waited for: {error}"))? {

@@ -97,9 +97,10 @@ impl Kms {
         }
         let wrapped = WrappedKey { key_id, ciphertext, annotations };
         let decrypted = self.decrypt(&wrapped).map_err(|error| self.unavailable(error))?;
-        match *Zeroizing::new(decrypted) == *data_key {
-            true => Ok(wrapped),
-            false => failed("does not decrypt what it has just encrypted"),
+        if *Zeroizing::new(decrypted) == *data_key {
+            Ok(wrapped)
+        } else {
+            failed("does not decrypt what it has just encrypted")
         }
     }
 

@@ -83,9 +83,10 @@ fn unreadable(name: &str, error: &io::Error) -> WrapError {
         Errno::TIMEDOUT,
     ];
     let why = format!("{name} cannot be read: {error}");
-    match Errno::from_io_error(error).is_some_and(|errno| TEMPORARY.contains(&errno)) {
-        true => WrapError::Unavailable(why),
-        false => WrapError::WrongKey(why),
+    if Errno::from_io_error(error).is_some_and(|errno| TEMPORARY.contains(&errno)) {
+        WrapError::Unavailable(why)
+    } else {
+        WrapError::WrongKey(why)
     }
 }
 

@@ -113,11 +113,10 @@ impl Source {
         let (wrapped, expected) =
             sample.ok_or_else(|| WrapError::WrongKey(format!("the key {key_id:?} has not been used")))?;
         let found = digest(&SHA256, &Zeroizing::new(self.decrypt(&wrapped)?)[..]);
-        match found.as_ref() == expected.as_ref() {
-            true => self.remember(wrapped, expected),
-            false => {
-                return Err(WrapError::WrongKey(format!("the id {key_id:?} now belongs to a different key")));
-            }
+        if found.as_ref() == expected.as_ref() {
+            self.remember(wrapped, expected);
+        } else {
+            return Err(WrapError::WrongKey(format!("the id {key_id:?} now belongs to a different key")));
         }
         Ok(())
     }

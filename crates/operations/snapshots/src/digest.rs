@@ -121,13 +121,10 @@ impl SnapshotFile {
         self.contents
             .read_exact_at(&mut expected, self.db_len)
             .map_err(|e| Failure::new(path_error("read", path, &e)))?;
-        match found == expected {
-            true => Ok(found),
-            false => Err(Failure::new(format!(
-                "expected sha256 {}, got {}",
-                byte_list(&expected),
-                byte_list(&found)
-            ))),
+        if found == expected {
+            Ok(found)
+        } else {
+            Err(Failure::new(format!("expected sha256 {}, got {}", byte_list(&expected), byte_list(&found))))
         }
     }
 }

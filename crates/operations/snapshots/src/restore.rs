@@ -182,10 +182,8 @@ impl Restore {
             return Err(Failure::new(kind::explain(text, path)));
         }
         let progress = &mut Progress::new("checking", file.db_len);
-        let digest = match self.skip_hash_check {
-            true => file.digest(path, progress)?,
-            false => file.verify(path, progress)?,
-        };
+        let digest =
+            if self.skip_hash_check { file.digest(path, progress)? } else { file.verify(path, progress)? };
         check_database(snapshot, file.db_len, visit)?;
         Ok(digest)
     }

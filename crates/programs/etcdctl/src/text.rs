@@ -73,9 +73,12 @@ pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
             '\'' => word[1..len - 1].to_owned(),
             '"' => {
                 let line = one_line(word);
-                let (bytes, _) = unquote(&line).ok_or_else(|| match line.contains('\n') {
-                    true => "invalid syntax: a backslash at the end of a line must be doubled",
-                    false => "invalid syntax",
+                let (bytes, _) = unquote(&line).ok_or_else(|| {
+                    if line.contains('\n') {
+                        "invalid syntax: a backslash at the end of a line must be doubled"
+                    } else {
+                        "invalid syntax"
+                    }
                 })?;
                 from_bytes(&bytes)
             }

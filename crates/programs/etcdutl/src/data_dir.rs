@@ -59,9 +59,10 @@ pub fn convert(
 ) -> Result<Conversion, Failure> {
     dbfile::check_data_dir(data_dir)?;
     let member = self::member(data_dir, wal_dir);
-    let converted = match encrypt {
-        true => node::enable_encryption(&member, dbfile::disk(), source, now()),
-        false => node::disable_encryption(&member, dbfile::disk(), source),
+    let converted = if encrypt {
+        node::enable_encryption(&member, dbfile::disk(), source, now())
+    } else {
+        node::disable_encryption(&member, dbfile::disk(), source)
     };
     converted.map_err(|error| match &error {
         _ if error.is_locked() => {

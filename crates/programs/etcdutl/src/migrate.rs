@@ -89,10 +89,7 @@ impl Migrate {
         let entries = entries(&**database.disk(), &self.data_dir).inspect_err(report)?;
         // A newer version can read all entries, including those of etcd 3.5 that are no longer valid
         // requests.
-        let needs = match self.target < current {
-            true => lowest_reader(&entries).inspect_err(report)?,
-            false => None,
-        };
+        let needs = if self.target < current { lowest_reader(&entries).inspect_err(report)? } else { None };
         if current.major != self.target.major {
             log.error(
                 "Changing major storage version is not supported",

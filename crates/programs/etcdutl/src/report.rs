@@ -87,14 +87,14 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     let db_path = if is_dir { path.join("member/snap/db") } else { path.to_owned() };
     let member =
         node::Config { learners_max: start.learners_max, ..crate::data_dir::member(path, start.wal_dir) };
-    let with_cure = |error: Failure| match is_dir {
-        true => Failure::new(format!("{error}. {}", log::cure(&member))),
-        false => error,
+    let with_cure = |error: Failure| {
+        if is_dir { Failure::new(format!("{error}. {}", log::cure(&member))) } else { error }
     };
     dbfile::check_there(&db_path).map_err(with_cure)?;
-    let database = match is_dir {
-        true => LocalFile::on(crate::data_dir::for_reading(&member, key)?, db_path),
-        false => snapshots::keys::file(path, key)?,
+    let database = if is_dir {
+        LocalFile::on(crate::data_dir::for_reading(&member, key)?, db_path)
+    } else {
+        snapshots::keys::file(path, key)?
     };
     let db = dbfile::open(&database, For::Reading, Some(std::time::Duration::ZERO)).map_err(with_cure)?;
     let snapshot = db.snapshot();

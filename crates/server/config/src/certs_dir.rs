@@ -193,14 +193,15 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
             continue;
         }
         let port = listens.iter().flatten().next().map_or(port.to_string(), |url| url.port().to_owned());
-        let (host, listen_ip) = match values.is_set(advertise) {
-            true => (String::new(), Ipv4Addr::UNSPECIFIED.into()),
-            false => own_host(&own.names, &addresses_here).map_err(|why| {
+        let (host, listen_ip) = if values.is_set(advertise) {
+            (String::new(), Ipv4Addr::UNSPECIFIED.into())
+        } else {
+            own_host(&own.names, &addresses_here).map_err(|why| {
                 format!(
                     "{} {why}: copy this machine's certificate here, or give --{advertise}",
                     own.certificate.display()
                 )
-            })?,
+            })?
         };
         let bracketed = |host: String| if host.contains(':') { format!("[{host}]") } else { host };
         values.set_default(listen, &format!("https://{}:{port}", bracketed(listen_ip.to_string())))?;

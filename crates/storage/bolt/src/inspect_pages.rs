@@ -247,25 +247,28 @@ impl RawPage {
             return Err(BoltError::corrupt(self.header.id, "freelist reaches beyond its pages"));
         }
         let ids: Vec<PageId> = numbers.skip(skip).take(count as usize).collect();
-        match ids.len() as u64 == count {
-            true => Ok(ids),
-            false => Err(BoltError::corrupt(self.header.id, "freelist reaches beyond its pages")),
+        if ids.len() as u64 == count {
+            Ok(ids)
+        } else {
+            Err(BoltError::corrupt(self.header.id, "freelist reaches beyond its pages"))
         }
     }
 
     fn element_at(&self, index: u16) -> Result<usize, BoltError> {
         let at = PAGE_HEADER_LEN + usize::from(index) * ELEMENT_LEN;
-        match at + ELEMENT_LEN <= self.bytes.len() {
-            true => Ok(at),
-            false => Err(BoltError::corrupt(self.header.id, "elements reach beyond the page")),
+        if at + ELEMENT_LEN <= self.bytes.len() {
+            Ok(at)
+        } else {
+            Err(BoltError::corrupt(self.header.id, "elements reach beyond the page"))
         }
     }
 
     fn slice(&self, start: u64, len: u64) -> Result<&[u8], BoltError> {
         // Adding 32-bit numbers cannot overflow here.
-        match start + len <= self.bytes.len() as u64 {
-            true => Ok(&self.bytes[start as usize..(start + len) as usize]),
-            false => Err(BoltError::corrupt(self.header.id, "element lies outside its page")),
+        if start + len <= self.bytes.len() as u64 {
+            Ok(&self.bytes[start as usize..(start + len) as usize])
+        } else {
+            Err(BoltError::corrupt(self.header.id, "element lies outside its page"))
         }
     }
 }

@@ -165,13 +165,14 @@ fn snap_memory(input: &[u8]) -> usize {
 fn run_snap(input: &[u8]) {
     let disk = meter::unmeasured(|| {
         let mut input = Input(input);
-        let content = match input.flag() {
-            false => input.0.to_vec(),
-            true => proto::snappb::Snapshot {
+        let content = if !input.flag() {
+            input.0.to_vec()
+        } else {
+            proto::snappb::Snapshot {
                 crc: Some(crc32c::crc32c(input.0)),
                 data: Some(Bytes::copy_from_slice(input.0)),
             }
-            .encode_to_vec(),
+            .encode_to_vec()
         };
         disk(&[("/snap/0000000000000001-0000000000000002.snap", &content)])
     });

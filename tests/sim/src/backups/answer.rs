@@ -84,9 +84,10 @@ impl World {
         self.count("backup restored");
         let all = Bytes::from_static(b"\0");
         let right = self.history.model.pairs(&all, &all, revision);
-        match pairs.iter().eq(right.iter().copied()) {
-            true => Ok(()),
-            false => violation(format!("revision {revision} is restored as {pairs:?}, and was {right:?}")),
+        if pairs.iter().eq(right.iter().copied()) {
+            Ok(())
+        } else {
+            violation(format!("revision {revision} is restored as {pairs:?}, and was {right:?}"))
         }
     }
 }

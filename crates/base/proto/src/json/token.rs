@@ -83,10 +83,7 @@ impl<'a> Tokens<'a> {
                 let (text, len) = self.text(start)?;
                 self.at += len;
                 let raw = &self.json[start..self.at];
-                let kind = match self.colon() {
-                    true => Kind::Name(text),
-                    false => Kind::Text(text),
-                };
+                let kind = if self.colon() { Kind::Name(text) } else { Kind::Text(text) };
                 return Ok(Token { kind, start, raw });
             }
             _ => {

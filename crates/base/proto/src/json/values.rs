@@ -70,9 +70,10 @@ impl Values {
         if self.start == self.bytes.len() {
             return Ok(None);
         }
-        match self.scan.may_end() {
-            true => Ok(Some(self.cut(self.bytes.len()))),
-            false => Err(Refused("unexpected EOF".into())),
+        if self.scan.may_end() {
+            Ok(Some(self.cut(self.bytes.len())))
+        } else {
+            Err(Refused("unexpected EOF".into()))
         }
     }
 

@@ -49,9 +49,12 @@ pub(crate) async fn feed(client: Client, keys: Keys, mut watch: Watch, shared: A
         match relist(&client, &keys).await {
             Ok((list, next)) => {
                 watch = next;
-                shared.change(|history, now| match gap == Gap::Restore || list.revision <= history.seen() {
-                    true => history.restart(list),
-                    false => history.replace(list, now),
+                shared.change(|history, now| {
+                    if gap == Gap::Restore || list.revision <= history.seen() {
+                        history.restart(list);
+                    } else {
+                        history.replace(list, now);
+                    }
                 });
                 shared.set_connected(true);
             }
@@ -74,10 +77,7 @@ async fn apply(watch: &mut Watch, shared: &Shared) -> Result<Gap, Error> {
                 Err(error) => return Err(error),
             },
             connected = connectivity.changed() => shared.set_connected(connected),
-            () = shared.ask.notified() => match shared.is_outdated() {
-                true => return Ok(Gap::Restore),
-                false => watch.ask_progress(),
-            },
+            () = shared.ask.notified() => if shared.is_outdated() { return Ok(Gap::Restore) } else { watch.ask_progress() },
         }
     }
 }

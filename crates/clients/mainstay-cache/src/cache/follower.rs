@@ -123,9 +123,12 @@ impl Follower {
             let shared = self.cache.shared();
             let position = Revision(self.reader.position.load(Ordering::Relaxed));
             let after = if self.without_gaps { History::right_after } else { History::after };
-            let (next, seen) = shared.read(|history| match history.restores() == self.restores {
-                true => (after(history, position), history.seen()),
-                false => (Err(Error::Compacted { oldest: history.seen() }), history.seen()),
+            let (next, seen) = shared.read(|history| {
+                if history.restores() == self.restores {
+                    (after(history, position), history.seen())
+                } else {
+                    (Err(Error::Compacted { oldest: history.seen() }), history.seen())
+                }
             });
             if let Some(changes) = next? {
                 self.reader.position.store(changes.revision.0, Ordering::Relaxed);

@@ -253,8 +253,5 @@ fn broken(error: h2::Error) -> Failure {
     // server has processed, and only later streams fail with that error.
     let untouched =
         error.reason() == Some(Reason::REFUSED_STREAM) || (error.is_go_away() && error.is_remote());
-    match untouched {
-        true => Failure::NotSent(error.to_string()),
-        false => Failure::Broken(error.to_string()),
-    }
+    if untouched { Failure::NotSent(error.to_string()) } else { Failure::Broken(error.to_string()) }
 }

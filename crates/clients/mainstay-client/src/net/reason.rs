@@ -23,9 +23,10 @@ pub(crate) fn of(error: &io::Error, secure: bool) -> String {
 
 /// The error if the server closed the connection before it sent any data.
 pub(crate) fn hung_up(secure: bool) -> &'static str {
-    match secure {
-        true => "the server closed the connection; it might not use TLS (http://)",
-        false => "the server closed the connection; it may expect TLS (https://)",
+    if secure {
+        "the server closed the connection; it might not use TLS (http://)"
+    } else {
+        "the server closed the connection; it may expect TLS (https://)"
     }
 }
 

@@ -171,9 +171,10 @@ impl Ticket {
             list = in_front => list?,
             () = self.session.lost() => Listing::default(),
         };
-        match list.entries.first().is_some_and(|entry| entry.create_revision == self.since) {
-            true => Ok(list.revision),
-            false => Err(self.lost_error()),
+        if list.entries.first().is_some_and(|entry| entry.create_revision == self.since) {
+            Ok(list.revision)
+        } else {
+            Err(self.lost_error())
         }
     }
 
@@ -184,9 +185,10 @@ impl Ticket {
     /// `Lost` if the key or the session has ended.
     pub(crate) async fn say(&self, value: impl Into<Value>) -> Result<(), Error> {
         let put = Op::put(&self.key, value).with_lease(&self.session);
-        match self.client().txn().when(self.fence()).then(put).commit().await?.succeeded {
-            true => Ok(()),
-            false => Err(self.lost_error()),
+        if self.client().txn().when(self.fence()).then(put).commit().await?.succeeded {
+            Ok(())
+        } else {
+            Err(self.lost_error())
         }
     }
 

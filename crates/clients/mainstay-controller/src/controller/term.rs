@@ -160,10 +160,11 @@ impl<'a, R: Reconcile> Term<'a, R> {
 
     /// Time until the next key is due.
     fn wait(&self) -> Duration {
-        let due = match self.running.len() < self.controller.workers {
-            true => self.feed.queue().next_due(),
+        let due = if self.running.len() < self.controller.workers {
+            self.feed.queue().next_due()
+        } else {
             // All workers are busy, so a task has to finish first.
-            false => None,
+            None
         };
         due.map_or(self.controller.resync, |due| due.saturating_sub(self.feed.begun.elapsed()))
     }
@@ -224,15 +225,14 @@ impl<'a, R: Reconcile> Term<'a, R> {
                 }
             }
             Err(error) => {
-                let pause = match error.is::<Undecodable>() {
+                let pause = if error.is::<Undecodable>() {
                     // A retry cannot succeed until the value is rewritten, and that write enqueues the key anyway.
-                    true => {
-                        let pause = self.controller.backoff.longest;
-                        queue.done(&key);
-                        queue.add(key.clone(), Priority::Normal, now.saturating_add(pause));
-                        pause
-                    }
-                    false => queue.retry(&key, now),
+                    let pause = self.controller.backoff.longest;
+                    queue.done(&key);
+                    queue.add(key.clone(), Priority::Normal, now.saturating_add(pause));
+                    pause
+                } else {
+                    queue.retry(&key, now)
                 };
                 drop(queue);
                 self.reconciler.failed(&key, &error, pause);

@@ -26,14 +26,20 @@ pub(super) fn remote(message: &Message, own: u64) -> Result<(), Error> {
         MessageKind::Propose | MessageKind::ReadIndex if message.entries.is_empty() => refuse("no entry"),
         // A forwarded request with a term could depose leaders.
         MessageKind::ReadIndex if message.term != 0 => refuse("a term"),
-        MessageKind::Append => match entries_fit(message) {
-            true => Ok(()),
-            false => refuse("entries that are out of sequence"),
-        },
-        MessageKind::Snapshot => match snapshot_fits(message) {
-            true => Ok(()),
-            false => refuse("an impossible snapshot"),
-        },
+        MessageKind::Append => {
+            if entries_fit(message) {
+                Ok(())
+            } else {
+                refuse("entries that are out of sequence")
+            }
+        }
+        MessageKind::Snapshot => {
+            if snapshot_fits(message) {
+                Ok(())
+            } else {
+                refuse("an impossible snapshot")
+            }
+        }
         MessageKind::Propose
         | MessageKind::ReadIndex
         | MessageKind::TransferLeader

@@ -143,8 +143,9 @@ pub(crate) fn ready(id: u64, ready: &Ready, asynchronous: bool) -> String {
         line("Messages:".to_string());
         messages.into_iter().for_each(line);
     }
-    match out.is_empty() {
-        true => "<empty Ready>".to_string(),
-        false => format!("Ready MustSync={}:\n{out}", ready.must_sync),
+    if out.is_empty() {
+        "<empty Ready>".to_string()
+    } else {
+        format!("Ready MustSync={}:\n{out}", ready.must_sync)
     }
 }

@@ -169,9 +169,10 @@ impl<'a> Attributes<'a> {
 
     /// Pays for work that is about to be done, and fails if the effort does not allow it.
     pub(super) fn spend(&self, words: usize) -> Result<()> {
-        match self.effort.is_none_or(|effort| effort.spend(words)) {
-            true => Ok(()),
-            false => Err(Status::internal("admission has exceeded the limit of its thread")),
+        if self.effort.is_none_or(|effort| effort.spend(words)) {
+            Ok(())
+        } else {
+            Err(Status::internal("admission has exceeded the limit of its thread"))
         }
     }
 

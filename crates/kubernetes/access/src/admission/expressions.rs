@@ -118,9 +118,10 @@ impl<'a> Facts<'a> {
     pub(super) async fn gather(versioned: &'a Versioned<'a>) -> Result<Facts<'a>> {
         let attributes = versioned.attributes();
         attributes.spend(FACTS_WORDS)?;
-        let namespace = match attributes.resource.namespaced {
-            true => attributes.load_namespace().await.namespace_object()?,
-            false => &ANY,
+        let namespace = if attributes.resource.namespaced {
+            attributes.load_namespace().await.namespace_object()?
+        } else {
+            &ANY
         };
         let object = Cow::Borrowed(versioned.object().unwrap_or(&ANY));
         Ok(Facts { versioned, object, request: review::request(versioned), namespace })

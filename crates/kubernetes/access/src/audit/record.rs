@@ -123,9 +123,10 @@ impl Record {
         let mut state = self.state();
         (state.config, state.user) =
             (self.0.audit.policy.config(user, &self.0.target), Some(user_info(user)));
-        match self.0.log(&state, Stage::RequestReceived) || !self.0.audit.strict {
-            true => Ok(()),
-            false => Err(Status::internal("failed to store audit event")),
+        if self.0.log(&state, Stage::RequestReceived) || !self.0.audit.strict {
+            Ok(())
+        } else {
+            Err(Status::internal("failed to store audit event"))
         }
     }
 
@@ -293,9 +294,10 @@ fn shown(mut body: Cow<'_, Value>, config: AuditConfig) -> String {
     }
     if config.omits_managed_fields {
         let body = body.to_mut();
-        match body.get("cells").is_some() && body.get("kind").is_none() {
-            true => body.get_mut("object").into_iter().for_each(omit),
-            false => omit(body),
+        if body.get("cells").is_some() && body.get("kind").is_none() {
+            body.get_mut("object").into_iter().for_each(omit);
+        } else {
+            omit(body);
         }
         body.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(omit);
         let rows = body.get_mut("rows").and_then(Value::as_array_mut).into_iter().flatten();

@@ -43,9 +43,10 @@ fn parse(config: &Value) -> Result<Vec<Entry>, String> {
     let all = config["authorizers"].as_array().filter(|all| !all.is_empty());
     let all = all.ok_or("authorizers must be a list with at least one element")?;
     let entry = |(at, own): (usize, &Value)| {
-        let entry = match all[..at].iter().any(|other| other["name"] == own["name"]) {
-            true => Err(format!("the name {} occurs twice", own["name"])),
-            false => authorizer(own),
+        let entry = if all[..at].iter().any(|other| other["name"] == own["name"]) {
+            Err(format!("the name {} occurs twice", own["name"]))
+        } else {
+            authorizer(own)
         };
         entry.map_err(|why| format!("authorizers[{at}]: {why}"))
     };
@@ -132,11 +133,10 @@ fn conditions(own: &Value) -> Result<Conditions, String> {
     }
     let mut conditions = Conditions::default();
     for (at, one) in all.iter().enumerate() {
-        let added = match all[..at].contains(one) {
-            true => Err("the expression occurs twice".to_owned()),
-            false => {
-                check_fields(one, &["expression"]).and_then(|()| conditions.add(text(one, "expression")))
-            }
+        let added = if all[..at].contains(one) {
+            Err("the expression occurs twice".to_owned())
+        } else {
+            check_fields(one, &["expression"]).and_then(|()| conditions.add(text(one, "expression")))
         };
         added.map_err(|why| format!("matchConditions[{at}]: {why}"))?;
     }

@@ -95,9 +95,10 @@ impl Held {
         }
         let missing: Vec<String> =
             self.missing.iter().map(|role| format!("{resource} {} not found", quote(&role.name))).collect();
-        let errors = match missing.is_empty() {
-            true => String::new(),
-            false => format!("; resolution errors: [{}]", listed(&missing)),
+        let errors = if missing.is_empty() {
+            String::new()
+        } else {
+            format!("; resolution errors: [{}]", listed(&missing))
         };
         Err(format!(
             "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{lacking}{errors}",

@@ -205,10 +205,10 @@ impl Question<'_> {
         let Target { namespace, name, .. } = self.target;
         demand(!name.is_empty(), "No Object name found")?;
         let relations = self.nodes.0.read().ignore_poison();
-        match relations.is_needed(&Object::new(resource, namespace, name), self.node, || self.effort.spend(1))
-        {
-            true => Ok(()),
-            false => Err(format!("no relationship found between node '{}' and this object", self.node)),
+        if relations.is_needed(&Object::new(resource, namespace, name), self.node, || self.effort.spend(1)) {
+            Ok(())
+        } else {
+            Err(format!("no relationship found between node '{}' and this object", self.node))
         }
     }
 }

@@ -154,9 +154,10 @@ impl Authorizer for Rbac {
                 None => missing.push(found.binding.role.not_found()),
             }
         }
-        Decision::NoOpinion(match missing.is_empty() {
-            true => String::new(),
-            false => format!("RBAC: {}", listed(&missing)),
+        Decision::NoOpinion(if missing.is_empty() {
+            String::new()
+        } else {
+            format!("RBAC: {}", listed(&missing))
         })
     }
 

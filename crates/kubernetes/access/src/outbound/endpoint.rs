@@ -68,12 +68,11 @@ impl Endpoint {
         let wrong = || format!("{url:?} is not a URL such as https://example.com/path");
         let url: Uri = url.parse().map_err(|_| wrong())?;
         let (socket, is_secure) = socket_of(&url).ok_or_else(wrong)?;
-        let client = match is_secure {
-            true => {
-                let name = name.unwrap_or_else(|| socket.host.clone());
-                Client::new(egress.or_proxy(route, &socket.host), Some(Tls { config, name }))
-            }
-            false => Client::new(route.clone(), None),
+        let client = if is_secure {
+            let name = name.unwrap_or_else(|| socket.host.clone());
+            Client::new(egress.or_proxy(route, &socket.host), Some(Tls { config, name }))
+        } else {
+            Client::new(route.clone(), None)
         };
         Ok(Endpoint { url, socket, client, token: None })
     }

@@ -89,9 +89,10 @@ async fn report_levels(engine: &Engine) -> Result<()> {
     let mut result = Ok(());
     for schema in stored(engine, SCHEMAS)? {
         let level = text(&schema, "spec.priorityLevelConfiguration.name");
-        let (status, reason, end) = match levels.iter().any(|own| meta(own).name() == level) {
-            true => ("False", "Found", "and it exists"),
-            false => ("True", "NotFound", "but there is no such object"),
+        let (status, reason, end) = if levels.iter().any(|own| meta(own).name() == level) {
+            ("False", "Found", "and it exists")
+        } else {
+            ("True", "NotFound", "but there is no such object")
         };
         let message =
             format!("This FlowSchema references the PriorityLevelConfiguration object named {level:?} {end}");

@@ -58,9 +58,10 @@ impl Plugin for Fake {
             state.failures -= 1;
             return Err(WrapError::Unavailable("throttled".to_owned()));
         }
-        match state.ids.contains(&wrapped.key_id.as_str()) {
-            true => Ok(std::array::from_fn(|at| !wrapped.ciphertext[at])),
-            false => Err(WrapError::WrongKey("no such key".to_owned())),
+        if state.ids.contains(&wrapped.key_id.as_str()) {
+            Ok(std::array::from_fn(|at| !wrapped.ciphertext[at]))
+        } else {
+            Err(WrapError::WrongKey("no such key".to_owned()))
         }
     }
 }

@@ -30,9 +30,10 @@ pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
         pipeline::clear_system_fields(&mut object);
     }
     Owners::of(call)?.manager().update(None, &mut object).await;
-    let object = match is_stored {
-        true => in_time(pin!(insert(call, object))).await?,
-        false => in_time(Box::pin(subresources::answer(call, object))).await?,
+    let object = if is_stored {
+        in_time(pin!(insert(call, object))).await?
+    } else {
+        in_time(Box::pin(subresources::answer(call, object))).await?
     };
     Ok(Written::created(object))
 }

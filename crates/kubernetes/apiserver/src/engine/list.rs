@@ -193,9 +193,10 @@ pub(super) async fn narrow(
     selector: &Selector,
     objects: Objects,
 ) -> Objects {
-    match objects.count(prefix.as_bytes(), &[]) > BATCH_OBJECTS && store.is_cached(prefix) {
-        true => store.cache.narrow(resource, prefix, selector, objects).await,
-        false => objects,
+    if objects.count(prefix.as_bytes(), &[]) > BATCH_OBJECTS && store.is_cached(prefix) {
+        store.cache.narrow(resource, prefix, selector, objects).await
+    } else {
+        objects
     }
 }
 

@@ -139,11 +139,10 @@ async fn begin(
 ) -> Result<(Revision, Option<Objects>, Watcher)> {
     let store = engine.store.of(prefix);
     let resumes = resumes_at(options);
-    let (state, cache) = match store.is_cached(prefix) {
-        true => {
-            (store.state(if resumes.is_some() { At::Any } else { options.at }).await?, store.cache.clone())
-        }
-        false => store.private_cache(prefix, resumes.map_or(options.at, At::Exactly)).await?,
+    let (state, cache) = if store.is_cached(prefix) {
+        (store.state(if resumes.is_some() { At::Any } else { options.at }).await?, store.cache.clone())
+    } else {
+        store.private_cache(prefix, resumes.map_or(options.at, At::Exactly)).await?
     };
     let position = resumes.map_or(state.revision(), Revision);
     cache.reach_back(prefix, position).await;
@@ -228,12 +227,11 @@ impl Watching {
         let _events = self
             .reserve(2 * batch.iter().map(|object| object.value.len()).sum::<usize>(), Stage::Begin)
             .await?;
-        events.extend(match bytes <= LIGHT_BYTES && encoder.resource.converter.is_none() {
-            true => encoder.initial(&batch).await?,
-            false => {
-                let trees = trees_of(&encoder, batch.clone()).await?;
-                self.encoder.engine.workers.run(trees, async move || encoder.initial(&batch).await).await?
-            }
+        events.extend(if bytes <= LIGHT_BYTES && encoder.resource.converter.is_none() {
+            encoder.initial(&batch).await?
+        } else {
+            let trees = trees_of(&encoder, batch.clone()).await?;
+            self.encoder.engine.workers.run(trees, async move || encoder.initial(&batch).await).await?
         });
         if !has_more {
             self.initial = None;

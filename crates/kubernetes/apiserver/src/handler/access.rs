@@ -58,9 +58,10 @@ pub(super) async fn decided_user(
             decide(&own, &user, &headers, &target, &Effort::unlimited())
         };
         // A slow webhook must not occupy one of the few worker slots.
-        decided = match engine.access.authorizers.may_block() {
-            true => engine.workers.run_beside(again).await,
-            false => engine.workers.run(0, again).await,
+        decided = if engine.access.authorizers.may_block() {
+            engine.workers.run_beside(again).await
+        } else {
+            engine.workers.run(0, again).await
         };
     }
     let (other, decision) = decided?;

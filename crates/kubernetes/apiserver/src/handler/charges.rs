@@ -156,9 +156,10 @@ impl Body for Charged {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let polled = self.body.as_mut().poll_frame(cx);
-        match self.is_whole {
-            true => polled.map_ok(|frame| frame.map_data(|data| Arc::clone(&self.hold).attach(data))),
-            false => polled,
+        if self.is_whole {
+            polled.map_ok(|frame| frame.map_data(|data| Arc::clone(&self.hold).attach(data)))
+        } else {
+            polled
         }
     }
 

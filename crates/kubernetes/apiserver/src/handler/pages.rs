@@ -191,11 +191,12 @@ fn schemas(form: Form, headers: &HeaderMap, group: &str, version: &Version) -> R
 fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> Result<Reply> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let tag = kept(engine, catalog, Listing::Schemas)?.tag;
-    match v2::wants_protobuf(accept) {
-        true => Reply::tagged(headers, &format!("{tag}-protobuf"), || {
+    if v2::wants_protobuf(accept) {
+        Reply::tagged(headers, &format!("{tag}-protobuf"), || {
             Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog)))
-        }),
-        false => Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog)))),
+        })
+    } else {
+        Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog))))
     }
 }
 

@@ -253,9 +253,10 @@ mod tests {
             let Reply(response) = Reply::of_pieces(200, media::JSON, pieces).compressed_for(&request);
             let body = response.body().concat();
             let is_compressed = response.headers().contains_key(header::CONTENT_ENCODING);
-            let text = match is_compressed {
-                true => io::read_to_string(flate2::read::GzDecoder::new(&body[..])).unwrap(),
-                false => String::from_utf8(body).unwrap(),
+            let text = if is_compressed {
+                io::read_to_string(flate2::read::GzDecoder::new(&body[..])).unwrap()
+            } else {
+                String::from_utf8(body).unwrap()
             };
             assert!(text.len() == bytes && text.ends_with("az"));
             is_compressed

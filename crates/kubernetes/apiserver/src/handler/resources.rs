@@ -149,9 +149,10 @@ impl Incoming {
     async fn delete(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
         // A deletion is never too large, but its options can be.
         self.memory.set_access(Access::Write);
-        let body = match bytes.is_empty() {
-            true => None,
-            false => Some(decode(call, media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
+        let body = if bytes.is_empty() {
+            None
+        } else {
+            Some(decode(call, media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object)
         };
         self.memory.set_access(Access::Delete);
         let deletion = Deletion::read(call, body.as_ref())?;

@@ -59,12 +59,11 @@ fn hides_method(target: &Target, method: &Method) -> bool {
 /// cluster-scoped objects.
 fn has_scope(resource: &Resource, target: &Target) -> bool {
     let is_namespace = resource.group.is_empty() && resource.plural == "namespaces";
-    match resource.namespaced {
-        true => {
-            let is_list = matches!(target.verb, Verb::List | Verb::Watch);
-            !target.namespace.is_empty() || (target.name.is_empty() && is_list)
-        }
-        false => target.namespace.is_empty() || (is_namespace && target.namespace == target.name),
+    if resource.namespaced {
+        let is_list = matches!(target.verb, Verb::List | Verb::Watch);
+        !target.namespace.is_empty() || (target.name.is_empty() && is_list)
+    } else {
+        target.namespace.is_empty() || (is_namespace && target.namespace == target.name)
     }
 }
 

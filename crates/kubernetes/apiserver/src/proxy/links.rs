@@ -93,9 +93,10 @@ impl Links {
             }
         }
         changed.extend_from_slice(&page[copied..]);
-        match page.len().max(changed.len()) <= PAGE_BYTES_MAX {
-            true => Ok(changed),
-            false => Err(format!("the page is larger than {} MiB: use port-forward", PAGE_BYTES_MAX >> 20)),
+        if page.len().max(changed.len()) <= PAGE_BYTES_MAX {
+            Ok(changed)
+        } else {
+            Err(format!("the page is larger than {} MiB: use port-forward", PAGE_BYTES_MAX >> 20))
         }
     }
 }

@@ -260,9 +260,10 @@ impl FieldManager<'_> {
             return Ok(object);
         }
         let mut pruned = self.converted(object.clone(), version).await?;
-        match prune(self.node_of(version), &mut pruned, &before.fields, Some(&kept)) {
-            true => self.converted(pruned, self.api_version).await,
-            false => Ok(object),
+        if prune(self.node_of(version), &mut pruned, &before.fields, Some(&kept)) {
+            self.converted(pruned, self.api_version).await
+        } else {
+            Ok(object)
         }
     }
 

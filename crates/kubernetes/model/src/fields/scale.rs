@@ -39,9 +39,10 @@ impl Replicas<'_> {
         let mut staying = Vec::new();
         for (manager, owned) in &mut owners {
             let (scaler, _) = in_version(manager.clone(), Owned::default(), SCALE_VERSION);
-            match scalers.contains_key(&scaler) && !owned.fields.intersection(&replicas).is_empty() {
-                true => staying.push(scaler),
-                false => owned.fields.subtract(&replicas),
+            if scalers.contains_key(&scaler) && !owned.fields.intersection(&replicas).is_empty() {
+                staying.push(scaler);
+            } else {
+                owned.fields.subtract(&replicas);
             }
         }
         for scaler in &staying {

@@ -113,9 +113,10 @@ impl Writer<'_> {
 
     fn subject(&self, group: &str, version: &str, name: &str, subresource: &str) -> Subject {
         let type_name = TYPES.of_kind(group, version, name).map_or("", |id| TYPES.get(id).name);
-        let kind = match self.is_custom() {
-            true => kind(&self.resource.group, &self.resource.version, &self.resource.kind),
-            false => kind(group, version, name),
+        let kind = if self.is_custom() {
+            kind(&self.resource.group, &self.resource.version, &self.resource.kind)
+        } else {
+            kind(group, version, name)
         };
         Subject { kind, type_name, title: format!("{}{}", self.resource.kind, capitalized(subresource)) }
     }

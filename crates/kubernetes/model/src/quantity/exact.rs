@@ -38,9 +38,10 @@ impl Exact {
         let below_nano = usize::try_from(NANO - parts.exponent).unwrap_or(0);
         let fraction = digits.split_off(digits.len().saturating_sub(below_nano));
         let cut = Exact { scale, ..Exact::new(parts.is_negative, digits, parts.exponent.max(NANO)) };
-        match fraction.iter().any(|digit| *digit > 0) {
-            true => cut.plus(&Exact::of(billionths.signum(), NANO)),
-            false => Some(cut),
+        if fraction.iter().any(|digit| *digit > 0) {
+            cut.plus(&Exact::of(billionths.signum(), NANO))
+        } else {
+            Some(cut)
         }
     }
 

@@ -21,9 +21,8 @@ pub(super) fn path_of(steps: &[Step], name: &str) -> String {
         Step::Key(key) => format!("{key}."),
         Step::Index(at) => format!("[{at}]."),
     });
-    parts.fold(String::new(), |path, part| match part.starts_with('[') {
-        true => format!("{}{part}", path.trim_end_matches('.')),
-        false => path + &part,
+    parts.fold(String::new(), |path, part| {
+        if part.starts_with('[') { format!("{}{part}", path.trim_end_matches('.')) } else { path + &part }
     }) + name
 }
 
@@ -120,11 +119,10 @@ pub(super) fn quantity(text: &str) -> &'static str {
         .trim_start_matches(|sign: char| sign.is_ascii_digit() || sign == '.');
     let exponent = unit.trim_start_matches(|sign| "eEinumkKMGTP".contains(sign));
     let is_unit = exponent.trim_start_matches(['+', '-']).bytes().all(|byte| byte.is_ascii_digit());
-    match is_unit && !unit.is_empty() {
-        true => "unable to parse quantity's suffix",
-        false => {
-            "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-        }
+    if is_unit && !unit.is_empty() {
+        "unable to parse quantity's suffix"
+    } else {
+        "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
     }
 }
 

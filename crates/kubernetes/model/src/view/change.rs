@@ -141,9 +141,10 @@ impl<'a> NodeMut<'a> {
     fn replace(&mut self, value: Value) -> Value {
         let Some(field) = self.field else { return std::mem::replace(self.holder, value) };
         let fields = fields_of(NodeMut { field: None, ..self.reborrow() }.into_value());
-        let before = match field.is_left_out(&value) {
-            true => fields.remove(field.name),
-            false => fields.insert(field.name, value),
+        let before = if field.is_left_out(&value) {
+            fields.remove(field.name)
+        } else {
+            fields.insert(field.name, value)
         };
         before.unwrap_or_default()
     }

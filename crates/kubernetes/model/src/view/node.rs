@@ -190,9 +190,10 @@ impl<'a> Node<'a> {
     fn add_members(&self, kind: &Kind, members: &mut Vec<Node<'a>>) {
         let Kind::Struct(id) = kind else { return };
         for field in &TYPES.get(*id).fields {
-            match field.inline {
-                true => self.add_members(&field.kind, members),
-                false => members.extend(self.member(field).given()),
+            if field.inline {
+                self.add_members(&field.kind, members);
+            } else {
+                members.extend(self.member(field).given());
             }
         }
     }

@@ -81,12 +81,13 @@ impl<'a> Builder<'a> {
 
     fn grow(&mut self, by: Size) -> Result<(), String> {
         self.size = Size { nodes: self.size.nodes + by.nodes, bytes: self.size.bytes + by.bytes };
-        match self.size.nodes <= NODES_MAX && self.size.bytes <= SCALAR_BYTES_MAX {
-            true => Ok(()),
-            false => Err(format!(
+        if self.size.nodes <= NODES_MAX && self.size.bytes <= SCALAR_BYTES_MAX {
+            Ok(())
+        } else {
+            Err(format!(
                 "yaml: with its aliases expanded, a document may have at most {NODES_MAX} values and {} MiB of text",
                 SCALAR_BYTES_MAX >> 20
-            )),
+            ))
         }
     }
 

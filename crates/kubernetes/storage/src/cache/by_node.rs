@@ -43,9 +43,10 @@ impl Indexes {
         // The index is taken out, so that a cancelled request leaves no half-updated index behind.
         let mut index = indexes.remove(prefix).map(|(index, _)| index).unwrap_or_default();
         index.move_to(resource, &objects).await;
-        let tree = match index.by_node.contains_key(&None) {
-            true => objects.tree,
-            false => index.by_node.get(&Some(node.to_owned())).cloned().unwrap_or_default(),
+        let tree = if index.by_node.contains_key(&None) {
+            objects.tree
+        } else {
+            index.by_node.get(&Some(node.to_owned())).cloned().unwrap_or_default()
         };
         indexes.insert(prefix.into(), (index, Instant::now()));
         Objects { tree, last_change: objects.last_change }

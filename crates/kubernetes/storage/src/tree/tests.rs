@@ -47,9 +47,10 @@ fn trees_agree_with_a_map() {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let number = (seed >> 33) % 200;
         let dice = (seed >> 20) % 100;
-        let (previous, expected) = match dice < if revision % 1000 < 600 { 75 } else { 15 } {
-            true => (tree.insert(object(number, revision)), map.insert(key(number), revision)),
-            false => (tree.remove(key(number).as_bytes()), map.remove(&key(number))),
+        let (previous, expected) = if dice < if revision % 1000 < 600 { 75 } else { 15 } {
+            (tree.insert(object(number, revision)), map.insert(key(number), revision))
+        } else {
+            (tree.remove(key(number).as_bytes()), map.remove(&key(number)))
         };
         assert_eq!(previous.map(|object| object.mod_revision.0), expected);
         assert_balanced(&tree.0);

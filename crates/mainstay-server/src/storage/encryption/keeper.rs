@@ -81,9 +81,8 @@ impl Keeper {
         if Instant::now() < self.next_check && !(is_due && self.problem.is_none()) {
             return;
         }
-        let checked = self.check(&status.key_id).and_then(|()| match is_due {
-            true => self.begin("schedule").map_err(|why| (Problem::RotationFailed, why)),
-            false => Ok(()),
+        let checked = self.check(&status.key_id).and_then(|()| {
+            if is_due { self.begin("schedule").map_err(|why| (Problem::RotationFailed, why)) } else { Ok(()) }
         });
         self.note(checked);
     }

@@ -181,11 +181,10 @@ impl Archive {
             // Any side may have written it last.
             others.insert(Name::State(history.lineage));
         }
-        match others.is_empty() {
-            true => {
-                Err(Error::Misused("no lineage of this backup holds two histories: omit --side".to_owned()))
-            }
-            false => Ok(others),
+        if others.is_empty() {
+            Err(Error::Misused("no lineage of this backup holds two histories: omit --side".to_owned()))
+        } else {
+            Ok(others)
         }
     }
 

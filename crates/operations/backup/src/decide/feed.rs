@@ -154,9 +154,10 @@ impl Feed {
             self.is_proved |= self.sums.back().is_some_and(|last| last.revision == sum.revision);
             let known = self.sums.iter().find(|known| known.revision == sum.revision);
             let masked = self.mask.as_ref().map(|mask| mask.apply(sum));
-            return match known.is_none_or(|known| *known == sum || masked == Some(*known)) {
-                true => Ok(()),
-                false => Err(Broken::OtherHistory(self.next)),
+            return if known.is_none_or(|known| *known == sum || masked == Some(*known)) {
+                Ok(())
+            } else {
+                Err(Broken::OtherHistory(self.next))
             };
         }
         self.next = sum.revision + 1;
@@ -172,16 +173,17 @@ impl Feed {
 
 /// The row that members store for an event.
 pub(crate) fn row(kv: &mvccpb::KeyValue, tombstone: bool) -> Row {
-    let fields = match tombstone {
-        true => KeyValue { key: &kv.key, ..KeyValue::default() },
-        false => KeyValue {
+    let fields = if tombstone {
+        KeyValue { key: &kv.key, ..KeyValue::default() }
+    } else {
+        KeyValue {
             key: &kv.key,
             create_revision: kv.create_revision,
             mod_revision: kv.mod_revision,
             version: kv.version,
             value: &kv.value,
             lease: kv.lease,
-        },
+        }
     };
     let mut row = Vec::with_capacity(fields.encoded_len());
     fields.encode(&mut row);

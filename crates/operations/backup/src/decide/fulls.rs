@@ -66,11 +66,12 @@ impl Fulls {
         self.is_under_way = false;
         // A member that lags can send a full backup from before `known`. The changes between that backup and `known`
         // are then not stored anywhere.
-        match full.as_ref().is_some_and(|full| full.revision() >= known) {
-            true => self.founded.clone_from(&full),
+        if full.as_ref().is_some_and(|full| full.revision() >= known) {
+            self.founded.clone_from(&full);
+        } else {
             // The retry delay grows with the duration of the attempt, so that large backups that always fail, for
             // example because the disk is full, do not keep a member busy.
-            false => (self.is_wanted, self.not_before) = (true, now + AGAIN.max(now - self.begun)),
+            (self.is_wanted, self.not_before) = (true, now + AGAIN.max(now - self.begun));
         }
         self.last = full.or(self.last.take());
     }

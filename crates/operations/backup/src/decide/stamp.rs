@@ -34,9 +34,10 @@ impl Stamp {
 
     /// Checks that the stamp belongs to an object with this name.
     pub(crate) fn check_name(self, name: &Name) -> Result<(), String> {
-        match self == Stamp::new(self.origin, name) {
-            true => Ok(()),
-            false => Err("it has the contents of another object".to_owned()),
+        if self == Stamp::new(self.origin, name) {
+            Ok(())
+        } else {
+            Err("it has the contents of another object".to_owned())
         }
     }
 

@@ -215,9 +215,10 @@ mod tests {
 
     /// A put of a key, or its deletion.
     fn row(key: &[u8], revision: i64, tombstone: bool) -> Row {
-        let fields = match tombstone {
-            true => KeyValue { key, ..KeyValue::default() },
-            false => KeyValue { key, mod_revision: revision, lease: 7, ..KeyValue::default() },
+        let fields = if tombstone {
+            KeyValue { key, ..KeyValue::default() }
+        } else {
+            KeyValue { key, mod_revision: revision, lease: 7, ..KeyValue::default() }
         };
         let mut row = Vec::new();
         fields.encode(&mut row);

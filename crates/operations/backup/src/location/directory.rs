@@ -191,10 +191,13 @@ impl Store for Directory {
         }
         match fs::hard_link(&draft.0.path, &path) {
             Ok(()) => sync(path.parent().unwrap_or(&self.path)),
-            Err(_) if path.exists() => match fs::read(&path)? == bytes {
-                true => Ok(()),
-                false => Err(io::ErrorKind::AlreadyExists.into()),
-            },
+            Err(_) if path.exists() => {
+                if fs::read(&path)? == bytes {
+                    Ok(())
+                } else {
+                    Err(io::ErrorKind::AlreadyExists.into())
+                }
+            }
             Err(_) => self.publish(name, &draft.0.path),
         }
     }

@@ -134,10 +134,8 @@ impl Packing {
     }
 
     fn unpack<'a>(&self, form: Form, from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-        let decrypted: Box<dyn Read + 'a> = match form.age {
-            true => Box::new(age::Reader::new(from, &self.identities)?),
-            false => Box::new(from),
-        };
+        let decrypted: Box<dyn Read + 'a> =
+            if form.age { Box::new(age::Reader::new(from, &self.identities)?) } else { Box::new(from) };
         Ok(if form.gzip { Box::new(GzDecoder::new(decrypted)) } else { decrypted })
     }
 }

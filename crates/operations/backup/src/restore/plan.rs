@@ -132,13 +132,16 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         },
     };
     let newest = archive.catalogue.lineages.iter().filter_map(crate::History::newest).max();
-    let raised_to =
-        match restore.keep_revisions {
-            true => None,
-            false => Some(newest.unwrap_or(choice.revision).checked_add(RAISED_BY).ok_or_else(|| {
-                Error::Misused("revisions would overflow: use --keep-revisions".to_owned())
-            })?),
-        };
+    let raised_to = if restore.keep_revisions {
+        None
+    } else {
+        Some(
+            newest
+                .unwrap_or(choice.revision)
+                .checked_add(RAISED_BY)
+                .ok_or_else(|| Error::Misused("revisions would overflow: use --keep-revisions".to_owned()))?,
+        )
+    };
     let plan = Plan {
         format: FORMAT,
         time: crate::clock(),

@@ -284,10 +284,7 @@ async fn replace_archived(source: &Source, archive: &Archive) -> Result<Option<O
 
 /// Records the owner of a target. Returns the existing owner if another process was faster.
 fn create(target: &Target, owner: Owner) -> Result<Owner> {
-    match create_document(target, &Name::Owner, &owner)? {
-        true => Ok(owner),
-        false => document(target, &Name::Owner),
-    }
+    if create_document(target, &Name::Owner, &owner)? { Ok(owner) } else { document(target, &Name::Owner) }
 }
 
 /// A random string that cannot be guessed.

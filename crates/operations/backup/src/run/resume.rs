@@ -143,14 +143,17 @@ async fn claim_lineage(target: &Target, lineage: Lineage, at: &Now, lease: Optio
     let state =
         State { format: FORMAT, time: at.time, revision: at.revision, writer: lease, ..State::default() };
     let target = target.clone();
-    blocking(move || match create_document(&target, &Name::State(lineage), &state)? {
-        true => Ok(state),
-        false => Err(Error::Target {
-            url: target.url().to_owned(),
-            action: format!("{lineage} cannot be begun"),
-            reason: "another process has just begun it".to_owned(),
-            obstacle: None,
-        }),
+    blocking(move || {
+        if create_document(&target, &Name::State(lineage), &state)? {
+            Ok(state)
+        } else {
+            Err(Error::Target {
+                url: target.url().to_owned(),
+                action: format!("{lineage} cannot be begun"),
+                reason: "another process has just begun it".to_owned(),
+                obstacle: None,
+            })
+        }
     })
     .await
 }

@@ -244,9 +244,10 @@ impl Journal {
             return Err(damaged(&self.path));
         }
         *position += (ENTRY_BYTES + key.len()) as u64;
-        let key = match self.header.data_key_bytes > 0 && !key.is_empty() {
-            true => self.sealing.as_ref().and_then(|sealing| sealing.open(at, key)),
-            false => Some(key),
+        let key = if self.header.data_key_bytes > 0 && !key.is_empty() {
+            self.sealing.as_ref().and_then(|sealing| sealing.open(at, key))
+        } else {
+            Some(key)
         };
         let key = key.ok_or_else(|| damaged(&self.path))?;
         Ok(Some(Entry { action, outcome, shown, row: Revision::new(main, sub), lease, key: key.into(), at }))

@@ -77,13 +77,14 @@ fn copy(from: &LocalFile, to: &LocalFile, checked: [u8; 32]) -> Result<(), Failu
     target.sync_data().map_err(failed)?;
     drop(progress);
     let written = SnapshotFile::open(to)?;
-    match written.digest(&to.path, &mut Progress::new("comparing", written.db_len))? == checked {
-        true => Ok(()),
-        false => Err(Failure::new(format!(
+    if written.digest(&to.path, &mut Progress::new("comparing", written.db_len))? == checked {
+        Ok(())
+    } else {
+        Err(Failure::new(format!(
             "snapshot file integrity check failed: the copy {} is not what was checked in {}",
             to.path.display(),
             from.path.display()
-        ))),
+        )))
     }
 }
 

@@ -309,9 +309,10 @@ fn row(path: &Path, facts: &Facts) -> Row {
 
 pub(crate) async fn show(context: Context) -> Done {
     let folder = folder(&context);
-    let files: Vec<PathBuf> = match context.args.is_empty() {
-        true => folder.names()?.iter().map(|name| folder.certificate_of(name)).collect(),
-        false => context.args.iter().map(|file| words::to_os(file).into()).collect(),
+    let files: Vec<PathBuf> = if context.args.is_empty() {
+        folder.names()?.iter().map(|name| folder.certificate_of(name)).collect()
+    } else {
+        context.args.iter().map(|file| words::to_os(file).into()).collect()
     };
     let rows = files.iter().map(|file| Ok(row(file, &folder.facts(file)?)));
     output::rows(context.format, HEADS, rows.collect::<Done<_>>()?)

@@ -57,11 +57,10 @@ pub(crate) async fn new_key(context: Context) -> Done {
         _ => Failed::new(format!("no key was written to {name}: {error}")),
     })?;
     let row = Row::new([("key_id", json!(id)), ("file", json!(name))], vec![id.clone()]);
-    let next = match adds {
-        true => {
-            "The older keys can be removed from it once `mainstay encryption status` shows the new key.\n"
-        }
-        false => "",
+    let next = if adds {
+        "The older keys can be removed from it once `mainstay encryption status` shows the new key.\n"
+    } else {
+        ""
     };
     let plain = format!(
         "{id}\nKeep a copy of {name} in a safe place, away from the data. Without it the data is lost.\n{next}"

@@ -62,9 +62,10 @@ impl Report {
 
     /// The state with the releases.
     fn line(&self) -> String {
-        match self.releases.is_empty() {
-            true => self.state.clone(),
-            false => format!("{} ({})", self.state, self.releases.join(", ")),
+        if self.releases.is_empty() {
+            self.state.clone()
+        } else {
+            format!("{} ({})", self.state, self.releases.join(", "))
         }
     }
 
@@ -100,9 +101,10 @@ pub(crate) async fn run(context: Context) -> Done {
         return Ok(());
     }
     write(context.format, &reports)?;
-    match reports.iter().any(|report| report.health() == Health::Red) {
-        true => Err(Failed::quietly(UNHEALTHY)),
-        false => Ok(()),
+    if reports.iter().any(|report| report.health() == Health::Red) {
+        Err(Failed::quietly(UNHEALTHY))
+    } else {
+        Ok(())
     }
 }
 

@@ -192,9 +192,10 @@ impl Printer {
     fn finish(mut self, span: &Span, has_source: bool) -> Done {
         self.print_gap();
         if !self.has_versions && span.is_one() && self.since == Since::Ever {
-            let next = match self.has_gaps && !has_source {
-                true => "--from with a backup, which also has what was compacted; or --prefix",
-                false => "--prefix",
+            let next = if self.has_gaps && !has_source {
+                "--from with a backup, which also has what was compacted; or --prefix"
+            } else {
+                "--prefix"
             };
             return Err(
                 Failed::new(format!("no version of the key {:?} is known", shown(&span.key))).next(next)

@@ -144,13 +144,16 @@ pub(crate) async fn put(context: Context) -> Done {
     if written.as_ref().is_err_and(|failed| !failed.unanswered) && granted.is_some() {
         revoke_if_unused(&client, lease).await;
     }
-    let revision = written.map_err(|failed| match failed.reason == Some(client::Reason::TooLarge) {
-        true => failed.about(format!(
-            "{} for key {} is more than the members accept",
-            size(bytes as i64),
-            shown(&key)
-        )),
-        false => failed,
+    let revision = written.map_err(|failed| {
+        if failed.reason == Some(client::Reason::TooLarge) {
+            failed.about(format!(
+                "{} for key {} is more than the members accept",
+                size(bytes as i64),
+                shown(&key)
+            ))
+        } else {
+            failed
+        }
     })?;
     let mut row = Row::new([("revision", json!(revision))], vec![revision.to_string()]);
     let mut plain = format!("put {} at revision {revision}", shown(&key));

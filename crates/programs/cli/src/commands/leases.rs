@@ -98,10 +98,7 @@ pub(crate) async fn keep_alive(context: Context) -> Done {
     let once = context.flags.get(flag::ONCE);
     let mut alive = client.keep_alive(id);
     loop {
-        let reply = match once {
-            true => Some(client.keep_alive_once(id).await?),
-            false => alive.next().await,
-        };
+        let reply = if once { Some(client.keep_alive_once(id).await?) } else { alive.next().await };
         let Some(reply) = reply else {
             return Err(Failed::new(format!("lease {} has expired or was revoked", lease_text(id)))
                 .next("mainstay lease grant TTL"));

@@ -38,9 +38,10 @@ pub(crate) async fn set(context: Context) -> Done {
     let goal = verify(&client, &target, &limit).await;
     let amounts: Vec<String> =
         limit.0.iter().map(|(resource, amount)| amount_text(*resource, *amount)).collect();
-    let text = match amounts.is_empty() {
-        true => format!("{target} has no limit\n"),
-        false => format!("{target} is limited to {}\n", amounts.join(", ")),
+    let text = if amounts.is_empty() {
+        format!("{target} has no limit\n")
+    } else {
+        format!("{target} is limited to {}\n", amounts.join(", "))
     };
     let mut row = target_row(&target);
     row.fields.insert("limit".into(), json!(limit.to_string()));

@@ -187,9 +187,10 @@ impl<'a> Room<'a> {
         // etcd leaves more of its pages unused. Which members run it matters only if room is scarce.
         let mut worst = Verdict::default();
         self.growth.check(members, |_| true, &mut worst);
-        let etcd = match worst.shortages.is_empty() {
-            true => Vec::new(),
-            false => space_pages::without_pages(members, self.client).await,
+        let etcd = if worst.shortages.is_empty() {
+            Vec::new()
+        } else {
+            space_pages::without_pages(members, self.client).await
         };
         self.growth.check(members, |member| etcd.contains(&member.endpoint), verdict);
     }

@@ -57,13 +57,12 @@ pub(super) async fn members(client: &Client) -> Done<Vec<Seen>> {
 
 async fn ask(member: pb::Member, settings: Settings) -> Seen {
     let endpoint = member.client_ur_ls.first().cloned().unwrap_or_default();
-    let status = match endpoint.is_empty() {
-        true => Err(NOT_STARTED.to_owned()),
-        false => {
-            let asked =
-                async { Client::open(&settings.only(&endpoint)).await?.status(pb::StatusRequest {}).await };
-            asked.await.map_err(|error| Failed::from(error).what)
-        }
+    let status = if endpoint.is_empty() {
+        Err(NOT_STARTED.to_owned())
+    } else {
+        let asked =
+            async { Client::open(&settings.only(&endpoint)).await?.status(pb::StatusRequest {}).await };
+        asked.await.map_err(|error| Failed::from(error).what)
     };
     Seen { id: member.id, name: member.name, learner: member.is_learner, endpoint, status }
 }

@@ -28,10 +28,7 @@ pub(crate) async fn health(mut context: Context) -> Done {
         list.push(health.map_err(Failed::error)??);
     }
     reach.printer.endpoint_health(&list)?;
-    match list.iter().all(|one| one.error.is_empty()) {
-        true => Ok(()),
-        false => Err(Failed::error("unhealthy cluster")),
-    }
+    if list.iter().all(|one| one.error.is_empty()) { Ok(()) } else { Err(Failed::error("unhealthy cluster")) }
 }
 
 async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Failed> {

@@ -17,9 +17,10 @@ use crate::{
 pub(crate) async fn run(mut context: Context) -> Done {
     let request = request(&context.flags, &context.args)?;
     let (client, mut printer) = context.connect().await?;
-    let reply = match context.flags.get(flag::STREAM) {
-        true => streamed(&client, request, context.command_timeout()).await?,
-        false => client.range(request).await?,
+    let reply = if context.flags.get(flag::STREAM) {
+        streamed(&client, request, context.command_timeout()).await?
+    } else {
+        client.range(request).await?
     };
     if context.flags.get(flag::COUNT_ONLY) && !printer.is(Format::Fields) {
         return Err(Failed::args("--count-only is only for `--write-out=fields`"));
@@ -98,12 +99,13 @@ pub(crate) fn request(flags: &Flags, args: &[String]) -> Result<pb::RangeRequest
         "VERSION" => SortTarget::Version,
         _ => return Err(Failed::new(BAD_FEATURE, format!("bad sort target {}", flags.get(flag::SORT_BY)))),
     };
-    let between = |name: &str, min: i64, max: i64| match max > 0 && min > max {
-        true => {
+    let between = |name: &str, min: i64, max: i64| {
+        if max > 0 && min > max {
             let text = format!("getMin{name}Rev(={min}) > getMax{name}Rev(={max})");
             Err(Failed::new(BAD_FEATURE, text))
+        } else {
+            Ok((min.max(0), max.max(0)))
         }
-        false => Ok((min.max(0), max.max(0))),
     };
     let (min_create_revision, max_create_revision) =
         between("Create", flags.get(flag::MIN_CREATE_REV), flags.get(flag::MAX_CREATE_REV))?;

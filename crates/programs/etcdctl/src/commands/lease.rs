@@ -53,10 +53,7 @@ pub(crate) async fn keep_alive(mut context: Context) -> Done {
     while let Some(reply) = alive.next().await {
         printer.keep_alive(&reply)?;
     }
-    match printer.is(Format::Simple) {
-        true => say(format!("lease {id:016x} expired or revoked.\n")),
-        false => Ok(()),
-    }
+    if printer.is(Format::Simple) { say(format!("lease {id:016x} expired or revoked.\n")) } else { Ok(()) }
 }
 
 fn bad_connection(error: client::Error) -> Failed {

@@ -185,12 +185,11 @@ fn txn_json(reply: &pb::TxnResponse) -> Result<String, Failed> {
 /// Formats a watch response like the struct in Go's client. That struct differs from the protobuf message: field names
 /// are capitalized, and empty fields are included.
 fn watch_json(reply: &pb::WatchResponse) -> Result<String, Failed> {
-    let events = match reply.events.is_empty() {
-        true => "null".to_owned(),
-        false => {
-            let events: Result<Vec<_>, _> = reply.events.iter().map(as_json).collect();
-            format!("[{}]", events?.join(","))
-        }
+    let events = if reply.events.is_empty() {
+        "null".to_owned()
+    } else {
+        let events: Result<Vec<_>, _> = reply.events.iter().map(as_json).collect();
+        format!("[{}]", events?.join(","))
     };
     let header = as_json(&reply.header.unwrap_or_default())?;
     let compact_revision = reply.compact_revision.to_string();

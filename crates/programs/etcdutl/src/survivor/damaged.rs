@@ -157,11 +157,10 @@ fn owner(
         ))),
         [node_id] => Ok(Metadata { node_id, cluster_id: ClusterId(0) }),
         _ => {
-            let what = match is_missing {
-                true => {
-                    format!("there is no log in {}: specify its directory with --wal-dir", wal_dir.display())
-                }
-                false => format!("the log in {} no longer tells whose it is", wal_dir.display()),
+            let what = if is_missing {
+                format!("there is no log in {}: specify its directory with --wal-dir", wal_dir.display())
+            } else {
+                format!("the log in {} no longer tells whose it is", wal_dir.display())
             };
             Err(Failure::new(format!(
                 "{what}. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` creates a new member from the database alone",

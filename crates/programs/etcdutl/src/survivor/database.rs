@@ -40,9 +40,12 @@ impl Database {
     /// # Errors
     /// When the file may be intact, but cannot be read: a missing permission, a wrong key.
     pub(super) fn read(disk: &Arc<dyn Disk>, path: &Path) -> Result<Result<Database, Unusable>, Failure> {
-        let judge = |error: BootError, what: String| match error.is_damage() {
-            true => Ok(Err(Unusable::Damaged(what))),
-            false => Err(Failure::new(error.to_string())),
+        let judge = |error: BootError, what: String| {
+            if error.is_damage() {
+                Ok(Err(Unusable::Damaged(what)))
+            } else {
+                Err(Failure::new(error.to_string()))
+            }
         };
         let db = match dbfile::open_raw(&LocalFile::on(Arc::clone(disk), path), For::ReadingCopy, None) {
             Ok(db) => db,

@@ -21,9 +21,10 @@ struct Stopping {
 
 impl Stopping {
     fn change<T>(&self, make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-        match self.changes.fetch_add(1, Ordering::Relaxed) < self.stop {
-            true => make(),
-            false => Err(io::Error::other("stopped")),
+        if self.changes.fetch_add(1, Ordering::Relaxed) < self.stop {
+            make()
+        } else {
+            Err(io::Error::other("stopped"))
         }
     }
 }

@@ -89,9 +89,10 @@ impl Drop for Changing<'_> {
             leasing.forget();
         }
         let mut cache = self.proxy.cache();
-        match self.permissions {
-            true => cache.clear(),
-            false => cache.invalidate_all(),
+        if self.permissions {
+            cache.clear();
+        } else {
+            cache.invalidate_all();
         }
         if !self.answered {
             cache.doubt_all(Instant::now());

@@ -174,9 +174,10 @@ pub(crate) fn decode_reply<A: Message + Name + Default>(message: Bytes) -> Resul
 /// Refuses a request without a key. With a namespace, etcd could not detect this, because the prefix is
 /// added.
 fn require(key: &Bytes) -> Result<(), Status> {
-    match key.is_empty() {
-        true => Err(Status::new(Code::InvalidArgument, "etcdserver: key is not provided")),
-        false => Ok(()),
+    if key.is_empty() {
+        Err(Status::new(Code::InvalidArgument, "etcdserver: key is not provided"))
+    } else {
+        Ok(())
     }
 }
 

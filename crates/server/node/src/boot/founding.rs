@@ -222,8 +222,9 @@ fn same_urls(one: &[String], other: &[String]) -> Result<(), String> {
         urls.sort_unstable();
         urls
     };
-    match sorted(one) == sorted(other) {
-        true => Ok(()),
-        false => Err(format!("{:?} differ from {:?}", sorted(one), sorted(other))),
+    if sorted(one) == sorted(other) {
+        Ok(())
+    } else {
+        Err(format!("{:?} differ from {:?}", sorted(one), sorted(other)))
     }
 }

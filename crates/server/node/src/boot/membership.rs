@@ -31,9 +31,10 @@ pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State
     let learners = state.cluster().learners().count();
     let max = config.learners_max;
     let old = state.storage_version().is_none_or(|version| version < DATABASE_DECIDES_SINCE);
-    let remedy = match old {
-        true => format!(" If these learners were promoted, etcd 3.5 did not record it. {REMEDY}"),
-        false => String::new(),
+    let remedy = if old {
+        format!(" If these learners were promoted, etcd 3.5 did not record it. {REMEDY}")
+    } else {
+        String::new()
     };
     BootError::Mismatch(format!("{error}: there are {learners}, and --max-learners is {max}.{remedy}"))
 }

@@ -175,9 +175,10 @@ impl Compaction {
             _ => self.running.held_since = None,
         }
         // If the operator is waiting for the space, the compaction may take half of the core's time.
-        let share = match self.running.is_urgent() {
-            true => local.clock.now().since(begun).max(URGENT_PAUSE),
-            false => local.config.compaction_sleep.mul_f64(rows as f64 / batch as f64),
+        let share = if self.running.is_urgent() {
+            local.clock.now().since(begun).max(URGENT_PAUSE)
+        } else {
+            local.config.compaction_sleep.mul_f64(rows as f64 / batch as f64)
         };
         let pause = Some(local.clock.now() + share);
         let millis = local.clock.now().since(begun).as_secs_f64() * 1e3;

@@ -39,9 +39,12 @@ pub(super) fn due(state: &State, peers: &dyn Peers, local: &Local) -> Vec<Operat
 
 /// The server versions of all members; `None` for those that cannot be asked.
 fn server_versions(state: &State, peers: &dyn Peers, local: &Local) -> Vec<Option<Version>> {
-    let version = |id: MemberId| match id == local.member_id {
-        true => Some(local.config.release.version()),
-        false => peers.server_version(id)?.parse().ok(),
+    let version = |id: MemberId| {
+        if id == local.member_id {
+            Some(local.config.release.version())
+        } else {
+            peers.server_version(id)?.parse().ok()
+        }
     };
     state.cluster().members().map(|member| version(member.id)).collect()
 }

@@ -151,9 +151,10 @@ fn an_idle_member_finishes_a_rotation_despite_a_power_loss_at_any_io() {
 }
 
 fn convert(disk: &SimDisk, encrypts: bool) -> Result<Conversion, BootError> {
-    match encrypts {
-        true => node::enable_encryption(&settings(), Arc::new(disk.clone()), source(1), 0),
-        false => node::disable_encryption(&settings(), Arc::new(disk.clone()), source(1)),
+    if encrypts {
+        node::enable_encryption(&settings(), Arc::new(disk.clone()), source(1), 0)
+    } else {
+        node::disable_encryption(&settings(), Arc::new(disk.clone()), source(1))
     }
 }
 

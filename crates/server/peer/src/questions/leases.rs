@@ -66,9 +66,10 @@ impl Questions {
                 Some(Answer::Found(body)) => {
                     let decode = move || proto::decode::<LeaseInternalResponse>(body).ok();
                     // A lease can have millions of keys, and the caller's thread serves other clients, too.
-                    let reply = match request.keys {
-                        true => self.shared.runtime.spawn_blocking(decode).await.ok()?,
-                        false => decode(),
+                    let reply = if request.keys {
+                        self.shared.runtime.spawn_blocking(decode).await.ok()?
+                    } else {
+                        decode()
                     };
                     let reply = reply.and_then(|reply| reply.lease_time_to_live_response);
                     if let Some(reply) = reply.filter(|reply| reply.id == id) {

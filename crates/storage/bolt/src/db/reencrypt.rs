@@ -85,9 +85,10 @@ impl Db {
         self.space.begin(&store.live_txids());
         let result =
             self.sweep_to(end.min(self.sweep.next + pages_max * EXAMINED_PER_REWRITTEN), pages_max)?;
-        let (before, share) = match self.sweep.is_second_pass {
-            true => (FIRST_PASS_THOUSANDTHS, 1000 - FIRST_PASS_THOUSANDTHS),
-            false => (0, FIRST_PASS_THOUSANDTHS),
+        let (before, share) = if self.sweep.is_second_pass {
+            (FIRST_PASS_THOUSANDTHS, 1000 - FIRST_PASS_THOUSANDTHS)
+        } else {
+            (0, FIRST_PASS_THOUSANDTHS)
         };
         file.keys().report_database((before + share * self.sweep.next.min(end) / end) as u32);
         Ok(result)

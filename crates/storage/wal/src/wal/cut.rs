@@ -64,9 +64,10 @@ impl Wal {
         if disk.exists(&whole).doing("look for", &whole)? {
             disk.remove_dir_all(&whole).doing("remove", &whole)?;
         }
-        let (first, building, target) = match is_there {
-            true => (dir.join(CUT), dir.join(CUT), name.path(dir)),
-            false => (name.path(&whole), whole, dir.to_owned()),
+        let (first, building, target) = if is_there {
+            (dir.join(CUT), dir.join(CUT), name.path(dir))
+        } else {
+            (name.path(&whole), whole, dir.to_owned())
         };
         if !is_there {
             disk.create_dir_all(&building).doing("create", &building)?;

@@ -46,9 +46,10 @@ fn block(label: &str) -> &'static str {
 }
 
 fn run(input: &[u8]) {
-    let pem = |label: &str| match input.starts_with(b"-") {
-        true => String::from_utf8_lossy(input).into_owned(),
-        false => {
+    let pem = |label: &str| {
+        if input.starts_with(b"-") {
+            String::from_utf8_lossy(input).into_owned()
+        } else {
             format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", BASE64_STANDARD.encode(input))
         }
     };

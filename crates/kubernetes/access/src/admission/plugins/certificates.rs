@@ -52,10 +52,11 @@ pub(super) fn attest(attributes: &Attributes<'_>, bundle: &Value, old: Option<&V
 fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
     let is_allowed = attributes.authorizers.allows_for_signer(attributes.user, &verb, signer);
     let what = if verb == Verb::Attest { "for" } else { "requests with" };
-    match is_allowed {
-        true => Ok(()),
-        false => Err(attributes
-            .forbidden(&format!("user not permitted to {verb} {what} signerName {}", quote(signer)))),
+    if is_allowed {
+        Ok(())
+    } else {
+        Err(attributes
+            .forbidden(&format!("user not permitted to {verb} {what} signerName {}", quote(signer))))
     }
 }
 

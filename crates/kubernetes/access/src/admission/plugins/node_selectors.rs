@@ -17,9 +17,10 @@ const ANNOTATION: &str = "scheduler.alpha.kubernetes.io/node-selector";
 fn required(attributes: &Attributes<'_>) -> Result<BTreeMap<String, String>> {
     let annotations = meta(attributes.namespace_object()?).annotations();
     // An empty annotation lifts the cluster's default.
-    match annotations.contains(ANNOTATION) {
-        true => parse_labels(annotations.get(ANNOTATION).get()).map_err(Status::unclassified),
-        false => Ok(attributes.settings.node_selectors.cluster_default()),
+    if annotations.contains(ANNOTATION) {
+        parse_labels(annotations.get(ANNOTATION).get()).map_err(Status::unclassified)
+    } else {
+        Ok(attributes.settings.node_selectors.cluster_default())
     }
 }
 

@@ -139,11 +139,12 @@ pub(super) fn check_resize(attributes: &Attributes<'_>, pod: &Value, old: Option
             lacking.push(format!("{name}, requested: {requested}, allocatable: {allocatable}"));
         }
     }
-    match lacking.is_empty() {
-        true => Ok(()),
-        false => refusal(
+    if lacking.is_empty() {
+        Ok(())
+    } else {
+        refusal(
             "NodeCapacity",
             format!("node didn't have enough allocatable resources: {}", lacking.join("; ")),
-        ),
+        )
     }
 }

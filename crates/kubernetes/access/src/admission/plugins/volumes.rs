@@ -51,8 +51,9 @@ pub(super) fn check_size(attributes: &Attributes<'_>, claim: &Value, old: Option
     let class = STORAGE_CLASSES
         .one(attributes.cluster, "", storage_class(old))?
         .filter(|_| storage_class(claim) == storage_class(old));
-    match class.is_some_and(|class| StorageClass::of(&class).allow_volume_expansion().get()) {
-        true => Ok(()),
-        false => Err(attributes.forbidden("only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize")),
+    if class.is_some_and(|class| StorageClass::of(&class).allow_volume_expansion().get()) {
+        Ok(())
+    } else {
+        Err(attributes.forbidden("only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"))
     }
 }

@@ -46,9 +46,12 @@ impl Kind for Mutating {
 
     fn read(policy: &Value) -> Mutating {
         let spec = MutatingAdmissionPolicy::of(policy).spec();
-        let mutations = spec.mutations().iter().map(|own| match own.patch_type() == "JSONPatch" {
-            true => Mutation::Patch(Expression::new(own.json_patch().expression())),
-            false => Mutation::Apply(Expression::new(own.apply_configuration().expression())),
+        let mutations = spec.mutations().iter().map(|own| {
+            if own.patch_type() == "JSONPatch" {
+                Mutation::Patch(Expression::new(own.json_patch().expression()))
+            } else {
+                Mutation::Apply(Expression::new(own.apply_configuration().expression()))
+            }
         });
         Mutating { mutations: mutations.collect(), again: spec.reinvocation_policy() == "IfNeeded" }
     }

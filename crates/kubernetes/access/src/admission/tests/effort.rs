@@ -37,9 +37,10 @@ fn policy(is_mutating: bool, plural: &str, mut spec: Value) -> [(&'static str, V
     spec["matchConstraints"] = json!({"resourceRules": [rule(plural)]});
     spec["failurePolicy"] = "Ignore".into();
     let binding = json!({"policyName": "p", "validationActions": ["Deny"], "paramRef": {"selector": {}}});
-    let (policies, bindings) = match is_mutating {
-        true => ("mutatingadmissionpolicies", "mutatingadmissionpolicybindings"),
-        false => ("validatingadmissionpolicies", "validatingadmissionpolicybindings"),
+    let (policies, bindings) = if is_mutating {
+        ("mutatingadmissionpolicies", "mutatingadmissionpolicybindings")
+    } else {
+        ("validatingadmissionpolicies", "validatingadmissionpolicybindings")
     };
     [(policies, spec), (bindings, binding)]
         .map(|(plural, spec)| (plural, json!({"metadata": {"name": "p"}, "spec": spec})))

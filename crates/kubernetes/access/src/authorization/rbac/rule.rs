@@ -35,9 +35,10 @@ impl<'a> Right<'a> {
     /// The right that a request needs. The name is empty for list and create requests.
     pub(crate) fn of(target: &'a Target, resource: &'a str) -> Right<'a> {
         let verb = target.verb.as_str();
-        match target.is_resource {
-            true => Right::Resource { verb, group: &target.group, resource, name: Some(&target.name) },
-            false => Right::Path { verb, path: &target.path },
+        if target.is_resource {
+            Right::Resource { verb, group: &target.group, resource, name: Some(&target.name) }
+        } else {
+            Right::Path { verb, path: &target.path }
         }
     }
 }

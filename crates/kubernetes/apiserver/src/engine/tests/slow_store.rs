@@ -18,9 +18,10 @@ impl Gate for Slow {
         if !value.windows(9).any(|word| word == b"ConfigMap") {
             return None;
         }
-        Some(match self.is_paused.load(Ordering::Relaxed) {
-            true => Box::pin(std::future::pending()),
-            false => Box::pin(tokio::task::yield_now()),
+        Some(if self.is_paused.load(Ordering::Relaxed) {
+            Box::pin(std::future::pending())
+        } else {
+            Box::pin(tokio::task::yield_now())
         })
     }
 }

@@ -49,9 +49,10 @@ impl Encoder {
         let event = |(object, converted): (&Object, _)| {
             let event = self.encode("ADDED", object, object.mod_revision, converted)?;
             // With its defaults, an object can be much larger than its stored form.
-            match event.len() < SHARED_BYTES_MIN || self.account.has_room(Stage::Finish) {
-                true => Ok(self.charged(event)),
-                false => Err(Account::exhausted()),
+            if event.len() < SHARED_BYTES_MIN || self.account.has_room(Stage::Finish) {
+                Ok(self.charged(event))
+            } else {
+                Err(Account::exhausted())
             }
         };
         selected.into_iter().map(event).collect()
@@ -77,9 +78,10 @@ impl Encoder {
         if let Some(bytes) = self.cached(event, kind) {
             return Ok(Some(bytes));
         }
-        let converted = match has_webhook {
-            true => converters::load(&self.engine.cluster, &self.resource, &[object]).await?.pop(),
-            false => None,
+        let converted = if has_webhook {
+            converters::load(&self.engine.cluster, &self.resource, &[object]).await?.pop()
+        } else {
+            None
         };
         let bytes = self.charged(self.encode(kind, object, event.revision, converted)?);
         self.encoding(kind).into_iter().for_each(|encoding| event.keep(encoding, &bytes));

@@ -73,9 +73,10 @@ pub(crate) fn port(port: Int<'_>, e: &mut Errors) {
 pub(crate) fn review_versions<'a>(versions: List<'a, Text<'a>>, e: &mut Errors) {
     let mut seen = HashSet::new();
     for version in versions {
-        match seen.insert(version.get()) {
-            true => e.check(version).format(Format::Dns1035Label),
-            false => e.check(version).that(false, "duplicate version"),
+        if seen.insert(version.get()) {
+            e.check(version).format(Format::Dns1035Label)
+        } else {
+            e.check(version).that(false, "duplicate version")
         };
     }
     let is_understood = REVIEWS.iter().any(|known| seen.contains(known));

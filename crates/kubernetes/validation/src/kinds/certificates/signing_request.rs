@@ -75,11 +75,10 @@ impl Strategy for SigningRequests {
             e.check(usage).one_of(USAGES);
         }
         e.unique(spec.usages().iter());
-        match spec.signer_name() == "kubernetes.io/legacy-unknown" {
-            true => {
-                e.invalid(spec.signer_name(), "the legacy signerName is not allowed via this API version");
-            }
-            false => signer_name::validate(spec.signer_name(), e),
+        if spec.signer_name() == "kubernetes.io/legacy-unknown" {
+            e.invalid(spec.signer_name(), "the legacy signerName is not allowed via this API version");
+        } else {
+            signer_name::validate(spec.signer_name(), e);
         }
         let is_long_enough = spec.expiration_seconds().get() >= LIFETIME_SECONDS_MIN;
         e.check(spec.expiration_seconds())

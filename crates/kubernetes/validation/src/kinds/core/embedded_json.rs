@@ -16,9 +16,10 @@ pub(super) fn parse(text: &[u8], kind: &str, go_type: &str) -> Result<Value, Str
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    match found == kind {
-        true => Ok(value),
-        false => Err(format!("json: cannot unmarshal {found} into Go value of type {go_type}")),
+    if found == kind {
+        Ok(value)
+    } else {
+        Err(format!("json: cannot unmarshal {found} into Go value of type {go_type}"))
     }
 }
 

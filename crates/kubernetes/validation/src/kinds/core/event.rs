@@ -29,9 +29,10 @@ pub(crate) fn validate(event: Event<'_>, reporter: Text<'_>, e: &mut Errors) {
     let subject = event.involved_object().namespace();
     // Only the newer style of events has `eventTime`.
     let is_new_style = event.event_time().is_set();
-    let fits = match subject.is_set() {
-        true => is_new_style || subject.same(own),
-        false => own == "default" || (is_new_style && own == "kube-system"),
+    let fits = if subject.is_set() {
+        is_new_style || subject.same(own)
+    } else {
+        own == "default" || (is_new_style && own == "kube-system")
     };
     e.check(subject).that(fits, "does not match event.namespace");
     if !is_new_style {

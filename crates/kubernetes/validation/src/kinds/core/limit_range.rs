@@ -71,9 +71,10 @@ fn item(item: LimitRangeItem<'_>, e: &mut Errors) {
     }
     let mut lists = vec![item.max(), item.min(), item.max_limit_request_ratio()];
     for list in [item.default(), item.default_request()] {
-        match kind == "Pod" {
-            true => drop(e.check(list).forbidden("may not be specified when `type` is 'Pod'")),
-            false => lists.push(list),
+        if kind == "Pod" {
+            e.check(list).forbidden("may not be specified when `type` is 'Pod'");
+        } else {
+            lists.push(list);
         }
     }
     if kind == "PersistentVolumeClaim" && !item.min().contains("storage") && !item.max().contains("storage") {
@@ -82,9 +83,10 @@ fn item(item: LimitRangeItem<'_>, e: &mut Errors) {
     }
     let mut names = BTreeSet::new();
     for (name, amount) in lists.into_iter().flatten() {
-        match kind.is_any(&["Pod", "Container"]) {
-            true => resources::container_name(&amount.field_path(), name, e),
-            false => resources::name(&amount.field_path(), name, e),
+        if kind.is_any(&["Pod", "Container"]) {
+            resources::container_name(&amount.field_path(), name, e);
+        } else {
+            resources::name(&amount.field_path(), name, e);
         }
         names.insert(name);
     }

@@ -56,9 +56,10 @@ impl Subresource for Status {
     const RESETS: &'static [&'static str] = &["spec"];
 
     fn validate(namespace: Namespace<'_>, _: Namespace<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (phase, state) = match namespace.metadata().deletion_timestamp().is_set() {
-            true => ("Terminating", "not empty"),
-            false => ("Active", "empty"),
+        let (phase, state) = if namespace.metadata().deletion_timestamp().is_set() {
+            ("Terminating", "not empty")
+        } else {
+            ("Active", "empty")
         };
         let path = Path::new("status.Phase");
         let field = namespace.status().phase().at(&path);

@@ -184,12 +184,11 @@ fn validate(service: Service<'_>, e: &mut Errors) {
     e.check(spec.r#type()).required().one_of(&["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"]);
     ports::validate_together(spec, e);
     source_ranges(service, e);
-    match is_balanced(spec) {
-        true => e.check(spec.load_balancer_class()).format(Format::QualifiedName),
-        false => {
-            e.check(spec.allocate_load_balancer_node_ports()).forbidden(ONLY_BALANCED);
-            e.check(spec.load_balancer_class()).forbidden(ONLY_BALANCED)
-        }
+    if is_balanced(spec) {
+        e.check(spec.load_balancer_class()).format(Format::QualifiedName)
+    } else {
+        e.check(spec.allocate_load_balancer_node_ports()).forbidden(ONLY_BALANCED);
+        e.check(spec.load_balancer_class()).forbidden(ONLY_BALANCED)
     };
     traffic(spec, e);
 }
@@ -230,14 +229,16 @@ fn traffic(spec: ServiceSpec<'_>, e: &mut Errors) {
     const POLICIES: &[&str] = &["Cluster", "Local"];
     let policy = spec.external_traffic_policy();
     let port = spec.health_check_node_port();
-    match is_external(spec) {
-        true => e.check(policy).required().one_of(POLICIES),
-        false => e.check(policy).that(!policy.is_set(), "may only be set for externally-accessible services"),
+    if is_external(spec) {
+        e.check(policy).required().one_of(POLICIES)
+    } else {
+        e.check(policy).that(!policy.is_set(), "may only be set for externally-accessible services")
     };
     let only_local = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'";
-    match has_health_check(spec) {
-        true => e.check(port).optional().port(),
-        false => e.check(port).that(!port.is_set(), only_local),
+    if has_health_check(spec) {
+        e.check(port).optional().port()
+    } else {
+        e.check(port).that(!port.is_set(), only_local)
     };
     e.check(spec.internal_traffic_policy()).one_of(POLICIES);
     e.check(spec.traffic_distribution()).one_of(&["PreferClose", "PreferSameZone", "PreferSameNode"]);
@@ -258,12 +259,12 @@ impl Subresource for Status {
         }
         for ingress in list {
             addresses::balancer(ingress.ip(), ingress.hostname(), e);
-            match ingress.ip().is_set() {
-                true => e
-                    .check(ingress.ip_mode())
+            if ingress.ip().is_set() {
+                e.check(ingress.ip_mode())
                     .required_because("must be specified when `ip` is set")
-                    .one_of(&["Proxy", "VIP"]),
-                false => e.check(ingress.ip_mode()).forbidden("may not be specified when `ip` is not set"),
+                    .one_of(&["Proxy", "VIP"])
+            } else {
+                e.check(ingress.ip_mode()).forbidden("may not be specified when `ip` is not set")
             };
         }
     }

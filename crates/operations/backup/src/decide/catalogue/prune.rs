@@ -152,9 +152,12 @@ impl Catalogue {
             .filter(|name| **name != Name::Owner)
             .flat_map(|name| seal(name).into_iter().chain([name.clone()]));
         let newest = self.restorable().map(|history| history.lineage);
-        let kept_from = |history: &History| match Some(history.lineage) == newest {
-            true => history.spans().last().map_or(0, |(first, _)| *first),
-            false => history.end(),
+        let kept_from = |history: &History| {
+            if Some(history.lineage) == newest {
+                history.spans().last().map_or(0, |(first, _)| *first)
+            } else {
+                history.end()
+            }
         };
         let kept_from =
             self.lineages.iter().map(|history| (history.lineage, kept_from(history).max(history.kept_from)));

@@ -77,9 +77,10 @@ pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), S
             _ => {}
         }
     }
-    match name.is_thinned || reached == name.last {
-        true => Ok(()),
-        false => Err(format!("it ends with revision {reached}, but its name says {}", name.last)),
+    if name.is_thinned || reached == name.last {
+        Ok(())
+    } else {
+        Err(format!("it ends with revision {reached}, but its name says {}", name.last))
     }
 }
 

@@ -36,11 +36,10 @@ pub(super) fn service(bucket: &str, variables: &Variables, access: Access) -> Re
     let authorizer = Authorizer {
         named_file: variables.first(&["GOOGLE_APPLICATION_CREDENTIALS"])?.map(PathBuf::from),
         usual_file: variables.in_home(USUAL_FILE),
-        metadata: match access.instance_credentials {
-            true => {
-                Some(MetadataService(variables.first(&["GCE_METADATA_HOST"])?.map(with_scheme).transpose()?))
-            }
-            false => None,
+        metadata: if access.instance_credentials {
+            Some(MetadataService(variables.first(&["GCE_METADATA_HOST"])?.map(with_scheme).transpose()?))
+        } else {
+            None
         },
         network: network.clone(),
         last: Mutex::default(),

@@ -88,9 +88,10 @@ impl Store<'_> {
                 signs.encrypted.insert(path.to_owned());
             }
             let resource = format!("{root}{path}/");
-            request.key = match first.key.starts_with(resource.as_bytes()) {
-                true => prefix_end(resource.as_bytes()).into(),
-                false => after(&first.key),
+            request.key = if first.key.starts_with(resource.as_bytes()) {
+                prefix_end(resource.as_bytes()).into()
+            } else {
+                after(&first.key)
             };
         }
         let leases =

@@ -236,9 +236,10 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         Step::Reading(progress) => reading.hear(progress),
         Step::Compared(keys) => reading.show(&format!("{} compared", listing::keys(keys))),
     };
-    let changes = match flags.get(flag::RESUME) {
-        true => undo.resume(&client, &report).await,
-        false => undo.compare(&client, &report).await,
+    let changes = if flags.get(flag::RESUME) {
+        undo.resume(&client, &report).await
+    } else {
+        undo.compare(&client, &report).await
     };
     reading.wipe();
     let mut changes = changes?;

@@ -197,10 +197,11 @@ impl Authority {
         }
         let signed = params.signed_by(key, &self.issuer).map_err(failed)?;
         // Clients find the authority by comparing these names byte by byte.
-        match self.has_signed(signed.der()) {
-            true => Ok(signed),
-            false => Err(Failed::new("the authority's name has an encoding that cannot be reproduced")
-                .next("sign with the tool that made it")),
+        if self.has_signed(signed.der()) {
+            Ok(signed)
+        } else {
+            Err(Failed::new("the authority's name has an encoding that cannot be reproduced")
+                .next("sign with the tool that made it"))
         }
     }
 

@@ -89,10 +89,11 @@ impl Folder {
         let mut names: Vec<String> =
             files.filter_map(|file| Some(file.strip_suffix(".crt")?.to_owned())).collect();
         names.sort_unstable();
-        match names.is_empty() {
-            false => Ok(names),
-            true => Err(Failed::new(format!("there are no certificates in {self}"))
-                .next("--dir selects another directory; `mainstay cert init` creates a CA")),
+        if !names.is_empty() {
+            Ok(names)
+        } else {
+            Err(Failed::new(format!("there are no certificates in {self}"))
+                .next("--dir selects another directory; `mainstay cert init` creates a CA"))
         }
     }
 

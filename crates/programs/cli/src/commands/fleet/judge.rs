@@ -85,9 +85,10 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
     let mut troubles = Vec::new();
     let state = match &look.members {
         Err(why) => {
-            let next = match why.contains("certificate has expired") || why.contains("CertificateExpired") {
-                true => "renew its certificates, for example with `mainstay cert renew`",
-                false => "start its members, or check its endpoints and certificates in the file of clusters",
+            let next = if why.contains("certificate has expired") || why.contains("CertificateExpired") {
+                "renew its certificates, for example with `mainstay cert renew`"
+            } else {
+                "start its members, or check its endpoints and certificates in the file of clusters"
             };
             troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {why}"), next));
             "state unknown".to_owned()

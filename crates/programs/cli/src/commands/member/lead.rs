@@ -34,12 +34,13 @@ pub(crate) async fn run(context: Context) -> Done {
     match hold(&context, &client, &member, duration).await {
         Ok(Held::Yes) => {
             row.fields.insert("leadership_held_seconds".into(), json!(duration.as_secs()));
-            plain.push_str(&match duration.is_zero() {
-                true => "it hands over as soon as another member is preferred\n".to_owned(),
-                false => format!(
+            plain.push_str(&if duration.is_zero() {
+                "it hands over as soon as another member is preferred\n".to_owned()
+            } else {
+                format!(
                     "it keeps the leadership for {}, even if another member is preferred\n",
                     span(duration)
-                ),
+                )
             });
         }
         Ok(Held::Needless) => {}

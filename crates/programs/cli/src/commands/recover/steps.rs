@@ -27,11 +27,10 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
         Verdict::Renew { chosen } => {
             let best = &left[*chosen];
             let name = label(&best.name, &best.id);
-            let mut text = match all.iter().eq([&best.id]) {
-                true => format!("{name} is the only voting member, and cannot start: {}.", best.damage),
-                false => {
-                    format!("{here}, but a quorum needs {}. {}", all.len() / 2 + 1, choice(left, *chosen))
-                }
+            let mut text = if all.iter().eq([&best.id]) {
+                format!("{name} is the only voting member, and cannot start: {}.", best.damage)
+            } else {
+                format!("{here}, but a quorum needs {}. {}", all.len() / 2 + 1, choice(left, *chosen))
             };
             if best.complete && !best.damage.is_empty() {
                 text.push_str(&format!(" The files still give every write that {name} had."));

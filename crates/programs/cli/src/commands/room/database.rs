@@ -116,9 +116,10 @@ impl Growth {
                 what: format!(
                     "the database of {title} has {has}, and needs {more} more, but its quota is {max}"
                 ),
-                cure: match needed_when_packed < quota {
-                    true => format!("mainstay etcdctl defrag --cluster, which keeps the history; or {raise}"),
-                    false => raise,
+                cure: if needed_when_packed < quota {
+                    format!("mainstay etcdctl defrag --cluster, which keeps the history; or {raise}")
+                } else {
+                    raise
                 },
             });
         }

@@ -62,10 +62,13 @@ pub(super) fn operations_max<'a>(requests: impl Iterator<Item = &'a RequestOp>) 
 /// The smallest range that contains all `ranges`.
 pub(super) fn around(ranges: &[Range]) -> Range {
     let from = ranges.iter().map(|(key, _)| key).min().cloned().unwrap_or_default();
-    let end_of = |(key, end): &Range| match end.is_empty() {
-        // The next possible key.
-        true => Bytes::from([&key[..], &[0]].concat()),
-        false => end.clone(),
+    let end_of = |(key, end): &Range| {
+        if end.is_empty() {
+            // The next possible key.
+            Bytes::from([&key[..], &[0]].concat())
+        } else {
+            end.clone()
+        }
     };
     let to_the_last = Bytes::from_static(&[0]);
     let ends = || ranges.iter().map(end_of);

@@ -158,10 +158,8 @@ pub(super) fn view(request: &RangeRequest, header: ResponseHeader, pair: Option<
             && within(pair.mod_revision, request.min_mod_revision, request.max_mod_revision)
             && within(pair.create_revision, request.min_create_revision, request.max_create_revision)
     });
-    let pair = pair.map(|pair| match request.keys_only {
-        true => KeyValue { value: Bytes::new(), ..pair },
-        false => pair,
-    });
+    let pair =
+        pair.map(|pair| if request.keys_only { KeyValue { value: Bytes::new(), ..pair } } else { pair });
     RangeResponse { header: Some(header), kvs: pair.into_iter().collect(), more: false, count }
 }
 

@@ -53,9 +53,10 @@ fn leaf(chain: &str) -> Result<Certificate, &'static str> {
     }
     let leaf =
         Certificate::parse(first.contents()).map_err(|_| "leaf certificate does not parse as valid X.509")?;
-    match others.iter().all(|block| Certificate::parse(block.contents()).is_ok()) {
-        true => Ok(leaf),
-        false => Err("intermediate certificate does not parse as valid X.509"),
+    if others.iter().all(|block| Certificate::parse(block.contents()).is_ok()) {
+        Ok(leaf)
+    } else {
+        Err("intermediate certificate does not parse as valid X.509")
     }
 }
 

@@ -37,9 +37,10 @@ fn request_policy(policy: CapacityRequestPolicy<'_>, capacity: Quantity<'_>, e: 
     {
         return;
     }
-    match range.is_set() {
-        true => valid_range(range, policy.default(), capacity, e),
-        false => valid_values(values, policy.default(), capacity, e),
+    if range.is_set() {
+        valid_range(range, policy.default(), capacity, e);
+    } else {
+        valid_values(values, policy.default(), capacity, e);
     }
 }
 

@@ -85,9 +85,10 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
     let room = check_room(context, &client, &layout, &plan).await;
 
     let summary = listing::summary(&plan, &then.title);
-    match flags.get(flag::DRY_RUN) {
-        true => listing::result(context.format, &plan, then.revision, then.time, true)?,
-        false => listing::preview(&plan),
+    if flags.get(flag::DRY_RUN) {
+        listing::result(context.format, &plan, then.revision, then.time, true)?;
+    } else {
+        listing::preview(&plan);
     }
     if is_cautious && plan.kept > 0 {
         output::eprint_text(&format!(
@@ -101,9 +102,10 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
     let Some(mut goal) = super::ask(context, &client, question, &room).await? else { return Ok(()) };
     let again = format!("{}{}", if is_cautious { "--only deleted " } else { "" }, then.flags);
     if is_question {
-        match flags.get(flag::YES) {
-            true => output::eprint_text(&format!("{summary}\n")),
-            false => server.confirm(&needs(server, &layout, plan.puts()), store, &findings).await?,
+        if flags.get(flag::YES) {
+            output::eprint_text(&format!("{summary}\n"));
+        } else {
+            server.confirm(&needs(server, &layout, plan.puts()), store, &findings).await?;
         }
         let mut progress = Progress::new(plan.pending());
         let written = write::write(&client, &live, &mut plan, &mut |objects| progress.add(objects)).await;

@@ -67,9 +67,10 @@ pub(super) struct Source {
 impl Source {
     /// Whether a watcher that needs all events from `next` on can join.
     pub(super) fn fits(&self, next: i64, prev_kv: bool) -> bool {
-        let in_time = match self.created {
-            true => self.live && next > 0 && self.given <= next,
-            false => self.start == next && self.next == next,
+        let in_time = if self.created {
+            self.live && next > 0 && self.given <= next
+        } else {
+            self.start == next && self.next == next
         };
         in_time && (self.prev_kv || !prev_kv)
     }

@@ -39,10 +39,8 @@ pub(super) async fn write(
         while let Some(part) = parts.pop() {
             let puts: Vec<&Put> = part.iter().flat_map(|index| &plan.steps[*index].puts).collect();
             let is_namespace = plan.steps[part[0]].object.path() == NAMESPACES;
-            let outcome = match has_failed {
-                true => Outcome::Conflict,
-                false => writer.commit(&puts, !is_namespace).await?,
-            };
+            let outcome =
+                if has_failed { Outcome::Conflict } else { writer.commit(&puts, !is_namespace).await? };
             if outcome == Outcome::TooLarge && part.len() > 1 {
                 let (first, second) = part.split_at(part.len() / 2);
                 parts.extend([second, first]);

@@ -137,10 +137,11 @@ impl From<Obstacle> for Outcome {
 pub(super) type Verdict = Result<Vec<Put>, Outcome>;
 
 fn put(object: &Object, tree: &Value, shown: i64) -> Result<Put, Obstacle> {
-    let value = match *tree == object.tree {
+    let value = if *tree == object.tree {
         // Fields that this release does not know are kept.
-        true => object.pair.value.clone(),
-        false => kubernetes::encode(tree, &object.pair.value).map_err(Obstacle::Unwritable)?.into(),
+        object.pair.value.clone()
+    } else {
+        kubernetes::encode(tree, &object.pair.value).map_err(Obstacle::Unwritable)?.into()
     };
     Ok(Put { id: object.id.clone(), value, shown })
 }
@@ -264,9 +265,10 @@ fn addresses(service: &Object, states: &States, now: Moment) -> Result<Vec<Put>,
 
 /// For an object that exists now, too. `None` if it needs nothing.
 pub(super) fn compare(earlier: &Object, live: &Object) -> Option<(Action, Verdict)> {
-    let is_same = match earlier.is_readable() && live.is_readable() {
-        true => earlier.uid() == live.uid(),
-        false => earlier.pair.create_revision == live.pair.create_revision,
+    let is_same = if earlier.is_readable() && live.is_readable() {
+        earlier.uid() == live.uid()
+    } else {
+        earlier.pair.create_revision == live.pair.create_revision
     };
     let is_kept_by_others = earlier.is_controlled()
         || earlier.is_deleting()
