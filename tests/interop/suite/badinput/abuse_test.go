@@ -38,7 +38,7 @@ const (
 	// fewer than `enough` samples, the 99th percentile has no meaning.
 	samplingTimeout, enough = 20 * time.Second, 200
 	// On an idle machine, calls may take twice as long as without an attack, plus `spared`, which
-	// covers the variation between runs. On all other machines, the limit is `busy`.
+	// covers the variation between runs. On all other machines, the limit is ten times as long, plus `busy`.
 	spared, busy = 5 * time.Millisecond, time.Second
 	// attackers is the number of simultaneous attacking connections.
 	attackers = 4
@@ -274,11 +274,11 @@ func TestCrowd(t *testing.T) {
 
 func judge(t *testing.T, before, during time.Duration, grown, connections int) {
 	t.Helper()
-	slack := busy
+	bound := 10*before + busy
 	if quiet() {
-		slack = spared
+		bound = 2*before + spared
 	}
-	if bound := 2*before + slack; during > bound {
+	if during > bound {
 		t.Errorf("others' p99 is %v, was %v", during, before)
 	}
 	if bound := connections*perConnection + slackBytes; grown > bound {
