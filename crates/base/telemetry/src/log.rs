@@ -140,7 +140,7 @@ static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 /// Starts the writer. Lines logged before this call are dropped.
 ///
 /// # Errors
-/// Fails if an output file cannot be opened.
+/// Fails if an output file cannot be opened, or the thread cannot be started.
 pub fn start(level: Level, format: Format, outputs: &[Output]) -> io::Result<()> {
     LEVEL.store(level as u8, Ordering::Relaxed);
     let mut sinks: Vec<Box<dyn Write + Send>> = Vec::new();
@@ -163,10 +163,14 @@ pub fn start(level: Level, format: Format, outputs: &[Output]) -> io::Result<()>
     let (queue, lines) = sync_channel(QUEUE_LINES);
     let waiting = Arc::new(AtomicUsize::new(0));
     let logger = Logger { queue, waiting: Arc::clone(&waiting), dropped: AtomicU64::new(0), format };
-    if LOGGER.set(logger).is_ok() {
-        let work = move || write_lines(&lines, &waiting, &WRITING_SINCE, &mut sinks);
-        thread::Builder::new().name("logger".into()).spawn(work)?;
-    }
+    // Without its thread, a logger would swallow the very line that says so.
+    let work = move || write_lines(&lines, &waiting, &WRITING_SINCE, &mut sinks);
+    let spawned = thread::Builder::new().name("logger".into()).spawn(work);
+    spawned.map_err(|error| {
+        io::Error::new(error.kind(), format!("the thread of the log cannot be started: {error}"))
+    })?;
+    // A second logger is dropped, which ends its thread.
+    let _ = LOGGER.set(logger);
     if let Some(error) = without_journal {
         let message = "the systemd journal is not available; logging to standard error";
         write(Level::Warn, file!(), line!(), message, &[("error", error.into())]);
