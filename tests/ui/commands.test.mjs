@@ -96,7 +96,7 @@ test('fleet shows them on a page', async () => {
     const page = await tab(browser, { width: 360, expected: /ERR_CONNECTION_REFUSED/ });
     await page.goto(url);
     await page.getByRole('heading', { name: '3 of 4 clusters need attention' }).waitFor();
-    await page.getByText(/1 critical, 2 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
+    await page.getByText(/1 failing, 2 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
     await page.getByRole('heading', { name: '<b>at risk</b>' }).waitFor();
     await isAccessible(page, 'the fleet');
     const targets = await (await fetch(`${url}discovery`)).json();

@@ -112,8 +112,8 @@ test('the state of a cluster, with a next step unless it is healthy', () => {
     [[up, alarm('CORRUPT'), up], 'Corrupt', 'The members have different data', 'refused', true],
     [[down, up, up], 'Leader lost', 'The leader m1 does not answer', 'Writes wait', false],
     [[down, up, leaderless], 'No leader', 'There is no leader', 'm1 does not answer', false],
-    [[down, down, alarm('NOSPACE')], 'No quorum', 'Nothing can be written', 'A quorum is 2 of 3', false],
-    [[down, up], 'No quorum', 'Nothing can be written', 'A quorum is 2 of 2', false],
+    [[down, down, alarm('NOSPACE')], 'No quorum', 'Nothing can be written through this member', 'A quorum is 2 of 3', false],
+    [[down, up], 'No quorum', 'Nothing can be written through this member', 'A quorum is 2 of 2', false],
   ]) {
     const all = members.map((more, at) => ({ id: String(at + 1), name: `m${at + 1}`, learner: false, error: null, ...more }));
     const state = judge(String(all.length), all);

@@ -49,9 +49,9 @@ pub(crate) struct Backup {
 /// The settings of the backup, and where its state is kept.
 #[derive(Clone)]
 pub(crate) struct Plan {
-    settings: backup::Settings,
+    pub(crate) settings: backup::Settings,
     known: Arc<Known>,
-    /// Whether commands cannot fetch the answer from the client URLs, which serve only gRPC.
+    /// Whether commands before 1.1 cannot fetch the answer from the client URLs, which serve only gRPC.
     publishes: bool,
 }
 

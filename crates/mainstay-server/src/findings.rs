@@ -3,23 +3,27 @@
 //!
 //! Each member regularly examines what only it can see, and hands those findings to the others with its figures. From the
 //! figures of all, every member then computes the same list.
+//!
+//! Files are examined apart, on a thread of their own, so that a directory that hangs stops no other check.
 
 mod announced;
 mod certificates;
-mod cluster;
 mod own;
+mod settings;
+mod usage;
+mod vitals;
 
 use std::{
     collections::BTreeMap,
     env,
     sync::{
         Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
 
-use doctor::{Awaited, Finding, Kind};
+use doctor::{Action, Awaited, Finding, Kind, Report, Seen, Step, Vitals, Weight};
 use http::{Method, StatusCode};
 use node::Caller;
 use os::IgnorePoison;
@@ -27,9 +31,15 @@ use proto::etcdserverpb::MemberListRequest;
 use routes::{Mount, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Routes};
-use ui::{Seen, Site, StartupSite};
+use tokio::{
+    sync::{Notify, watch},
+    time::{sleep, timeout},
+};
+use ui::{Site, StartupSite};
 
-pub(crate) use self::{announced::Announced, certificates::Certificates, cluster::backup_answer, own::Own};
+pub(crate) use self::{
+    announced::Announced, certificates::Certificates, own::Own, settings::shared_settings, usage::PeerUsages,
+};
 use crate::{
     placement::page,
     startup_pages::{Reasons, StartupPages},
@@ -39,6 +49,12 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(10);
 /// With this variable, tests shorten [`INTERVAL`].
 const INTERVAL_VARIABLE: &str = "MAINSTAY_TEST_CHECK_MILLIS";
+/// An examination of the files that takes this many checks has hung.
+const STALLED_CHECKS: u32 = 12;
+/// Everybody may ask for an examination, so there is at least this pause between two.
+const EXAMINATION_PAUSE: Duration = Duration::from_millis(100);
+/// How long a report waits for the examination that was asked for.
+const FRESH_WAIT: Duration = Duration::from_millis(1500);
 
 fn interval() -> Duration {
     let millis = env::var(INTERVAL_VARIABLE).ok().and_then(|text| text.parse().ok());
@@ -51,6 +67,13 @@ pub(crate) struct Findings {
     pub(crate) certificates: Certificates,
     /// The result of the last examination of this member.
     own: Mutex<Vec<Finding>>,
+    /// When that examination began.
+    examined: watch::Sender<Instant>,
+    /// Begins the next one early.
+    examine_now: Notify,
+    /// The checks since that examination. They are counted, because a pause of the whole process is no stall.
+    checks_since: AtomicU32,
+    vitals: Mutex<Vitals>,
     /// The names of the members by their ids, at the last examination.
     names: Mutex<BTreeMap<String, String>>,
     /// Whether the member still waits for its first quorum, after the usual time of a start.
@@ -62,54 +85,111 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().ignore_poison()
 }
 
+fn stalled() -> Finding {
+    Finding {
+        kind: Kind::ChecksStalled,
+        weight: Weight::Warn,
+        what: "the member does not finish the checks of its files".into(),
+        at: Vec::new(),
+        why: "other problems may go unnoticed, and a start would hang too".into(),
+        next: "make its data directory and its certificates readable again; do not restart it before".into(),
+        cure: vec![Step::of(Action::FixDisk)],
+    }
+}
+
 impl Findings {
     pub(crate) fn new(summary: Arc<node::Summary>, certificates: Certificates) -> Arc<Findings> {
-        let announced = Mutex::new(Announced::new(Instant::now()));
         Arc::new(Findings {
             summary,
             certificates,
             own: Mutex::default(),
             names: Mutex::default(),
             is_waiting: AtomicBool::new(false),
-            announced,
+            announced: Mutex::default(),
+            examined: watch::Sender::new(Instant::now()),
+            examine_now: Notify::new(),
+            checks_since: AtomicU32::new(0),
+            vitals: Mutex::default(),
         })
     }
 
     /// Checks until the member stops.
-    pub(crate) async fn run(self: Arc<Self>, mut own: Own, site: Site, port: node::Port) {
+    pub(crate) async fn run(self: Arc<Self>, own: Own, site: Site, port: node::Port) {
+        let own = Arc::new(own);
+        let examinations = async {
+            loop {
+                self.examine(&own, &port).await;
+                sleep(EXAMINATION_PAUSE).await;
+                self.examine_now.notified().await;
+            }
+        };
+        tokio::join!(self.check(&site), examinations);
+    }
+
+    async fn check(&self, site: &Site) {
+        let mut window = vitals::Window::new();
         // Members that start together have no quorum and no backup at first, so the first check leaves out the cluster.
-        let mut found = self.examine(&mut own, &port).await;
+        let _ = timeout(FRESH_WAIT, self.examined.subscribe().changed()).await;
+        let mut found = self.own();
         loop {
             let named = self.named(found);
             lock(&self.announced).update(named, Instant::now());
-            tokio::time::sleep(interval()).await;
-            self.examine(&mut own, &port).await;
+            sleep(interval()).await;
+            self.checks_since.fetch_add(1, Relaxed);
+            self.refresh(FRESH_WAIT.min(interval())).await;
+            *lock(&self.vitals) = window.advance();
             found = self.of_cluster(&site.seen().await);
         }
     }
 
-    async fn examine(&self, own: &mut Own, port: &node::Port) -> Vec<Finding> {
+    /// Returns whether an examination has begun and ended in this time.
+    async fn refresh(&self, time: Duration) -> bool {
+        let asked = Instant::now();
+        self.examine_now.notify_one();
+        timeout(time, self.examined.subscribe().wait_for(|begun| *begun >= asked)).await.is_ok()
+    }
+
+    async fn examine(self: &Arc<Self>, own: &Arc<Own>, port: &node::Port) {
+        let begun = Instant::now();
         let list = port.member_list(Caller::internal(), MemberListRequest { linearizable: false }).await;
         let members = list.map(|list| list.members).unwrap_or_default();
         let started = members.iter().filter(|member| !member.name.is_empty());
         *lock(&self.names) =
             started.map(|member| (format!("{:x}", member.id), member.name.clone())).collect();
-        let mut found = own.examine(&self.summary, &members);
-        found.extend(self.certificates.examine());
-        for finding in &mut found {
-            finding.at = vec![self.summary.member_id.to_string()];
+        let findings = Arc::clone(self);
+        let own = Arc::clone(own);
+        let work =
+            move || [own.examine(&findings.summary, &members), findings.certificates.examine()].concat();
+        // After a panic, the examination counts as stalled.
+        if let Ok(found) = tokio::task::spawn_blocking(telemetry::scope::inherit(work)).await {
+            *lock(&self.own) = found;
+            self.checks_since.store(0, Relaxed);
+            self.examined.send_replace(begun);
         }
-        lock(&self.own).clone_from(&found);
-        found
     }
 
-    /// See [`ui::Facts::findings`].
-    pub(crate) fn own(&self) -> Vec<Value> {
-        let waiting = self.is_waiting.load(Relaxed).then(|| Awaited::Quorum.finding());
-        let stall = lock(&self.announced).stall(Instant::now());
-        let located = |finding| Finding { at: vec![self.summary.member_id.to_string()], ..finding };
-        let current: Vec<Finding> = waiting.into_iter().chain(stall).map(located).collect();
-        current.iter().chain(&*lock(&self.own)).map(|finding| json!(finding)).collect()
+    /// See [`Report::findings`].
+    pub(crate) fn own(&self) -> Vec<Finding> {
+        let mut found = Vec::from_iter(self.is_waiting.load(Relaxed).then(|| Awaited::Quorum.finding()));
+        found.extend((self.checks_since.load(Relaxed) > STALLED_CHECKS).then(stalled));
+        found.extend(vitals::of_log());
+        found.extend(lock(&self.vitals).findings());
+        found.extend(lock(&self.own).iter().cloned());
+        found.into_iter().map(|finding| finding.located(self.summary.member_id.to_string())).collect()
+    }
+
+    /// The latency of syncs while the disk is found slow. The last seconds alone may have had no sync.
+    pub(crate) fn slow_sync_seconds(&self) -> Option<f64> {
+        let vitals = lock(&self.vitals);
+        vitals.findings().iter().any(|finding| finding.kind == Kind::DiskSlow).then(|| vitals.syncs.p99())
+    }
+
+    /// With `is_fresh`, the report has what a restart would meet now.
+    async fn report(&self, site: &Site, is_fresh: bool) -> Report {
+        let is_stale = is_fresh && !self.refresh(FRESH_WAIT).await;
+        let mut report = site.report();
+        report.findings.extend(is_stale.then(|| stalled().located(report.id.to_string())));
+        report
     }
 
     fn named(&self, found: Vec<Finding>) -> Vec<Finding> {
@@ -151,17 +231,25 @@ impl Findings {
 
     /// All findings about these members, which are named by their ids.
     pub(crate) fn of_cluster(&self, seen: &[Seen]) -> Vec<Finding> {
-        cluster::findings(seen, &self.summary, &self.summary.learners())
+        let mut found = doctor::as_seen_by(self.summary.member_id.0, seen);
+        let quotas = self.summary.quotas();
+        found.extend(doctor::of_quotas_in_public(&quotas));
+        if !quotas.rules.is_empty() {
+            let lax =
+                seen.iter().filter(|one| one.status.as_ref().is_ok_and(|report| !report.enforces_quotas));
+            found.extend(lax.map(|one| doctor::of_unenforced_quotas(one.label())));
+        }
+        found
     }
 
     /// The series of findings and certificates, in the text format of Prometheus.
     pub(crate) fn series(&self) -> String {
-        self.certificates.series() + &lock(&self.announced).series(Instant::now())
+        self.certificates.series() + &lock(&self.announced).series()
     }
 
     /// Adds the pages for commands. `site` refuses cross-site browser requests.
     pub(crate) fn mount(self: &Arc<Self>, routes: Routes, site: &Site) -> Routes {
-        [Route::Findings, Route::Authorities].into_iter().fold(routes, |routes, route| {
+        [Route::Findings, Route::Report, Route::Authorities].into_iter().fold(routes, |routes, route| {
             let findings = Arc::clone(self);
             let site = site.clone();
             routes.mount(route, move |peer, request| {
@@ -176,6 +264,9 @@ impl Findings {
                         }
                         None if route == Route::Authorities => {
                             page(&json!(findings.certificates.authorities()))
+                        }
+                        None if route == Route::Report => {
+                            page(&json!(findings.report(&site, request.uri.query() == Some("fresh")).await))
                         }
                         None => page(&findings.for_commands(&site.seen().await)),
                     }

@@ -76,7 +76,8 @@ impl Prepared {
         let Some(storage) = open_storage(&plan, &settings, stop)? else { return Ok(true) };
         let known = backup.as_ref().map(backups::Plan::known);
         let ignored = settings.ignored.clone();
-        let setup = Setup { command_line, storage, backup: known, ignored, embedded };
+        let shared = crate::findings::shared_settings(&settings, backup.as_ref().map(|plan| &plan.settings));
+        let setup = Setup { command_line, storage, backup: known, ignored, shared, embedded };
         let mut repairs = 0;
         let mut lost = None;
         loop {

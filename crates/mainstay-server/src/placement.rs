@@ -5,13 +5,12 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use doctor::{Finding, Layout, Placement, PlacementReport};
+use doctor::{Id, Placement, PlacementReport};
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
 use node::NodeHandle;
 use routes::{Mount, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Routes};
-use types::MemberId;
 use ui::Site;
 
 /// The longest hold. `--leader-priority` is the way to choose a leader for good.
@@ -58,13 +57,13 @@ impl Reporter {
         Arc::new(Reporter { configured, handle, questions, start })
     }
 
-    fn report(&self) -> PlacementReport {
+    pub(crate) fn report(&self) -> PlacementReport {
         let summary = self.handle.summary();
         let own = summary.member_id;
         let mut report = PlacementReport {
-            id: own.to_string(),
+            id: Id(own.0),
             start: self.start.clone(),
-            members: [(own.to_string(), self.configured.own.clone())].into(),
+            members: [(Id(own.0), self.configured.own.clone())].into(),
             connected: Vec::new(),
             warning_round_trip_ms: millis(self.configured.warning_round_trip),
             leadership_held_seconds: summary.leadership_held().as_secs(),
@@ -72,25 +71,15 @@ impl Reporter {
         let Some(questions) = &self.questions else { return report };
         for id in questions.others().into_iter().chain([own]) {
             if questions.is_connected(id) {
-                report.connected.push(id.to_string());
+                report.connected.push(Id(id.0));
             }
             if let Some(peer::Announcement { zone, standing }) = questions.announcement(id) {
                 let quorum_round_trip_ms = standing.quorum_round_trip.map(millis);
                 let placement = Placement { zone, leader_priority: standing.priority, quorum_round_trip_ms };
-                report.members.insert(id.to_string(), placement);
+                report.members.insert(Id(id.0), placement);
             }
         }
         report
-    }
-
-    /// The sources for the web page.
-    pub(crate) fn zones(self: &Arc<Self>) -> ui::Zones {
-        let reporter = Arc::clone(self);
-        let summary = self.handle.summary();
-        ui::Zones {
-            own_report: Box::new(move || json!(reporter.report())),
-            of_cluster: Box::new(move |seen| with_layout(seen, &summary.learners(), zones)),
-        }
     }
 
     /// Adds the report and the hold. `site` refuses cross-site browser requests.
@@ -138,41 +127,4 @@ pub(crate) fn page(json: &Value) -> Answer {
     let mut response = Response::new(bytes::Bytes::from(json.to_string()));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response.into()
-}
-
-/// The doctor's findings about zones and distances.
-pub(crate) fn findings(seen: &[ui::Seen], learners: &[MemberId]) -> Vec<Finding> {
-    with_layout(seen, learners, |layout| layout.findings())
-}
-
-fn zones(layout: Layout<'_>) -> Value {
-    let object = |zone: &doctor::Zone<'_>| {
-        let members: Vec<String> = zone.members.iter().map(|one| one.label()).collect();
-        json!({ "name": zone.name, "members": members, "may_be_lost": zone.may_be_lost })
-    };
-    layout.zones().iter().map(object).collect()
-}
-
-/// Members that report no figures, such as etcd's, are included, because the quorum depends on them too.
-fn with_layout<T>(seen: &[ui::Seen], learners: &[MemberId], read: impl FnOnce(Layout<'_>) -> T) -> T {
-    let parse = |id: &str| u64::from_str_radix(id, 16).unwrap_or_default();
-    let member = |one: &ui::Seen| {
-        let id = parse(&one.id);
-        let leader = one.facts.as_ref().map_or(0, |facts| parse(&facts.leader));
-        let status = one
-            .error
-            .clone()
-            .map_or(Ok(proto::etcdserverpb::StatusResponse { leader, ..Default::default() }), Err);
-        doctor::Seen {
-            id,
-            name: String::new(),
-            learner: learners.contains(&MemberId(id)),
-            endpoint: String::new(),
-            status,
-        }
-    };
-    let report = |one: &ui::Seen| serde_json::from_value(one.facts.as_ref()?.placement.clone()?).ok();
-    let members: Vec<doctor::Seen> = seen.iter().map(member).collect();
-    let reports: Vec<PlacementReport> = seen.iter().filter_map(report).collect();
-    read(Layout { seen: &members, reports: &reports })
 }

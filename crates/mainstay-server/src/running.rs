@@ -122,8 +122,14 @@ impl Running {
         let network = Network { listen, ui, ..plan::network_defaults() };
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
         let command_line = config::command_line();
-        let setup =
-            Setup { command_line, storage, backup, ignored: Vec::new(), embedded: Embedded::default() };
+        let setup = Setup {
+            command_line,
+            storage,
+            backup,
+            ignored: Vec::new(),
+            shared: Default::default(),
+            embedded: Embedded::default(),
+        };
         Running::from_plan(plan, &setup, stop)
     }
 
@@ -158,7 +164,11 @@ impl Running {
         let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let exposure =
             Exposure::new(&network.listen, peers.as_ref().and_then(|plan| plan.certificate.clone()));
-        let examination = findings::Own::new(Arc::clone(&exposure), &config, &setup.ignored);
+        let usages = findings::PeerUsages::new(
+            &network.listen,
+            peers.as_ref().and_then(|plan| plan.certificate.clone()),
+        );
+        let examination = findings::Own::new(Arc::clone(&exposure), usages, &config, &setup.ignored);
         let (member, peer_server, questions) = match peers {
             None => (node::start(config, Arc::clone(&storage.disk))?, None, None),
             Some(plan) => {
@@ -185,7 +195,7 @@ impl Running {
             Arc::clone(&counters),
             setup,
             encryption.clone(),
-            placement.zones(),
+            Arc::clone(&placement),
         )?;
         exposure.warn(handle.summary().auth_enabled());
         let mut config = server_config();

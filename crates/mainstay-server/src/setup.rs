@@ -11,6 +11,7 @@ pub(crate) struct Setup {
     /// The state of the backup, if the member keeps one.
     pub(crate) backup: Option<Arc<Known>>,
     pub(crate) ignored: Vec<config::Ignored>,
+    pub(crate) shared: doctor::SharedSettings,
     pub(crate) embedded: Embedded,
 }
 

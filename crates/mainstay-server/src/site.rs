@@ -6,16 +6,13 @@ use std::{
     time::Duration,
 };
 
+use doctor::{Report, Seen};
 use routes::Route;
 use serde_json::json;
 use types::MemberId;
-use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
+use ui::{Asked, MethodTotals, Names, Site, Sources};
 
-use crate::{
-    findings::{Findings, backup_answer},
-    setup::Setup,
-    storage::encryption,
-};
+use crate::{findings::Findings, placement::Reporter, setup::Setup, storage::encryption};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const TIMEOUT: Duration = Duration::from_millis(800);
@@ -45,25 +42,30 @@ pub(crate) fn start(
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
     setup: &Setup,
     keys: encryption::Handle,
-    zones: ui::Zones,
+    placement: Arc<Reporter>,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
-    let backups = setup.backup.clone();
     let for_page = Arc::clone(findings);
-    let doctor = Box::new(move |seen: &[Seen]| doctor::document(for_page.of_cluster(seen)));
-    let for_members = Arc::clone(findings);
-    let own_findings = Box::new(move || for_members.own());
+    let doctor = Box::new(move |seen: &[Seen]| for_page.of_cluster(seen));
+    let for_report = Arc::clone(findings);
+    let known = setup.backup.clone();
+    let settings = setup.shared.clone();
+    let complete = Box::new(move |figures: Report| {
+        let placement = placement.report();
+        Report {
+            backup: known.as_ref().and_then(|known| known.answer()),
+            encryption: Some(keys.report()),
+            start: Some(placement.start.clone()),
+            placement: Some(placement),
+            findings: for_report.own(),
+            settings: settings.clone(),
+            sync_seconds: for_report.slow_sync_seconds().unwrap_or(figures.sync_seconds),
+            ..figures
+        }
+    });
     let methods = Box::new(move || counters.get().map_or_else(Vec::new, |counters| totals(counters)));
-    let backups = Backups {
-        own_answer: {
-            let known = backups.clone();
-            Box::new(move || Some(json!(known.as_ref()?.answer()?)))
-        },
-        answer: |seen| backup_answer(seen).map(|summary| json!(summary)),
-        page: backups.map(|known| Box::new(move || known.to_json()) as Box<_>),
-    };
-    let encryption = Box::new(move || json!(keys.report()));
-    let sources = Sources { others, doctor, own_findings, methods, backups, encryption, zones };
+    let backups = setup.backup.clone().map(|known| Box::new(move || known.to_json()) as Box<_>);
+    let sources = Sources { others, doctor, complete, methods, backups };
     Site::start(Arc::clone(&findings.summary), names, sources)
 }
 

@@ -17,6 +17,7 @@ mod header;
 pub mod json;
 mod operation;
 pub mod outline;
+pub mod pages;
 mod put;
 pub mod raft;
 mod range;

@@ -70,7 +70,7 @@ pub fn watch_thread() {
 }
 
 /// The number of panics so far; `None` if they are not counted.
-pub(crate) fn count() -> Option<u64> {
+pub fn count() -> Option<u64> {
     COUNTING.is_completed().then(|| COUNT.load(Ordering::Relaxed))
 }
 

@@ -53,10 +53,8 @@ impl Error {
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Error::WatchCanceled(message) => Reason::of(message),
-            other => match other.status()?.source().and_then(|source| source.downcast_ref()) {
-                Some(HttpStatus(StatusCode::NOT_FOUND)) => Some(Reason::PageNotFound),
-                _ => Reason::of(other.status()?.message()),
-            },
+            _ if self.http_status() == Some(404) => Some(Reason::PageNotFound),
+            other => Reason::of(other.status()?.message()),
         }
     }
 
@@ -64,6 +62,18 @@ impl Error {
     pub fn is_unanswered(&self) -> bool {
         matches!(self, Error::TimeUp(_))
             || matches!(self.status().map(Status::code), Some(Code::Unavailable | Code::DeadlineExceeded))
+    }
+
+    /// Whether the time of the call has run out, here or at the server.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Error::TimeUp(_))
+            || self.status().is_some_and(|status| status.code() == Code::DeadlineExceeded)
+    }
+
+    /// The status code with which a page was refused.
+    pub fn http_status(&self) -> Option<u16> {
+        let HttpStatus(status) = self.status()?.source()?.downcast_ref()?;
+        Some(status.as_u16())
     }
 
     /// Whether a server refused with exactly this message.

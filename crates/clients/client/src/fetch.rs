@@ -72,6 +72,10 @@ async fn exchange(
             .find_map(|cause| cause.downcast_ref())
             .map_or_else(|| Status::unavailable(failure.to_string()).into(), broken)
     })?;
+    outcome(method, status, body)
+}
+
+pub(crate) fn outcome(method: &str, status: StatusCode, body: String) -> Result<String, Error> {
     match status {
         StatusCode::OK => Ok(body),
         _ if method == "POST" && !body.trim().is_empty() => Err(Status::unavailable(body.trim()).into()),

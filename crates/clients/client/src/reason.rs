@@ -22,10 +22,16 @@ pub enum Reason {
     UserExists,
     UserNotFound,
     Unhealthy,
+    AuthenticationFailed,
+    InvalidToken,
+    TooFewStarted,
 }
 
 /// The messages of etcd.
-const MESSAGES: [(Reason, &str); 15] = [
+const MESSAGES: [(Reason, &str); 18] = [
+    (Reason::AuthenticationFailed, "etcdserver: authentication failed, invalid user ID or password"),
+    (Reason::InvalidToken, "etcdserver: invalid auth token"),
+    (Reason::TooFewStarted, "etcdserver: re-configuration failed due to not enough started members"),
     (Reason::Compacted, "etcdserver: mvcc: required revision has been compacted"),
     (Reason::Corrupt, "etcdserver: corrupt cluster"),
     (Reason::FutureRevision, "etcdserver: mvcc: required revision is a future revision"),

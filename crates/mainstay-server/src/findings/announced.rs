@@ -11,14 +11,12 @@ use telemetry::log;
 
 /// A finding that stays is logged again after this time.
 const REMINDER: Duration = Duration::from_secs(24 * 3600);
-/// Checks that are older than this prove nothing.
-const AGE_MAX: Duration = Duration::from_secs(120);
 
 /// Identifies a finding. Its text changes with figures and times.
 type Key = (Kind, Weight, Vec<String>);
 
+#[derive(Default)]
 pub(crate) struct Announced {
-    checked: Instant,
     /// All kinds that the last check has found.
     kinds: BTreeSet<Kind>,
     /// The findings that alert, with the time of their last line in the log.
@@ -31,33 +29,10 @@ fn announce(finding: &Finding) {
 }
 
 impl Announced {
-    pub(crate) fn new(now: Instant) -> Announced {
-        Announced { checked: now, kinds: BTreeSet::new(), alerting: BTreeMap::new() }
-    }
-
     /// Leaves out the findings that must last to count, unless the last check has found them too.
     pub(super) fn confirmed(&self, mut found: Vec<Finding>) -> Vec<Finding> {
         found.retain(|finding| self.is_confirmed(finding));
         found
-    }
-
-    /// The finding if the checks hang. Then no check can log it, so whoever asks first does.
-    pub(super) fn stall(&mut self, now: Instant) -> Option<Finding> {
-        if now.saturating_duration_since(self.checked) <= AGE_MAX {
-            return None;
-        }
-        let finding = Finding {
-            kind: Kind::ChecksStalled,
-            weight: Weight::Warn,
-            what: "a member has not finished its checks for two minutes".into(),
-            at: Vec::new(),
-            why: "other problems may go unnoticed".into(),
-            next: "check that its data directory and its certificates can be read, and restart it".into(),
-        };
-        if self.alerting.insert((finding.kind, finding.weight, Vec::new()), now).is_none() {
-            announce(&finding);
-        }
-        Some(finding)
     }
 
     fn is_confirmed(&self, finding: &Finding) -> bool {
@@ -80,13 +55,11 @@ impl Announced {
         for kind in kinds_of(&self.alerting).difference(&kinds_of(&alerting)) {
             log!(Info, "a problem is gone", "finding" => kind.id());
         }
-        *self =
-            Announced { checked: now, kinds: found.iter().map(|finding| finding.kind).collect(), alerting };
+        *self = Announced { kinds: found.iter().map(|finding| finding.kind).collect(), alerting };
     }
 
     /// A series for each kind and severity that alerts, and none otherwise.
-    pub(crate) fn series(&mut self, now: Instant) -> String {
-        self.stall(now);
+    pub(crate) fn series(&self) -> String {
         let all: BTreeSet<(Kind, Weight)> = self.alerting.keys().map(|key| (key.0, key.1)).collect();
         let mut text = String::new();
         if !all.is_empty() {
@@ -107,23 +80,29 @@ mod tests {
 
     fn finding(kind: Kind) -> Finding {
         let what = kind.id().to_owned();
-        Finding { kind, weight: Weight::Warn, what, at: Vec::new(), why: String::new(), next: String::new() }
+        Finding {
+            kind,
+            weight: Weight::Warn,
+            what,
+            at: Vec::new(),
+            why: String::new(),
+            next: String::new(),
+            cure: Vec::new(),
+        }
     }
 
     #[test]
-    fn what_alerts_is_exported_while_it_lasts_and_silence_is_a_finding() {
+    fn what_alerts_is_exported_while_it_lasts() {
         let now = Instant::now();
-        let mut announced = Announced::new(now);
-        let mut check = |kinds: &[Kind], scraped: Instant| {
+        let mut announced = Announced::default();
+        let mut check = |kinds: &[Kind]| {
             announced.update(kinds.iter().copied().map(finding).collect(), now);
-            let series = announced.series(scraped);
+            let series = announced.series();
             series.lines().filter_map(|line| line.split('"').nth(1)).collect::<Vec<_>>().join(" ")
         };
         let all = [Kind::MemberDown, Kind::Backup, Kind::Voters, Kind::DiskSlow];
-        assert_eq!(check(&all, now), "backup");
-        assert_eq!(check(&all, now), "member-down backup");
-        assert_eq!(check(&[], now), "");
-        assert_eq!(check(&[], now + 2 * AGE_MAX), "checks-stalled");
-        assert_eq!(check(&[], now), "");
+        assert_eq!(check(&all), "backup");
+        assert_eq!(check(&all), "member-down backup");
+        assert_eq!(check(&[]), "");
     }
 }

@@ -147,6 +147,7 @@ impl Certificates {
             at: Vec::new(),
             why: "the member goes on with the old ones, but a restart would fail".into(),
             next: "put valid files back, which the member's user may read; do not restart it before".into(),
+            cure: vec![doctor::Step::of(doctor::Action::FixCertificates)],
         })
     }
 

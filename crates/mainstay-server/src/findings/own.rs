@@ -1,23 +1,22 @@
-//! Examines a member's disk, descriptors, clock, peer port, addresses and settings.
+//! Examines a member's free space, clock, peer port, addresses and settings. This may block.
 
 use std::{
     fs,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use doctor::{Finding, Kind, Metrics, Weight};
+use doctor::{Action, Finding, Kind, Step, Weight};
 use node::Summary;
 use proto::etcdserverpb as pb;
 use types::MemberId;
 use usertext::escape::{shell_path, shell_word};
 use vfs::{Disk, RealDisk};
 
+use super::usage::PeerUsages;
 use crate::peer_port::Exposure;
 
-/// A disk is judged by the last one or two periods of this many checks, so that its finding ends after it has recovered.
-const DISK_PERIOD_CHECKS: u32 = 30;
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;
 /// Raft needs no clock. Backups call a minute late.
@@ -25,37 +24,39 @@ const DRIFT_MAX: Duration = Duration::from_secs(30);
 /// What a member advertises if no flag says otherwise. Many members are restarted without the flag.
 const DEFAULT_URL: &str = "http://localhost:2380";
 
-/// The state of the examination.
+/// What is examined.
 pub(crate) struct Own {
     exposure: Arc<Exposure>,
     advertised_peer_urls: Vec<String>,
     snap_dir: PathBuf,
     wal_dir: PathBuf,
     ignored: Vec<config::Ignored>,
-    /// The histograms of the disk at the start of the previous period; `None` in the first period.
-    previous: Option<Metrics>,
-    current: Metrics,
-    current_since: Instant,
+    usages: PeerUsages,
 }
 
 impl Own {
-    pub(crate) fn new(exposure: Arc<Exposure>, config: &node::Config, ignored: &[config::Ignored]) -> Own {
+    pub(crate) fn new(
+        exposure: Arc<Exposure>,
+        usages: PeerUsages,
+        config: &node::Config,
+        ignored: &[config::Ignored],
+    ) -> Own {
         Own {
             exposure,
             advertised_peer_urls: config.advertise_peer_urls.clone(),
             snap_dir: config.snap_dir(),
             wal_dir: config.wal_dir(),
             ignored: ignored.to_vec(),
-            previous: None,
-            current: Metrics::default(),
-            current_since: Instant::now(),
+            usages,
         }
     }
 
     /// The findings, without the affected member.
-    pub(super) fn examine(&mut self, summary: &Summary, members: &[pb::Member]) -> Vec<Finding> {
+    pub(super) fn examine(&self, summary: &Summary, members: &[pb::Member]) -> Vec<Finding> {
         let mut found = Vec::new();
-        doctor::from_metrics("", &self.recent_metrics(), &mut found);
+        if members.len() != 1 {
+            found.extend(self.usages.examine());
+        }
         if summary.auth_enabled() {
             found.extend(self.exposure.admits().finding(String::new()));
         }
@@ -70,16 +71,6 @@ impl Own {
         found.extend(listed.and_then(|listed| of_peer_urls(listed, &self.advertised_peer_urls)));
         found
     }
-
-    fn recent_metrics(&mut self) -> Metrics {
-        let metrics = Metrics::read(&telemetry::page());
-        let of_disks = metrics.of_disks();
-        if self.current_since.elapsed() >= super::interval() * DISK_PERIOD_CHECKS {
-            self.previous = Some(std::mem::replace(&mut self.current, metrics.of_disks()));
-            self.current_since = Instant::now();
-        }
-        metrics.since(self.previous.as_ref().unwrap_or(&of_disks))
-    }
 }
 
 fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
@@ -91,6 +82,7 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
         at: Vec::new(),
         why: "on a full disk writes are refused, and the database cannot be defragmented".into(),
         next: format!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
+        cure: vec![Step::of(Action::FixDisk)],
     })
 }
 
@@ -104,6 +96,7 @@ fn of_drift(drift: Duration) -> Option<Finding> {
         why: "backups get wrong times or seem late, and certificates and tokens are judged wrongly".into(),
         next: "set the machine's clock, for example with `timedatectl set-ntp true`; no restart is needed"
             .into(),
+        cure: vec![Step::of(Action::FixClock)],
     })
 }
 
@@ -115,6 +108,7 @@ fn of_ignored(ignored: &config::Ignored) -> Finding {
         at: Vec::new(),
         why: "the member runs without the protection that the setting should give".into(),
         next: ignored.next.clone(),
+        cure: vec![Step::of(Action::FixSettings)],
     }
 }
 
@@ -139,5 +133,28 @@ fn of_peer_urls(listed: &pb::Member, advertised: &[String]) -> Option<Finding> {
             listed.id,
             shell_word(&advertised)
         ),
+        cure: Vec::new(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_check_has_both_answers() {
+        let listed = pb::Member { peer_ur_ls: vec!["http://a:2380".into()], ..pb::Member::default() };
+        let advertising = |url: &str| of_peer_urls(&listed, &[url.to_owned()]);
+        for (well, unwell, kind) in [
+            (of_drift(DRIFT_MAX), of_drift(2 * DRIFT_MAX), Kind::Clock),
+            (of_free_space(Path::new("."), 0), of_free_space(Path::new("."), u64::MAX), Kind::DiskFilling),
+            (
+                advertising("http://a:2380").or(advertising(DEFAULT_URL)),
+                advertising("http://a:2480"),
+                Kind::WrongPeerUrl,
+            ),
+        ] {
+            assert_eq!((well.is_none(), unwell.map(|finding| finding.kind)), (true, Some(kind)));
+        }
+    }
 }

@@ -52,7 +52,7 @@ impl Others {
             Ok(page) => page,
             Err(error) => return Answer::Silent(error.to_string()),
         };
-        let facts = page.and_then(|page| serde_json::from_slice::<ui::Facts>(&page).ok());
+        let facts = page.and_then(|page| serde_json::from_slice::<doctor::Report>(&page).ok());
         if let Some(facts) = facts.filter(|facts| facts.db_bytes > 0) {
             return Answer::Size(Size::new(facts.db_bytes, facts.db_bytes_in_use, facts.quota_bytes));
         }

@@ -31,7 +31,7 @@ impl KeyWait<'_> {
         KeyWait {
             plan,
             begun,
-            announced: Arc::new(Mutex::new(Announced::new(begun))),
+            announced: Arc::new(Mutex::new(Announced::default())),
             server: OnceCell::new(),
         }
     }
@@ -41,7 +41,7 @@ impl KeyWait<'_> {
         if self.begun.elapsed() < DELAY {
             return;
         }
-        let finding = Finding { at: vec![self.plan.node.name.clone()], ..Awaited::Key.finding() };
+        let finding = Awaited::Key.finding().located(self.plan.node.name.clone());
         self.announced.lock().ignore_poison().update(vec![finding.clone()], Instant::now());
         self.server.get_or_init(|| self.serve(finding));
     }
@@ -54,7 +54,7 @@ impl KeyWait<'_> {
         let announced = Arc::clone(&self.announced);
         let pages = StartupPages {
             reasons: Arc::new(move || Box::pin(std::future::ready(vec![finding.clone()]))),
-            series: Arc::new(move || announced.lock().ignore_poison().series(Instant::now())),
+            series: Arc::new(move || announced.lock().ignore_poison().series()),
             site: StartupSite::new(site_names(&self.plan.node, listen)),
             has_ui: self.plan.network.ui,
         };

@@ -125,9 +125,15 @@ enum Source {
     /// Shared with the connection, which discards what the application does not read.
     Http1(Rc<RefCell<Incoming>>),
     Http2(http2::Body),
+    Empty,
 }
 
 impl RequestBody {
+    /// No body, for a request that a server makes to itself.
+    pub fn empty() -> RequestBody {
+        RequestBody(Source::Empty)
+    }
+
     pub(crate) fn http1(body: Rc<RefCell<Incoming>>) -> RequestBody {
         RequestBody(Source::Http1(body))
     }
@@ -146,6 +152,7 @@ impl RequestBody {
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Gone>> {
         match &mut self.0 {
+            Source::Empty => Poll::Ready(Ok(None)),
             Source::Http1(body) => loop {
                 match ready!(Pin::new(&mut *body.borrow_mut()).poll_frame(cx)) {
                     // Trailers are ignored.
@@ -185,7 +192,7 @@ impl Body for RequestBody {
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
             Source::Http1(body) => body.borrow().size_hint(),
-            Source::Http2(_) => SizeHint::default(),
+            Source::Http2(_) | Source::Empty => SizeHint::default(),
         }
     }
 }

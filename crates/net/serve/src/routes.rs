@@ -131,12 +131,24 @@ impl Routes {
 
     /// Serves a gRPC call.
     pub async fn call<T>(&self, thread: Rc<Thread>, peer: Rc<Peer>, request: http2::Request<T>) {
+        let service = self.service_of(request.head.parts.uri.path());
+        Routes::call_handler(service.map(|service| &*service.call), thread, peer, request).await;
+    }
+
+    /// Serves a gRPC call with a handler that is not mounted, because it belongs to one thread. Without a handler, the
+    /// service is unknown.
+    pub async fn call_handler<T>(
+        handler: Option<impl FnOnce(Call) -> CallFuture>,
+        thread: Rc<Thread>,
+        peer: Rc<Peer>,
+        request: http2::Request<T>,
+    ) {
         let http2::Request { head, timeout, body, mut reply } = request;
         let mut parts = head.parts.clone();
         if let Some(timeout) = timeout {
             parts.headers.insert(TIMEOUT, timeout);
         }
-        let (parsed, service) = match self.route(&parts) {
+        let (parsed, handler) = match Routes::route(handler, &parts) {
             Ok(routed) => routed,
             Err(refusal) => {
                 let NotGrpc { http, status, content_type } = refusal;
@@ -163,14 +175,14 @@ impl Routes {
             requests: Requests(framed),
             replies: Replies { exchange: Rc::clone(&exchange), hold: None, thread },
         };
-        run((service.call)(call), exchange, hold).await;
+        run(handler(call), exchange, hold).await;
     }
 
-    fn route(&self, parts: &Parts) -> Result<(head::Head, &Service), NotGrpc> {
+    fn route<H>(handler: Option<H>, parts: &Parts) -> Result<(head::Head, H), NotGrpc> {
         let parsed = head::parse(parts)?;
         let path = parts.uri.path();
-        match self.service_of(path) {
-            Some(service) => Ok((parsed, service)),
+        match handler {
+            Some(handler) => Ok((parsed, handler)),
             None => {
                 let status = match path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) {
                     Some((service, _)) => Status::unknown_service(service),

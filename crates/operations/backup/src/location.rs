@@ -310,6 +310,12 @@ impl Target {
         format!("{:08x}", crc32c::crc32c(self.url.as_bytes()))
     }
 
+    /// The public keys that new objects are encrypted to, sorted.
+    #[must_use]
+    pub fn public_keys(&self) -> Vec<String> {
+        self.packing.public_keys()
+    }
+
     /// The name for messages.
     #[must_use]
     pub fn url(&self) -> &str {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tls::validity::Validity;
 
-use crate::{Finding, Kind, Weight};
+use crate::{Action, Finding, Kind, Step, Weight};
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
@@ -58,7 +58,15 @@ impl Holder {
         };
         // A client that is left behind does not make the cluster fail.
         let weight = if left < 0 && self != Holder::Client { Weight::Fail } else { Weight::Warn };
-        Some(Finding { kind, weight, what, at: Vec::new(), why: why.into(), next })
+        Some(Finding {
+            kind,
+            weight,
+            what,
+            at: Vec::new(),
+            why: why.into(),
+            next,
+            cure: vec![Step::of(Action::FixCertificates)],
+        })
     }
 }
 

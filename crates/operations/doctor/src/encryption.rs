@@ -2,7 +2,7 @@
 
 use keysource::{Problem, Report};
 
-use crate::{Finding, Kind, Weight};
+use crate::{Action, Finding, Kind, Step, Weight};
 
 /// Checks the reports of the members that answer. Each comes with the member's name.
 pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
@@ -12,6 +12,11 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
     for (name, report) in reports {
         let mut add = |kind, weight, what: &str, why: &str, next: &str| {
             let at = vec![name.clone()];
+            let action = match report.key.as_ref().and_then(|key| key.problem) {
+                _ if kind != Kind::EncryptionKey => Some(Action::FixSettings),
+                Some(Problem::Unavailable | Problem::WrongKey) => Some(Action::FixKey),
+                Some(Problem::RotationFailed) | None => None,
+            };
             found.push(Finding {
                 kind,
                 weight,
@@ -19,6 +24,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 at,
                 why: why.into(),
                 next: next.to_owned(),
+                cure: action.into_iter().map(|action| Step::at(action, name.clone())).collect(),
             });
         };
         if report.backup_in_clear {

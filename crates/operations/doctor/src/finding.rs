@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{Kind, Urgency};
+use crate::{Action, Kind, Step, Urgency};
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,8 +38,11 @@ pub struct Finding {
     pub at: Vec<String>,
     /// Its consequence.
     pub why: String,
-    /// The remedy.
+    /// The remedy, for people.
     pub next: String,
+    /// The same for programs. Empty if a person has to decide, or if a member before 1.1 has made the finding.
+    #[serde(default)]
+    pub cure: Vec<Step>,
 }
 
 impl Finding {
@@ -48,14 +51,47 @@ impl Finding {
         if self.at.is_empty() { self.what.clone() } else { format!("{} ({})", self.what, self.at.join(", ")) }
     }
 
-    /// Replaces the ids of members with what `label` returns for them; it gets the other words too. The advice keeps the
+    /// Makes it a finding about this member.
+    #[must_use]
+    pub fn located(mut self, member: String) -> Finding {
+        for step in self.cure.iter_mut().filter(|step| step.action != Action::Run) {
+            step.member.clone_from(&member);
+        }
+        Finding { at: vec![member], ..self }
+    }
+
+    /// Replaces the ids of members with what `label` returns for them; it gets the other words too. Commands keep the
     /// ids: unlike names, they are unique and safe in a shell.
     #[must_use]
-    pub fn named(self, label: impl Fn(&str) -> String) -> Finding {
+    pub fn named(mut self, label: impl Fn(&str) -> String) -> Finding {
+        for step in self.cure.iter_mut().filter(|step| step.action != Action::Run) {
+            step.member = label(&step.member);
+            step.args = step.args.iter().map(|arg| label(arg)).collect();
+        }
+        let prose = |text: &str| text.split(' ').map(&label).collect::<Vec<_>>().join(" ");
+        Finding { what: prose(&self.what), at: self.at.iter().map(|id| label(id)).collect(), ..self }
+    }
+
+    /// Whether the affected members work now, but might not start or rejoin after a stop.
+    pub fn blocks_restart(&self) -> bool {
+        match self.kind {
+            Kind::TlsFiles | Kind::CertificateUsage | Kind::ChecksStalled => true,
+            // Open connections outlive their certificates.
+            Kind::MemberCertificate | Kind::AuthorityCertificate => self.weight == Weight::Fail,
+            _ => self.cure.iter().any(|step| step.action == Action::FixKey),
+        }
+    }
+
+    /// The finding for something that could not be asked, and without which the cluster cannot be called healthy.
+    pub fn unchecked(what: String, member: String, next: &str) -> Finding {
         Finding {
-            what: self.what.split(' ').map(&label).collect::<Vec<_>>().join(" "),
-            at: self.at.iter().map(|id| label(id)).collect(),
-            ..self
+            kind: Kind::Unchecked,
+            weight: Weight::Warn,
+            what,
+            at: vec![member],
+            why: "it may have problems that are not shown here".into(),
+            next: next.into(),
+            cure: Vec::new(),
         }
     }
 
@@ -78,6 +114,8 @@ pub fn ranked(found: Vec<Finding>) -> Vec<Finding> {
             Some(other) => {
                 finding.at.retain(|member| !other.at.contains(member));
                 other.at.extend(finding.at);
+                finding.cure.retain(|step| !other.cure.contains(step));
+                other.cure.extend(finding.cure);
             }
             None => all.push(finding),
         }
@@ -86,7 +124,7 @@ pub fn ranked(found: Vec<Finding>) -> Vec<Finding> {
     all
 }
 
-/// The [`ranked`] findings, as objects with `id`, `weight`, `what`, `at`, `why`, `next` and `alerts`.
+/// The [`ranked`] findings, as objects with `id`, `weight`, `what`, `at`, `why`, `next`, `cure` and `alerts`.
 pub fn document(found: Vec<Finding>) -> Value {
     let object = |finding: &Finding| {
         let mut object = json!(finding);

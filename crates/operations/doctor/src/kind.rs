@@ -54,6 +54,7 @@ macro_rules! table {
 
 table! {
     NoQuorum "no-quorum" AlertsIfLasting "too few members answer, or they have no leader";
+    NoLeader "no-leader" AlertsIfLasting "a member has no leader: it is cut off, or the others are down";
     NotServing "not-serving" AlertsIfLasting "a member has started, and waits for a quorum or for its encryption key";
     MemberDown "member-down" AlertsIfLasting "a member does not answer, or was never started";
     LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
@@ -79,6 +80,9 @@ table! {
     ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver.md#generated-certificates) was given; only its own metrics and log show this";
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
+    SettingsDiffer "settings-differ" Alerts "members have different request limits, quotas, or settings for the backup";
+    CertificateUsage "certificate-usage" Alerts "a member's peer certificate does not allow a use that its peers need";
+    LogStalled "log-stalled" Alerts "an output of a member's log accepts no more lines";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
     MixedReleases "mixed-releases" Alerts "members have run different releases of Mainstay for more than a day";
@@ -87,7 +91,7 @@ table! {
     Voters "voters" Advises "there is one voting member, or an even number";
     Zones "zones" Advises "a zone has half of the voting members or more, or a member has no zone";
     MixedVersions "mixed-versions" Advises "members report different versions of etcd";
-    LeaderChanges "leader-changes" Advises "the leader has changed more than ten times since a member's start";
+    LeaderChanges "leader-changes" Advises "the leader has changed more than five times in 15 minutes";
     OldRevisions "old-revisions" Advises "more than a million revisions are not compacted";
     FreeSpace "free-space" Advises "more than half of a large database file is free";
     SpaceHolders "space-holders" FoundByCommands "the prefixes that fill a database";
@@ -104,7 +108,8 @@ impl Kind {
         self == other
             || matches!(
                 (self, other),
-                (Kind::DatabaseFull, Kind::DatabaseFilling) | (Kind::NoQuorum, Kind::MemberDown)
+                (Kind::DatabaseFull, Kind::DatabaseFilling)
+                    | (Kind::NoQuorum, Kind::MemberDown | Kind::NoLeader)
             )
     }
 }

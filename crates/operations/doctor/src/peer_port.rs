@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Finding, Kind, Weight};
+use crate::{Action, Finding, Kind, Step, Weight};
 
 /// Whom the peer port of a member admits, from the safest to the most open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +43,7 @@ impl PeerPort {
             kind: Kind::PeerPortOpen,
             weight: Weight::Fail,
             what: format!("authentication is enabled, but {what}"),
+            cure: vec![Step::at(Action::FixSettings, member.clone())],
             at: vec![member],
             why: PeerPort::RISK.into(),
             next: next.into(),

@@ -3,39 +3,8 @@
 use std::collections::BTreeMap;
 
 use cmdline::text::shown;
-use serde::{Deserialize, Serialize};
 
-use crate::{Finding, Kind, Quorum, Seen, Weight};
-
-/// Where a member runs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Placement {
-    /// `--zone`; empty if it has none.
-    pub zone: String,
-    /// `--leader-priority`.
-    pub leader_priority: i64,
-    /// Its round trip to a quorum; `None` until it is measured.
-    pub quorum_round_trip_ms: Option<f64>,
-}
-
-/// What a member knows about its own location and that of the others. Ids are hexadecimal.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct PlacementReport {
-    /// The member that reports.
-    pub id: String,
-    /// Differs for each start of the member.
-    pub start: String,
-    /// This member, and the others as they last described themselves. Members that run etcd are missing.
-    pub members: BTreeMap<String, Placement>,
-    /// The other members that it is connected to.
-    pub connected: Vec<String>,
-    /// `--warning-quorum-round-trip`.
-    pub warning_round_trip_ms: f64,
-    /// How much longer it keeps the leadership because an operator has asked for that.
-    pub leadership_held_seconds: u64,
-}
+use crate::{Finding, Id, Kind, Placement, PlacementReport, Quorum, Seen, Step, Weight};
 
 /// A zone with voting members.
 pub struct Zone<'a> {
@@ -43,7 +12,7 @@ pub struct Zone<'a> {
     pub name: &'a str,
     /// Its voting members.
     pub members: Vec<&'a Seen>,
-    /// Whether the voters that answer now, and are known to be elsewhere, are a quorum.
+    /// Whether the voters that serve now, and are known to be elsewhere, are a quorum.
     pub may_be_lost: bool,
 }
 
@@ -52,24 +21,20 @@ pub struct Zone<'a> {
 pub struct Layout<'a> {
     /// All members.
     pub seen: &'a [Seen],
-    /// The reports of those that have answered.
-    pub reports: &'a [PlacementReport],
 }
 
 impl<'a> Layout<'a> {
     /// The member's own report.
-    pub fn report_of(self, member: &Seen) -> Option<&'a PlacementReport> {
-        let id = format!("{:x}", member.id);
-        self.reports.iter().find(|report| report.id == id)
+    pub fn report_of(self, member: &'a Seen) -> Option<&'a PlacementReport> {
+        member.report()?.placement.as_ref()
     }
 
     /// Where a member runs, by its own report, or else by what the others remember.
-    pub fn placement_of(self, member: &Seen) -> Option<&'a Placement> {
-        let id = format!("{:x}", member.id);
-        self.report_of(member).into_iter().chain(self.reports).find_map(|report| report.members.get(&id))
+    pub fn placement_of(self, member: &'a Seen) -> Option<&'a Placement> {
+        [member].into_iter().chain(self.seen).find_map(|one| self.report_of(one)?.members.get(&Id(member.id)))
     }
 
-    fn zone_of(self, member: &Seen) -> Option<&'a str> {
+    fn zone_of(self, member: &'a Seen) -> Option<&'a str> {
         Some(self.placement_of(member)?.zone.as_str()).filter(|zone| !zone.is_empty())
     }
 
@@ -85,11 +50,11 @@ impl<'a> Layout<'a> {
                 members.entry(zone).or_default().push(one);
             }
         }
-        let needed = Quorum::of(self.seen).needed;
+        let quorum = Quorum::of(self.seen);
         let zone = |(name, members): (&'a str, Vec<&'a Seen>)| {
             let survives =
-                |one: &&Seen| one.status.is_ok() && self.zone_of(one).is_some_and(|zone| zone != name);
-            Zone { name, members, may_be_lost: self.voters().filter(survives).count() >= needed }
+                |one: &&'a Seen| quorum.counts_on(one) && self.zone_of(one).is_some_and(|zone| zone != name);
+            Zone { name, members, may_be_lost: self.voters().filter(survives).count() >= quorum.needed }
         };
         members.into_iter().map(zone).collect()
     }
@@ -121,12 +86,13 @@ impl<'a> Layout<'a> {
             why: "if that zone is lost, the others have no quorum, and the cluster stops".into(),
             next: format!(
                 "spread the members over three zones: run `mainstay server --join ADDRESS --zone ZONE --data-dir DIRECTORY` \
-                 in another zone, then `mainstay member remove {:x}`",
-                zone.members.last().map_or(0, |one| one.id)
+                 in another zone, then `mainstay member remove {}`",
+                zone.members.last().map(|one| one.argument(self.seen)).unwrap_or_default()
             ),
+            cure: Vec::new(),
         };
         let mut found: Vec<Finding> = zones.iter().filter(is_vital).map(vital).collect();
-        let is_unplaced = |one: &&Seen| one.status.is_ok() && self.zone_of(one).is_none();
+        let is_unplaced = |one: &&'a Seen| one.status.is_ok() && self.zone_of(one).is_none();
         found.extend(self.voters().filter(is_unplaced).map(|one| Finding {
             kind: Kind::Zones,
             weight: Weight::Note,
@@ -134,6 +100,7 @@ impl<'a> Layout<'a> {
             at: vec![one.label()],
             why: "it may be in any zone, so it does not count when a zone is lost".into(),
             next: "start it with `--zone`; a member that runs etcd cannot have one".into(),
+            cure: Vec::new(),
         }));
         found
     }
@@ -142,7 +109,7 @@ impl<'a> Layout<'a> {
         let leader_id = Quorum::of(self.seen).leader?;
         let leader = self.voters().find(|one| one.id == leader_id)?;
         let limit = self.report_of(leader)?.warning_round_trip_ms;
-        let round_trip = |one: &Seen| self.placement_of(one)?.quorum_round_trip_ms;
+        let round_trip = |one: &'a Seen| self.placement_of(one)?.quorum_round_trip_ms;
         let distance = round_trip(leader).filter(|distance| *distance > limit)?;
         let accept = format!(
             "If the distance is intended, start the members with `--warning-quorum-round-trip={:.0}ms`",
@@ -151,11 +118,13 @@ impl<'a> Layout<'a> {
         let answering = self.voters().filter(|one| one.status.is_ok());
         let nearest =
             answering.filter_map(|one| Some((round_trip(one)?, one))).min_by(|a, b| a.0.total_cmp(&b.0));
-        let next = match nearest.filter(|(nearest, _)| *nearest <= limit) {
+        let nearest = nearest.filter(|(nearest, _)| *nearest <= limit);
+        let lead = |one: &Seen| Step::run(["member", "lead", &one.argument(self.seen)]);
+        let next = match nearest {
             Some((nearest, one)) => format!(
-                "`mainstay member lead {:x}` moves the leadership to a member that is {nearest:.1} ms from its quorum; it \
+                "`mainstay member lead {}` moves the leadership to a member that is {nearest:.1} ms from its quorum; it \
                  stays there unless another member has a higher `--leader-priority`. {accept}",
-                one.id
+                one.argument(self.seen)
             ),
             None => format!("place a majority of the members closer together. {accept}"),
         };
@@ -166,86 +135,80 @@ impl<'a> Layout<'a> {
             at: vec![leader.label()],
             why: "every write and every linearizable read takes at least that long".into(),
             next,
+            cure: nearest.iter().map(|(_, one)| lead(one)).collect(),
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use proto::etcdserverpb::StatusResponse;
-
     use super::*;
-    use crate::ranked;
+    use crate::{
+        ranked,
+        seen::samples::{members, report},
+    };
 
     /// Members m1, m2 and so on, with these zones and round trips. m1 leads.
-    fn cluster(members: &[(&str, f64)]) -> (Vec<Seen>, Vec<PlacementReport>) {
-        let ids = 1..=members.len() as u64;
+    fn cluster(places: &[(&str, f64)]) -> Vec<Seen> {
+        let ids = 1..=places.len() as u64;
         let placement = |(id, (zone, distance)): (u64, &(&str, f64))| {
             (
-                id.to_string(),
+                Id(id),
                 Placement { zone: (*zone).into(), leader_priority: 0, quorum_round_trip_ms: Some(*distance) },
             )
         };
-        let seen = |id| Seen {
-            id,
-            name: format!("m{id}"),
-            learner: false,
-            endpoint: String::new(),
-            status: Ok(StatusResponse { leader: 1, ..StatusResponse::default() }),
-        };
-        let report = PlacementReport {
-            id: "1".into(),
-            members: ids.clone().zip(members).map(placement).collect(),
+        let mut seen = members(&"u".repeat(places.len()));
+        let own = PlacementReport {
+            id: Id(1),
+            members: ids.zip(places).map(placement).collect(),
             warning_round_trip_ms: 10.0,
             ..PlacementReport::default()
         };
-        (ids.map(seen).collect(), vec![report])
+        report(&mut seen[0]).placement = Some(own);
+        seen
     }
 
-    fn losable(seen: &[Seen], reports: &[PlacementReport]) -> String {
-        Layout { seen, reports }
-            .zones()
-            .iter()
-            .filter(|zone| zone.may_be_lost)
-            .map(|zone| zone.name)
-            .collect()
+    fn losable(seen: &[Seen]) -> String {
+        Layout { seen }.zones().iter().filter(|zone| zone.may_be_lost).map(|zone| zone.name).collect()
     }
 
-    fn titles(seen: &[Seen], reports: &[PlacementReport]) -> Vec<String> {
-        ranked(Layout { seen, reports }.findings()).iter().map(Finding::title).collect()
+    fn titles(seen: &[Seen]) -> Vec<String> {
+        ranked(Layout { seen }.findings()).iter().map(Finding::title).collect()
     }
 
     #[test]
     fn a_zone_may_be_lost_only_if_a_quorum_is_known_to_be_up_elsewhere() {
-        let (mut seen, reports) = cluster(&[("a", 1.0), ("b", 1.0), ("c", 60.0)]);
-        assert_eq!(losable(&seen, &reports), "abc");
-        assert_eq!(titles(&seen, &reports), [""; 0]);
-        seen[1].status = Err("down".into());
-        assert_eq!(losable(&seen, &reports), "b");
+        let mut seen = cluster(&[("a", 1.0), ("b", 1.0), ("c", 60.0)]);
+        assert_eq!(losable(&seen), "abc");
+        assert_eq!(titles(&seen), [""; 0]);
+        for states in ["ud", "uc", "us", "uh", "u?"] {
+            seen[1] = members(states).remove(1);
+            assert_eq!(losable(&seen), "b", "{states}");
+        }
 
-        let (seen, reports) = cluster(&[("a", 1.0), ("b", 1.0), ("", 1.0)]);
-        assert_eq!(losable(&seen, &reports), "");
-        assert_eq!(titles(&seen, &reports), ["the member has no zone, although others have one (m3)"]);
-        let (seen, reports) = cluster(&[("", 1.0); 3]);
-        assert_eq!(titles(&seen, &reports), [""; 0]);
+        let seen = cluster(&[("a", 1.0), ("b", 1.0), ("", 1.0)]);
+        assert_eq!(losable(&seen), "");
+        assert_eq!(titles(&seen), ["the member has no zone, although others have one (m3)"]);
+        let seen = cluster(&[("", 1.0); 3]);
+        assert_eq!(titles(&seen), [""; 0]);
     }
 
     #[test]
     fn a_zone_with_half_of_the_voters_is_a_finding() {
-        let (mut seen, reports) = cluster(&[("a", 1.0), ("a", 1.0), ("b", 1.0), ("b", 1.0)]);
-        assert_eq!((losable(&seen, &reports).len(), titles(&seen, &reports).len()), (0, 2));
+        let mut seen = cluster(&[("a", 1.0), ("a", 1.0), ("b", 1.0), ("b", 1.0)]);
+        assert_eq!((losable(&seen).len(), titles(&seen).len()), (0, 2));
         seen[3].learner = true;
-        assert_eq!(losable(&seen, &reports), "b");
-        assert_eq!(titles(&seen, &reports), ["zone a has 2 of the 3 voting members (m1, m2)"]);
+        assert_eq!(losable(&seen), "b");
+        assert_eq!(titles(&seen), ["zone a has 2 of the 3 voting members (m1, m2)"]);
     }
 
     #[test]
     fn a_far_leader_is_a_finding_until_it_is_acknowledged() {
-        let (seen, mut reports) = cluster(&[("", 60.0), ("", 2.0), ("", 1.0)]);
-        assert_eq!(titles(&seen, &reports), ["the leader is 60 ms from its quorum (m1)"]);
-        let next = Layout { seen: &seen, reports: &reports }.findings().remove(0).next;
-        assert!(next.starts_with("`mainstay member lead 3`") && next.ends_with("=75ms`"), "{next}");
-        reports[0].warning_round_trip_ms = 75.0;
-        assert_eq!(titles(&seen, &reports), [""; 0]);
+        let mut seen = cluster(&[("", 60.0), ("", 2.0), ("", 1.0)]);
+        assert_eq!(titles(&seen), ["the leader is 60 ms from its quorum (m1)"]);
+        let next = Layout { seen: &seen }.findings().remove(0).next;
+        assert!(next.starts_with("`mainstay member lead m3`") && next.ends_with("=75ms`"), "{next}");
+        report(&mut seen[0]).placement.as_mut().unwrap().warning_round_trip_ms = 75.0;
+        assert_eq!(titles(&seen), [""; 0]);
     }
 }

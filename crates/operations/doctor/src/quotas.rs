@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use proto::etcdserverpb as pb;
 use quota::{Gauge, Holders, Report, Resource, Scope, Target};
 
-use crate::{Finding, Kind, Seen, Weight, cluster::is_nearly_full, states};
+use crate::{Finding, Kind, Weight};
 
 /// Maximum number of limits with a finding of their own.
 const LISTED_MAX: usize = 10;
@@ -33,6 +32,7 @@ pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
             at: Vec::new(),
             why: "requests are refused at a limit".into(),
             next: "run `mainstay quota list`".into(),
+            cure: Vec::new(),
         });
     }
     found.extend(reports.iter().flat_map(|report| &report.ignored).map(|ignored| Finding {
@@ -42,6 +42,7 @@ pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
         at: Vec::new(),
         why: "what it should limit can fill the database".into(),
         next: format!("run `mainstay del {}`, and set the limit again", ignored.key.argument()),
+        cure: Vec::new(),
     }));
     found
 }
@@ -79,7 +80,15 @@ fn of_gauge(target: &Target, gauge: &Gauge) -> Finding {
         resource.format(gauge.used),
         resource.format(gauge.max)
     );
-    Finding { kind: Kind::LimitNear, weight: Weight::Warn, what, at: Vec::new(), why: why.into(), next }
+    Finding {
+        kind: Kind::LimitNear,
+        weight: Weight::Warn,
+        what,
+        at: Vec::new(),
+        why: why.into(),
+        next,
+        cure: Vec::new(),
+    }
 }
 
 /// The finding for a member that knows nothing of limits, in a cluster that has some.
@@ -90,11 +99,26 @@ pub fn of_unenforced_quotas(member: String) -> Finding {
         at: vec![member],
         why: "it runs etcd or an earlier release; its clients can exceed the limits, and change them without being root".into(),
         next: "upgrade the member, or keep clients away from it".into(),
+        cure: Vec::new(),
     }
 }
 
-/// The finding for limits that cannot be read, where their keys may not be named.
-pub fn of_unreadable_quotas() -> Finding {
+/// Like [`of_quotas`] for readers without any rights: it names no prefix and no user.
+pub fn of_quotas_in_public(report: &Report) -> Vec<Finding> {
+    let fullest = report.rules.iter().flat_map(|rule| &rule.gauges).map(percent).max();
+    let near = fullest.filter(|percent| *percent >= 80).map(|percent| Finding {
+        kind: Kind::LimitNear,
+        weight: Weight::Warn,
+        what: format!("a prefix or a user is at {percent} % of its limit"),
+        at: Vec::new(),
+        why: "requests are refused at a limit".into(),
+        next: "run `mainstay quota list` as root, which names it".into(),
+        cure: Vec::new(),
+    });
+    near.into_iter().chain((!report.ignored.is_empty()).then(of_unreadable_quotas)).collect()
+}
+
+fn of_unreadable_quotas() -> Finding {
     Finding {
         kind: Kind::LimitUnenforced,
         weight: Weight::Warn,
@@ -102,13 +126,8 @@ pub fn of_unreadable_quotas() -> Finding {
         at: Vec::new(),
         why: "what it should limit can fill the database".into(),
         next: "run `mainstay doctor` as root, which names its key".into(),
+        cure: Vec::new(),
     }
-}
-
-/// Whether a database is so full that it matters who holds its space.
-pub fn is_filling(seen: &[Seen], alarms: &[pb::AlarmMember]) -> bool {
-    alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace)
-        || states(seen).any(|(_, status)| is_nearly_full(status))
 }
 
 /// Names the keys that fill a database; `None` if there are none.
@@ -126,6 +145,7 @@ pub fn of_holders(holders: &Holders) -> Option<Finding> {
             largest.argument(),
             prefix.raise_command(Resource::Bytes)
         ),
+        cure: Vec::new(),
     })
 }
 
@@ -140,6 +160,13 @@ mod tests {
         let target = Target { scope: Scope::Each, name: Name(b"/t/".into()) };
         let rules = vec![RuleStatus { target, limit: String::new(), gauges: vec![gauge], refusals: 0 }];
         Report { rules, ignored: Vec::new() }
+    }
+
+    #[test]
+    fn the_public_finding_names_no_tenant() {
+        assert!(of_quotas_in_public(&report(79)).is_empty());
+        let found = crate::document(of_quotas_in_public(&report(80))).to_string();
+        assert!(found.contains("80 %") && !found.contains("/t/"), "{found}");
     }
 
     #[test]

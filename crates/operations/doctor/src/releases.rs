@@ -7,7 +7,7 @@ use crate::{Finding, Kind, Metrics, Weight};
 /// The name of all builds before 1.0. They do not report a release.
 pub const FIRST_RELEASE: &str = "0.1";
 /// In place of a release, for a member that runs etcd.
-const ETCD: &str = "etcd";
+pub const ETCD: &str = "etcd";
 /// Mainstay's value of this label has always ended in these words.
 const NOT_GO: &str = "built with Rust";
 /// An upgrade may take this long.
@@ -25,23 +25,23 @@ pub fn release_of(page: &Metrics, id: u64) -> Option<&str> {
 }
 
 /// A member that runs Mainstay.
-pub struct Started<'a> {
-    /// Its id, in hex.
-    pub id: &'a str,
+pub(crate) struct Started<'a> {
+    /// Its name or id.
+    pub(crate) id: String,
     /// Its release.
-    pub release: &'a str,
+    pub(crate) release: &'a str,
     /// The time since its start.
-    pub uptime: Duration,
+    pub(crate) uptime: Duration,
 }
 
 /// The finding if different releases have run side by side for more than a day.
-pub fn of_releases(members: &[Started<'_>]) -> Option<Finding> {
+pub(crate) fn of_releases(members: &[Started<'_>]) -> Option<Finding> {
     let mut lasting = members.iter().filter(|member| member.uptime > MIXED_MAX);
     let first = lasting.next()?;
     lasting.find(|member| member.release != first.release)?;
     let mut ids: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for member in members {
-        ids.entry(member.release).or_default().push(member.id);
+        ids.entry(member.release).or_default().push(&member.id);
     }
     // Each id is a word of its own, so that `Finding::named` finds it.
     let groups: Vec<String> =
@@ -55,6 +55,7 @@ pub fn of_releases(members: &[Started<'_>]) -> Option<Finding> {
         next:
             "finish the upgrade, or go back, one member at a time; `mainstay member list` shows the releases"
                 .into(),
+        cure: Vec::new(),
     })
 }
 
@@ -79,8 +80,11 @@ mod tests {
     #[test]
     fn an_upgrade_may_take_a_day() {
         let found = |members: [(&str, u64); 3]| {
-            let started =
-                |(id, (release, hours))| Started { id, release, uptime: Duration::from_hours(hours) };
+            let started = |(id, (release, hours))| Started {
+                id: String::from(id),
+                release,
+                uptime: Duration::from_hours(hours),
+            };
             let members: Vec<Started<'_>> = ["a", "b", "c"].into_iter().zip(members).map(started).collect();
             of_releases(&members).map(|finding| finding.named(str::to_uppercase).what)
         };

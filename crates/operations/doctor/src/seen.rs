@@ -1,84 +1,153 @@
-//! The members of a cluster, and its quorum.
+//! The members of a cluster, each with its report or the reason why there is none.
+
+use std::{collections::BTreeSet, fmt};
 
 use cmdline::text::shown;
-use proto::etcdserverpb as pb;
 
-/// A member with its status, or the reason why it does not answer.
+use crate::{Alarm, Depth, Report};
+
+/// Why there is no report of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// It was added, and has never run.
+    NotStarted,
+    /// Nothing listens at its address.
+    Stopped,
+    /// It does not answer in time, or its machine cannot be reached.
+    Silent,
+    /// It accepts connections, but they fail, as after a refused certificate.
+    Rejecting,
+    /// It runs, and waits for a quorum or for its key.
+    Waiting,
+    /// The caller may not ask it.
+    Denied,
+    /// It may be well, but its address does not lead to it from here.
+    Unreachable,
+}
+
+/// A missing report.
+#[derive(Clone, Debug)]
+pub struct Absence {
+    /// For decisions.
+    pub cause: Cause,
+    /// For people.
+    pub reason: String,
+}
+
+impl Cause {
+    /// The absence with this text.
+    pub fn because(self, reason: impl Into<String>) -> Absence {
+        Absence { cause: self, reason: reason.into() }
+    }
+}
+
+impl fmt::Display for Absence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)
+    }
+}
+
+/// A member with its answer. Members leave `name` and `endpoint` empty, because everybody may read what they find.
+#[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields of the member list, with its first client URL")]
 pub struct Seen {
     pub id: u64,
     pub name: String,
     pub learner: bool,
     pub endpoint: String,
-    pub status: Result<pb::StatusResponse, String>,
+    pub status: Result<Report, Absence>,
 }
 
 impl Seen {
-    /// Its name, or its id if it has no name yet. Control characters are escaped.
+    /// Its name, or else its id, or else its address. Control characters are escaped.
     pub fn label(&self) -> String {
-        if self.name.is_empty() { format!("{:x}", self.id) } else { shown(self.name.as_bytes()) }
+        match (self.name.as_str(), self.id) {
+            ("", 0) => shown(self.endpoint.as_bytes()),
+            ("", id) => format!("{id:x}"),
+            (name, _) => shown(name.as_bytes()),
+        }
     }
 
     /// The label with the word `member`, for the start of a sentence.
     pub fn title(&self) -> String {
         format!("member {}", self.label())
     }
+
+    /// How a command names it: by its name if that is unique and safe in a shell, and otherwise by its id.
+    pub fn argument(&self, all: &[Seen]) -> String {
+        let is_plain = self.name.starts_with(|letter: char| letter.is_ascii_alphanumeric())
+            && self.name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+        let is_unique = all.iter().all(|other| other.id == self.id || other.name != self.name);
+        if is_plain && is_unique { self.name.clone() } else { format!("{:x}", self.id) }
+    }
+
+    /// Its report, if that has any figures.
+    pub fn report(&self) -> Option<&Report> {
+        self.status.as_ref().ok().filter(|report| report.depth > Depth::Presence)
+    }
+
+    /// Why it has no report.
+    pub fn cause(&self) -> Option<Cause> {
+        self.status.as_ref().err().map(|absence| absence.cause)
+    }
+
+    /// Whether nothing is known about it, neither good nor bad.
+    pub fn is_unknown(&self) -> bool {
+        matches!(self.cause(), Some(Cause::Denied | Cause::Unreachable))
+    }
 }
 
-/// The members that answer, with their status.
-pub fn states(seen: &[Seen]) -> impl Iterator<Item = (&Seen, &pb::StatusResponse)> {
-    seen.iter().filter_map(|one| one.status.as_ref().ok().map(|status| (one, status)))
+/// The members that report figures, with their reports.
+pub fn states(seen: &[Seen]) -> impl Iterator<Item = (&Seen, &Report)> {
+    seen.iter().filter_map(|one| Some((one, one.report()?)))
 }
 
-/// How many voting members answer, how many are needed for a quorum, and which member is the leader.
-#[expect(missing_docs, reason = "named above")]
-pub struct Quorum {
-    pub answering: usize,
-    pub voters: usize,
-    pub needed: usize,
-    pub leader: Option<u64>,
+/// The label of the member with this id, which may have been removed.
+pub fn label_of(id: u64, seen: &[Seen]) -> String {
+    seen.iter().find(|one| one.id == id).map_or_else(|| format!("{id:x}"), Seen::label)
 }
 
-impl Quorum {
-    /// Counts the voting members.
-    pub fn of(seen: &[Seen]) -> Quorum {
-        let voters = || seen.iter().filter(|one| !one.learner);
-        Quorum {
-            answering: voters().filter(|one| one.status.is_ok()).count(),
-            voters: voters().count(),
-            needed: voters().count() / 2 + 1,
-            leader: states(seen).map(|(_, status)| status.leader).find(|leader| *leader != 0),
-        }
+/// The active alarms. A member that is behind may still know of one that was cleared.
+pub fn alarms(seen: &[Seen]) -> BTreeSet<Alarm> {
+    let newest =
+        states(seen).map(|(_, report)| report).max_by_key(|report| (report.has_leader(), report.applied));
+    newest.iter().flat_map(|report| &report.alarms).copied().collect()
+}
+
+#[cfg(test)]
+pub(crate) mod samples {
+    use super::*;
+    use crate::Id;
+
+    /// Members m1, m2 and so on, of which m1 leads. A letter for each: **u**p, **d**own, **c**ut off, **o**ld leader,
+    /// **s**talled, **h**eld, **e**tcd as members see it, **w**aiting, **n**ever started, or `?`. Capitals are learners.
+    pub(crate) fn members(states: &str) -> Vec<Seen> {
+        let member = |(id, state): (u64, char)| {
+            let up = Report { id: Id(id), leader: Id(1), term: 2, ..Report::default() };
+            let status = match state.to_ascii_lowercase() {
+                'u' => Ok(up),
+                'c' => Ok(Report { leader: Id(0), ..up }),
+                'o' => Ok(Report { leader: Id(id), term: 1, ..up }),
+                's' => Ok(Report { disk_stalled: true, ..up }),
+                'h' => Ok(Report { is_held: true, ..up }),
+                'e' => Ok(Report { depth: Depth::Presence, ..Report::default() }),
+                'd' => Err(Cause::Stopped.because("it refuses")),
+                'w' => Err(Cause::Waiting.because("it waits")),
+                'n' => Err(Cause::NotStarted.because("not started")),
+                _ => Err(Cause::Denied.because("permission denied")),
+            };
+            Seen {
+                id,
+                name: format!("m{id}"),
+                learner: state.is_uppercase(),
+                endpoint: String::new(),
+                status,
+            }
+        };
+        (1..).zip(states.chars()).map(member).collect()
     }
 
-    /// How many more voting members can fail without the quorum being lost; 0 if it is already lost.
-    pub fn spare(&self) -> usize {
-        self.answering.saturating_sub(self.needed)
-    }
-
-    /// Whether too few members answer, or none of them knows a leader.
-    pub fn is_lost(&self) -> bool {
-        self.answering < self.needed || self.leader.is_none()
-    }
-
-    /// The problem if the quorum is lost.
-    pub fn problem(&self) -> String {
-        let Quorum { answering, voters, needed, .. } = self;
-        if answering < needed {
-            format!(
-                "there is no quorum: {answering} of {voters} voting members answer, but {needed} are needed"
-            )
-        } else {
-            format!("there is no leader, although {answering} of {voters} voting members answer")
-        }
-    }
-
-    /// The remedy for this problem.
-    pub fn remedy(&self) -> &'static str {
-        if self.answering < self.needed {
-            "start the members that are down. If most of them are lost for good, `mainstay recover plan` shows how to continue with the rest"
-        } else {
-            "wait for the election; if none succeeds, check the connections between the members' peer URLs"
-        }
+    pub(crate) fn report(member: &mut Seen) -> &mut Report {
+        member.status.as_mut().unwrap()
     }
 }

@@ -1,6 +1,6 @@
 //! Why a member that has started does not serve.
 
-use crate::{Finding, Kind, Weight};
+use crate::{Action, Finding, Kind, Step, Weight};
 
 /// What a member waits for before it serves clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ impl Awaited {
             ),
             Awaited::Quorum => (
                 "the member has had no quorum since its start",
-                "start the members that are down, and check the network between their peer URLs. If most of them are lost for good, `mainstay recover plan` shows how to continue with the rest",
+                "start the members that are down. If they run, check the connections between the peer URLs; the logs of both sides name a refusal. Only if most are lost for good, `mainstay recover plan` shows how to continue with the rest",
             ),
         };
         Finding {
@@ -31,6 +31,7 @@ impl Awaited {
             at: Vec::new(),
             why: "it answers no client until then, and a restart does not help".into(),
             next: next.into(),
+            cure: (self == Awaited::Key).then(|| Step::of(Action::FixKey)).into_iter().collect(),
         }
     }
 }

@@ -78,35 +78,41 @@ impl From<Error> for Failed {
             Error::TimeUp(None) => "no answer in time".to_owned(),
             other => other.to_string(),
         };
-        let next = advice(&text);
+        let next = error.reason().and_then(remedy).unwrap_or_else(|| hint(&text));
         Failed { unanswered: error.is_unanswered(), reason: error.reason(), ..Failed::new(text).next(next) }
     }
 }
 
-/// The remedy for an error, found by its text.
-fn advice(text: &str) -> &'static str {
-    const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
+const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
+
+/// The remedy for a refusal.
+fn remedy(reason: Reason) -> Option<&'static str> {
+    Some(match reason {
+        Reason::NoUser => "log in with --user NAME:PASSWORD",
+        Reason::AuthenticationFailed => "check name and password in --user NAME:PASSWORD",
+        Reason::PermissionDenied => {
+            "`mainstay etcdctl user get NAME` shows the roles of a user, `role get ROLE` what a role may do"
+        }
+        Reason::InvalidToken => "log in again with --user NAME:PASSWORD",
+        Reason::NoSpace => {
+            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead"
+        }
+        Reason::Compacted => "a newer --rev; older revisions are gone",
+        Reason::FutureRevision => "a lower --rev; `mainstay status` shows the newest revision",
+        Reason::TooFewStarted => "start the members that are down first; `mainstay status` shows them",
+        Reason::Unhealthy => "again in five seconds, if `mainstay status` shows all members",
+        Reason::TooLarge => TOO_LARGE,
+        _ => return None,
+    })
+}
+
+/// A hint for an error that the released client reports only as text. It is printed, and decides nothing.
+fn hint(text: &str) -> &'static str {
     const RENEW: &str = "`mainstay cert renew` where ca.key is, and copy the renewed files to their machines";
     const ADVICE: &[(&str, &str)] = &[
         // First, because the text contains a prefix, which may contain any of the other texts.
         ("quota exceeded", "`mainstay quota list` shows the limits, and `mainstay du` what holds the space"),
-        ("user name is empty", "log in with --user NAME:PASSWORD"),
-        ("authentication failed", "check name and password in --user NAME:PASSWORD"),
-        (
-            "permission denied",
-            "`mainstay etcdctl user get NAME` shows the roles of a user, `role get ROLE` what a role may do",
-        ),
-        ("invalid auth token", "log in again with --user NAME:PASSWORD"),
-        (
-            "database space exceeded",
-            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead",
-        ),
-        ("request is too large", TOO_LARGE),
         ("message larger than max", TOO_LARGE),
-        ("required revision has been compacted", "a newer --rev; older revisions are gone"),
-        ("future revision", "a lower --rev; `mainstay status` shows the newest revision"),
-        ("not enough started members", "start the members that are down first; `mainstay status` shows them"),
-        ("unhealthy cluster", "again in five seconds, if `mainstay status` shows all members"),
         ("no leader", "`mainstay status`; a majority of the members must run and reach each other"),
         ("certificate has expired", RENEW),
         ("CertificateExpired", RENEW),

@@ -47,10 +47,10 @@ impl Port {
         }
     }
 
-    /// The listeners of this kind that serve mounted pages.
+    /// The listeners of this kind that serve mounted pages, over HTTP or over gRPC.
     fn traffic(self) -> &'static [Traffic] {
         match self {
-            Port::Client => &[Traffic::All, Traffic::Http],
+            Port::Client => &[Traffic::All, Traffic::Grpc, Traffic::Http],
             Port::Metrics => &[Traffic::Metrics],
             Port::Peer => &[Traffic::Peer],
         }
@@ -109,6 +109,12 @@ impl Route {
             has_path && row.program == program && row.ports.contains(&port)
         };
         Route::ALL.iter().copied().filter(fits).max_by_key(|route| route.path().len())
+    }
+
+    /// Whether the client port also serves it over gRPC, to the same callers. That holds for what commands need.
+    pub fn is_over_grpc(self) -> bool {
+        matches!(self, Route::Metrics | Route::Ready | Route::Version | Route::Vars)
+            || self.path().starts_with("/mainstay/")
     }
 
     /// See [`Row::path`].

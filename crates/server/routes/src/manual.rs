@@ -12,6 +12,18 @@ const INTRODUCTION: &str = "\
 These are all HTTP routes of a member, of `grpc-proxy` and of `fleet`. Any other path returns 404. A path that ends with `/` includes the paths below it.
 The client ports also serve gRPC, where each call needs the permission in the column `auth_class` of [`contract/grpc.tsv`](../contract/grpc.tsv). The proxy passes on the token of its caller.
 
+A member also serves the routes below `/mainstay/`, and `/metrics`, `/readyz`, `/version` and `/debug/vars`, over gRPC at its client port, to the same callers:
+
+```proto
+package mainstay.v1;
+service Pages {
+  rpc Get(PageRequest) returns (PageReply);
+  rpc Post(PageRequest) returns (PageReply);
+}
+message PageRequest { string path = 1; }                 // with its query
+message PageReply { uint32 status = 1; bytes body = 2; } // as over HTTP
+```
+
 A listener first applies its [TLS settings](secure.md#certificates). Among the callers that it admits, the column \"who\" means:
 
 | who | while authentication is enabled |

@@ -66,6 +66,8 @@ table! {
         "limits and their use: those of the caller, and of prefixes that the caller may read";
     Events: Member [Client] "GET" "/mainstay/events" => Anyone,
         "recent elections and failures of members";
+    Report: Member [Client] "GET" "/mainstay/report" => Anyone,
+        "the member's figures, own findings and request limits, with short digests of the backup's settings. With `?fresh` it checks its files first";
     Findings: Member [Client] "GET" "/mainstay/findings" => Anyone,
         "the problems of the cluster, with their cures; they name neither keys nor clients";
     Authorities: Member [Client] "GET" "/mainstay/authorities" => Anyone,

@@ -3,7 +3,7 @@
 use std::{rc::Rc, time::Duration};
 
 use node::Outage;
-use serve::{Answer, App, Peer, RequestBody};
+use serve::{Answer, App, Peer, RequestBody, Routes};
 use tokio::{
     sync::watch,
     task::{JoinError, JoinSet},
@@ -30,6 +30,19 @@ impl Thread {
         (request, is_mounted)
     }
 
+    async fn call_mounted(
+        self: Rc<Self>,
+        net: Rc<serve::Thread>,
+        peer: Rc<Peer>,
+        request: http2::Request<Opening>,
+    ) {
+        if proto::pages::has_method(request.head.parts.uri.path()) {
+            let handler = |call| Box::pin(pages::over_grpc::serve(self, call)) as _;
+            return Routes::call_handler(Some(handler), net, peer, request).await;
+        }
+        self.common.routes.call(net, peer, request).await;
+    }
+
     /// Passes the member's outages on to this thread's streams.
     async fn follow_outages(self: Rc<Self>) {
         loop {
@@ -49,7 +62,7 @@ impl App for Thread {
     async fn call(self: Rc<Self>, net: Rc<serve::Thread>, peer: Rc<Peer>, request: http2::Request<Opening>) {
         let (request, is_mounted) = self.judge(request);
         if is_mounted {
-            return Box::pin(self.common.routes.call(net, peer, request)).await;
+            return Box::pin(self.call_mounted(net, peer, request)).await;
         }
         // The `Call` is large, so it is used in place instead of being moved.
         let mut call = Call::open(self, &peer, request);

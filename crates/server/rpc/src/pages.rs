@@ -32,6 +32,7 @@ mod calls;
 mod guard;
 mod health;
 mod insight;
+pub(crate) mod over_grpc;
 mod peer;
 mod profile;
 #[cfg(test)]
@@ -49,6 +50,11 @@ pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<
     {
         return refusal.into();
     }
+    route(thread, peer, parts, body).await
+}
+
+async fn route(thread: Rc<Thread>, peer: Rc<Peer>, parts: Parts, body: RequestBody) -> Answer {
+    let port = Port::of(peer.traffic);
     let Some(route) = Route::find(Program::Member, port, parts.uri.path()) else {
         return for_browsers(&thread, port, &parts, async { not_found() }).await.into();
     };

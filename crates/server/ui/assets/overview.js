@@ -168,7 +168,7 @@ function row(member, { self, members, state, now }) {
     cells = columns([
       behind > BEHIND_SOME ? h('span', { class: 'warn' }, counted(behind, 'entry', 'entries')) : state.hasQuorum ? 'no' : 'unknown',
       usage(facts.db_bytes, facts.quota_bytes),
-      facts.disk_stalled ? h('span', { class: 'bad' }, 'stalled') : facts.sync_seconds > 0 ? time(facts.sync_seconds) : 'idle',
+      facts.disk_stalled ? h('span', { class: 'bad' }, 'stalled') : facts.sync_seconds > 0 ? h('span', { class: syncTone(facts.sync_seconds) }, time(facts.sync_seconds)) : 'idle',
       time(facts.up_seconds),
       h('span', { title: `answers as etcd ${facts.version}` }, facts.release || '0.1'),
     ]);
@@ -199,4 +199,13 @@ function usage(bytes, quota) {
   const share = Math.min(bytes / quota, 1);
   return h('span', { class: 'usage' }, `${size(bytes)} of ${size(quota)}`,
     h('meter', { min: 0, max: 1, low: 0.8, high: 0.95, optimum: 0, value: share.toFixed(3), 'aria-label': `${Math.round(share * 100)} % of the quota` }));
+}
+
+/**
+ * The limits are those of the finding `disk-slow`.
+ * @param {number} seconds
+ */
+function syncTone(seconds) {
+  if (seconds > 0.025) return 'bad';
+  return seconds > 0.01 ? 'warn' : null;
 }

@@ -105,7 +105,7 @@ function withoutQuorum(quorum, leader) {
       'If they are running, this member is cut off from them, and they may work without it. Check the network between the peer URLs.',
       'If they are lost for good, `mainstay recover plan` shows how to continue with the rest.',
     ];
-    return { tone: 'bad', word: 'No quorum', title: 'Nothing can be written', detail: `${silent(down)}. ${rule(quorum)}`, next };
+    return { tone: 'bad', word: 'No quorum', title: 'Nothing can be written through this member', detail: `${silent(down)}. ${rule(quorum)}`, next };
   }
   const next = down.length > 0 ? [CHECK_NETWORK, RESTART] : [CHECK_NETWORK];
   const gone = down.find(({ id }) => id === leader);
@@ -121,13 +121,13 @@ function withoutQuorum(quorum, leader) {
 function alarmed(members) {
   const alarms = members.flatMap((member) => member.facts?.alarms ?? []).map(({ kind }) => kind);
   if (alarms.includes('CORRUPT')) {
-    const next = ['`mainstay doctor` compares the members and names the one that differs.', 'Remove that member, and let it join with an empty data directory.'];
+    const next = ['`mainstay doctor` compares the members and names the one that differs.', 'It also says whether that member can be replaced without a loss. Keep every data directory until then.'];
     return { tone: 'bad', word: 'Corrupt', title: 'The members have different data', detail: 'Reads and writes are refused until the corrupt member is replaced.', next };
   }
   if (!alarms.includes('NOSPACE')) return null;
   const next = [
-    '`mainstay compact` removes old revisions, frees their space and clears the alarm.',
-    'If that frees too little, delete keys or raise `--quota-backend-bytes`, and run it again.',
+    '`mainstay doctor` says whether old revisions fill it. If so, `mainstay compact` removes them and clears the alarm.',
+    'Otherwise delete keys or raise `--quota-backend-bytes` first.',
   ];
   return { tone: 'bad', word: 'Read-only', title: 'The database is full', detail: 'Only reads and deletes work.', next };
 }
@@ -157,7 +157,8 @@ function impaired(quorum, members, leader) {
   /** @type {(title: string, detail: string, ...next: string[]) => Summary} */
   const degraded = (title, detail, ...next) => ({ tone: 'warn', word: 'Degraded', title, detail, next });
   if (down.length > 0) {
-    const margin = spare === 0 ? 'One more failure stops the cluster.' : `The cluster can lose ${counted(spare, 'more member')}.`;
+    const left = spare - voters.filter(({ facts }) => facts && (facts.leader !== leader || facts.disk_stalled)).length;
+    const margin = left <= 0 ? 'One more failure stops the cluster.' : `The cluster can lose ${counted(left, 'more member')}.`;
     return degraded(silent(down), `Reads and writes work. ${margin} ${rule(quorum)}`, RESTART, REPLACE);
   }
   const stalled = voters.filter(({ facts }) => facts?.disk_stalled);

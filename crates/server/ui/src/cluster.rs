@@ -9,11 +9,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use serde::Serialize;
+use doctor::{Absence, Cause, Depth, Id, Report, Seen};
 use tokio::{sync::Mutex, task::JoinSet, time::Instant};
 use types::MemberId;
-
-use crate::{events::Event, facts::Facts};
 
 /// How long answers are reused, so that many open pages cost no more than one.
 const FRESH: Duration = Duration::from_millis(400);
@@ -30,24 +28,6 @@ pub trait Others: Send + Sync {
     fn ask(&self, id: MemberId) -> Asked;
 }
 
-/// The state of a member, as seen by this one.
-#[derive(Clone, Debug, Serialize)]
-pub struct Seen {
-    /// Its id, in hex.
-    pub id: String,
-    /// `None` if it did not answer, or does not have that page.
-    pub facts: Option<Facts>,
-    /// The reason why it did not answer.
-    pub error: Option<String>,
-}
-
-impl Seen {
-    /// The events that this member reports.
-    pub(crate) fn events(&self) -> impl Iterator<Item = &Event> {
-        self.facts.iter().flat_map(|facts| &facts.events)
-    }
-}
-
 /// Asks all other members concurrently, and caches their answers for [`FRESH`].
 #[derive(Default)]
 pub(crate) struct Gatherer {
@@ -55,10 +35,11 @@ pub(crate) struct Gatherer {
 }
 
 impl Gatherer {
-    /// All members, by id.
+    /// All members, by id. `learners` is from the membership, because a learner that is down cannot report its role.
     pub(crate) async fn gather(
         &self,
-        own: impl FnOnce() -> Facts,
+        own: impl FnOnce() -> Report,
+        learners: &[MemberId],
         others: Option<&dyn Others>,
     ) -> Arc<[Seen]> {
         let mut last = self.last.lock().await;
@@ -68,36 +49,41 @@ impl Gatherer {
             return Arc::clone(seen);
         }
         let own = own();
-        let mut seen = vec![Seen { id: own.id.clone(), facts: Some(own), error: None }];
+        let mut answers = vec![(MemberId(own.id.0), Ok(own))];
         let mut asked = JoinSet::new();
         for id in others.map_or_else(Vec::new, Others::ids) {
             if let Some(answer) = others.map(|others| others.ask(id)) {
-                asked.spawn(async move { read(id, answer.await) });
+                asked.spawn(async move { (id, read(id, answer.await)) });
             }
         }
-        seen.extend(asked.join_all().await);
-        seen.sort_by(|a, b| a.id.cmp(&b.id));
-        let seen: Arc<[Seen]> = seen.into();
+        answers.extend(asked.join_all().await);
+        answers.sort_by_key(|(id, _)| id.to_string());
+        let member = |(id, status): (MemberId, _)| Seen {
+            id: id.0,
+            name: String::new(),
+            learner: learners.contains(&id),
+            endpoint: String::new(),
+            status,
+        };
+        let seen: Arc<[Seen]> = answers.into_iter().map(member).collect();
         *last = Some((Instant::now(), Arc::clone(&seen)));
         seen
     }
 }
 
-fn read(id: MemberId, answer: io::Result<Option<Bytes>>) -> Seen {
-    let (facts, error) = match answer {
-        // Figures that cannot be parsed are ignored. The member did answer.
-        Ok(page) => (page.and_then(|page| serde_json::from_slice(&page).ok()), None),
-        Err(error) => (None, Some(reason(&error))),
+fn read(id: MemberId, answer: io::Result<Option<Bytes>>) -> Result<Report, Absence> {
+    let page = answer.map_err(|error| match error.kind() {
+        ErrorKind::ConnectionRefused => Cause::Stopped.because("nothing listens at its peer URL"),
+        ErrorKind::TimedOut => Cause::Silent.because("it does not answer in time"),
+        _ => Cause::Rejecting.because(error.to_string()),
+    })?;
+    let Some(page) = page else {
+        return Ok(Report { id: Id(id.0), depth: Depth::Presence, ..Report::default() });
     };
-    Seen { id: id.to_string(), facts, error }
-}
-
-/// Explains why a member did not answer.
-fn reason(error: &io::Error) -> String {
-    match error.kind() {
-        ErrorKind::ConnectionRefused => "nothing listens at its peer URL".into(),
-        ErrorKind::TimedOut => "it does not answer in time".into(),
-        _ => error.to_string(),
+    match serde_json::from_slice::<Report>(&page) {
+        Ok(report) if report.id == Id(id.0) => Ok(report),
+        Ok(_) => Err(Cause::Rejecting.because("another member answers at its peer URL")),
+        Err(_) => Err(Cause::Rejecting.because("what answers at its peer URL sends no valid report")),
     }
 }
 
@@ -132,12 +118,13 @@ mod tests {
     async fn members_are_asked_once_for_several_pages() {
         let gatherer = Gatherer::default();
         let others = Three::default();
-        let own = || Facts { id: "1".into(), ..Facts::default() };
-        let seen = gatherer.gather(own, Some(&others)).await;
-        assert_eq!(seen[1].facts.as_ref().map(|facts| facts.applied), Some(7));
-        assert!(seen[2].facts.is_none() && seen[2].error.is_none());
-        assert_eq!(seen[3].error.as_deref(), Some("nothing listens at its peer URL"));
-        gatherer.gather(own, Some(&others)).await;
+        let own = || Report { id: Id(1), ..Report::default() };
+        let seen = gatherer.gather(own, &[MemberId(4)], Some(&others)).await;
+        assert_eq!(seen[1].report().map(|report| report.applied), Some(7));
+        assert!(seen[2].report().is_none() && seen[2].status.is_ok());
+        assert_eq!((seen[3].cause(), seen[3].learner), (Some(Cause::Stopped), true));
+        assert!(read(MemberId(2), Ok(Some(Bytes::from_static(br#"{"id":"3"}"#)))).is_err());
+        gatherer.gather(own, &[MemberId(4)], Some(&others)).await;
         assert_eq!(others.0.load(Ordering::Relaxed), 3);
     }
 }

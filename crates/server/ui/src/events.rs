@@ -1,7 +1,7 @@
 //! Describes the events of a member, and merges those of all members into one list.
 
+use doctor::Event;
 use node::{Cause, EventKind, Outage};
-use serde::{Deserialize, Serialize};
 use types::MemberId;
 
 /// Maximum number of events in the merged list.
@@ -9,110 +9,79 @@ const EVENTS_MAX: usize = 50;
 /// Reports of the same event by different members are at most this many milliseconds apart.
 const SAME_WITHIN_MS: u64 = 10_000;
 
-/// An event, in the form in which members exchange it. Kinds and causes are strings, so that members can pass
-/// on values that only newer releases know.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Event {
-    /// Milliseconds since 1970, by the clock of the first member that has seen it.
-    pub unix_ms: u64,
-    /// Such as `election`; see `docs/monitoring.md`.
-    pub kind: String,
-    /// The id of the member that it is about, in hex.
-    pub member: String,
-    /// Such as `process-ended`; `None` if it has no cause, or none is known.
-    pub cause: Option<String>,
-    /// The term that a new leader has begun.
-    pub term: Option<u64>,
-    /// A human-readable sentence that names members by their hex ids.
-    pub text: String,
-    /// The ids of the members that have seen it.
-    pub seen_by: Vec<String>,
+pub(crate) fn describe(event: &node::Event, witness: MemberId) -> Event {
+    let member = event.member;
+    let mut cause = None;
+    let mut term = None;
+    let (kind, text) = match event.kind {
+        EventKind::Elected { term: begun, previous, cause: why } => {
+            (cause, term) = (why.map(name), Some(begun));
+            let previous = previous.map_or_else(|| "the leader".to_owned(), |id| id.to_string());
+            let handed_over = matches!(
+                why,
+                Some(Cause::Stopping | Cause::SlowDisk | Cause::Asked | Cause::Preferred | Cause::HandedOver)
+            );
+            let reason = why.map_or_else(String::new, |why| format!(": {previous} {}", succession(why)));
+            (
+                if handed_over { "hand-over" } else { "election" },
+                format!("{member} leads in term {begun}{reason}"),
+            )
+        }
+        EventKind::SteppedDown(why) => {
+            cause = Some(name(why));
+            let reason = if why == Cause::SlowDisk { "has a slow disk" } else { succession(why) };
+            ("stepped-down", format!("{member} has stepped down: it {reason}"))
+        }
+        EventKind::SlowDisk(longest) => {
+            ("slow-disk", format!("{member} has a slow disk: a write took {} ms", longest.as_millis()))
+        }
+        EventKind::DiskRecovered => ("disk-recovered", format!("{member} has had no slow write for a while")),
+        EventKind::Down(why) => {
+            cause = Some(name(why));
+            let reason = if why == Cause::ProcessEnded {
+                "is down: it refuses connections"
+            } else {
+                "is out of reach"
+            };
+            ("down", format!("{member} {reason}"))
+        }
+        EventKind::Back => ("back", format!("{member} is back")),
+        EventKind::CannotServe(outage) => {
+            cause = Some(match outage {
+                Outage::NoLeader => "no-leader",
+                Outage::StalledDisk => name(Cause::SlowDisk),
+            });
+            ("cannot-serve", format!("{member} cannot serve: {outage}"))
+        }
+        EventKind::Serves => ("serves", format!("{member} serves again")),
+    };
+    Event {
+        unix_ms: event.unix_ms,
+        kind: kind.to_owned(),
+        member: member.to_string(),
+        cause: cause.map(str::to_owned),
+        term,
+        text,
+        seen_by: vec![witness.to_string()],
+    }
 }
 
-impl Event {
-    pub(crate) fn of(event: &node::Event, witness: MemberId) -> Event {
-        let member = event.member;
-        let mut cause = None;
-        let mut term = None;
-        let (kind, text) = match event.kind {
-            EventKind::Elected { term: begun, previous, cause: why } => {
-                (cause, term) = (why.map(name), Some(begun));
-                let previous = previous.map_or_else(|| "the leader".to_owned(), |id| id.to_string());
-                let handed_over = matches!(
-                    why,
-                    Some(
-                        Cause::Stopping
-                            | Cause::SlowDisk
-                            | Cause::Asked
-                            | Cause::Preferred
-                            | Cause::HandedOver
-                    )
-                );
-                let reason = why.map_or_else(String::new, |why| format!(": {previous} {}", succession(why)));
-                (
-                    if handed_over { "hand-over" } else { "election" },
-                    format!("{member} leads in term {begun}{reason}"),
-                )
-            }
-            EventKind::SteppedDown(why) => {
-                cause = Some(name(why));
-                let reason = if why == Cause::SlowDisk { "has a slow disk" } else { succession(why) };
-                ("stepped-down", format!("{member} has stepped down: it {reason}"))
-            }
-            EventKind::SlowDisk(longest) => {
-                ("slow-disk", format!("{member} has a slow disk: a write took {} ms", longest.as_millis()))
-            }
-            EventKind::DiskRecovered => {
-                ("disk-recovered", format!("{member} has had no slow write for a while"))
-            }
-            EventKind::Down(why) => {
-                cause = Some(name(why));
-                let reason = if why == Cause::ProcessEnded {
-                    "is down: it refuses connections"
-                } else {
-                    "is out of reach"
-                };
-                ("down", format!("{member} {reason}"))
-            }
-            EventKind::Back => ("back", format!("{member} is back")),
-            EventKind::CannotServe(outage) => {
-                cause = Some(match outage {
-                    Outage::NoLeader => "no-leader",
-                    Outage::StalledDisk => name(Cause::SlowDisk),
-                });
-                ("cannot-serve", format!("{member} cannot serve: {outage}"))
-            }
-            EventKind::Serves => ("serves", format!("{member} serves again")),
-        };
-        Event {
-            unix_ms: event.unix_ms,
-            kind: kind.to_owned(),
-            member: member.to_string(),
-            cause: cause.map(str::to_owned),
-            term,
-            text,
-            seen_by: vec![witness.to_string()],
-        }
-    }
+/// Whether a later report of another member is about the same event.
+fn is_same(event: &Event, later: &Event) -> bool {
+    let is_near = later.unix_ms.saturating_sub(event.unix_ms) <= SAME_WITHIN_MS;
+    event.member == later.member
+        && event.term == later.term
+        && (event.term.is_some() || (event.kind == later.kind && is_near))
+        && !later.seen_by.iter().any(|witness| event.seen_by.contains(witness))
+}
 
-    /// Whether a later report of another member is about the same event.
-    fn is_same(&self, later: &Event) -> bool {
-        let is_near = later.unix_ms.saturating_sub(self.unix_ms) <= SAME_WITHIN_MS;
-        self.member == later.member
-            && self.term == later.term
-            && (self.term.is_some() || (self.kind == later.kind && is_near))
-            && !later.seen_by.iter().any(|witness| self.seen_by.contains(witness))
-    }
-
-    /// How specific the cause is. For example, a leader knows that it lost its quorum, while others only see silence.
-    fn detail(&self) -> u8 {
-        match self.cause.as_deref() {
-            None => 0,
-            Some(cause) if cause == name(Cause::Silent) => 1,
-            Some(cause) if cause == name(Cause::HandedOver) => 2,
-            Some(_) => 3,
-        }
+/// How specific the cause is. For example, a leader knows that it lost its quorum, while others only see silence.
+fn detail(event: &Event) -> u8 {
+    match event.cause.as_deref() {
+        None => 0,
+        Some(cause) if cause == name(Cause::Silent) => 1,
+        Some(cause) if cause == name(Cause::HandedOver) => 2,
+        Some(_) => 3,
     }
 }
 
@@ -151,12 +120,12 @@ pub(crate) fn merge<'a>(reports: impl IntoIterator<Item = &'a Event>) -> Vec<Eve
     reports.sort_by_key(|report| report.unix_ms);
     let mut merged: Vec<Event> = Vec::new();
     for report in reports {
-        let Some(known) = merged.iter_mut().rfind(|known| known.is_same(report)) else {
+        let Some(known) = merged.iter_mut().rfind(|known| is_same(known, report)) else {
             merged.push(report.clone());
             continue;
         };
         let seen_by = [&known.seen_by[..], &report.seen_by].concat();
-        let best = if report.detail() > known.detail() { report } else { &*known };
+        let best = if detail(report) > detail(known) { report } else { &*known };
         *known = Event { unix_ms: known.unix_ms, seen_by, ..best.clone() };
     }
     merged.drain(..merged.len().saturating_sub(EVENTS_MAX));
@@ -175,7 +144,7 @@ mod tests {
     fn merged(reports: &[(u64, u64, u64, EventKind)]) -> Vec<String> {
         let seen = reports.iter().map(|&(witness, second, member, kind)| {
             let event = node::Event { unix_ms: second * 1000, member: MemberId(member), kind };
-            Event::of(&event, MemberId(witness))
+            describe(&event, MemberId(witness))
         });
         merge(&seen.collect::<Vec<_>>()).into_iter().map(|event| event.text).collect()
     }

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use doctor::{Event, Finding, Id, Layout, Report, Seen, Zone, states};
 use http::{
     HeaderValue, Request, Response, StatusCode,
     header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION},
@@ -21,36 +22,18 @@ use serve::{Answer, Peer, RequestBody, Routes};
 use crate::{
     assets::{Assets, protect},
     busy::{Busy, MethodTotals, Sample},
-    cluster::{Gatherer, Others, Seen},
+    cluster::{Gatherer, Others},
     events::merge,
-    facts::Facts,
+    figures::figures,
     guard::{Names, refuse_call, refuse_name, refuse_script, refuse_site},
     history::{History, STEP},
 };
 
-/// Returns the findings about members: objects with `id`, `weight`, `what`, `at`, `why`, `next` and `alerts`.
-pub type Doctor = Box<dyn Fn(&[Seen]) -> Value + Send + Sync>;
+/// Returns the findings about these members.
+pub type Doctor = Box<dyn Fn(&[Seen]) -> Vec<Finding> + Send + Sync>;
 
 /// Returns the counts of all methods.
 pub type Methods = Box<dyn Fn() -> Vec<MethodTotals> + Send + Sync>;
-
-/// The sources of the backup status, as JSON.
-pub struct Backups {
-    /// Whether the backup that this member keeps can be restored. Like the metrics, it contains nothing confidential.
-    pub own_answer: Box<dyn Fn() -> Option<Value> + Send + Sync>,
-    /// Whether the cluster's backup can be restored, derived from the figures of its members.
-    pub answer: fn(&[Seen]) -> Option<Value>,
-    /// The data of `assets/backups.js`; `None` if the member has no backup target.
-    pub page: Option<Box<dyn Fn() -> Value + Send + Sync>>,
-}
-
-/// The sources of the zones, as JSON.
-pub struct Zones {
-    /// Returns [`Facts::placement`].
-    pub own_report: Box<dyn Fn() -> Value + Send + Sync>,
-    /// Returns the zones of the cluster: objects with `name`, `members` and `may_be_lost`.
-    pub of_cluster: Doctor,
-}
 
 /// The sources of figures that other crates keep.
 pub struct Sources {
@@ -58,16 +41,12 @@ pub struct Sources {
     pub others: Option<Box<dyn Others>>,
     /// See [`Doctor`].
     pub doctor: Doctor,
-    /// Returns [`Facts::findings`].
-    pub own_findings: Box<dyn Fn() -> Vec<Value> + Send + Sync>,
+    /// Adds to the member's report what other crates know.
+    pub complete: Box<dyn Fn(Report) -> Report + Send + Sync>,
     /// See [`Methods`].
     pub methods: Methods,
-    /// See [`Backups`].
-    pub backups: Backups,
-    /// Returns [`Facts::encryption`].
-    pub encryption: Box<dyn Fn() -> Value + Send + Sync>,
-    /// See [`Zones`].
-    pub zones: Zones,
+    /// Returns the data of `assets/backups.js`; `None` if the member has no backup target.
+    pub backups: Option<Box<dyn Fn() -> Value + Send + Sync>>,
 }
 
 const ROOT: &str = Route::UiFiles.path();
@@ -84,10 +63,8 @@ struct Inner {
     others: Option<Box<dyn Others>>,
     names: Names,
     doctor: Doctor,
-    own_findings: Box<dyn Fn() -> Vec<Value> + Send + Sync>,
-    backups: Backups,
-    encryption: Box<dyn Fn() -> Value + Send + Sync>,
-    zones: Zones,
+    complete: Box<dyn Fn(Report) -> Report + Send + Sync>,
+    backups: Option<Box<dyn Fn() -> Value + Send + Sync>>,
     busy: Arc<Busy>,
     begun: Instant,
     history: History,
@@ -101,7 +78,7 @@ impl Site {
     /// # Errors
     /// Fails if its thread cannot be started.
     pub fn start(summary: Arc<Summary>, names: Names, sources: Sources) -> io::Result<Site> {
-        let Sources { others, doctor, own_findings, methods, backups, encryption, zones } = sources;
+        let Sources { others, doctor, complete, methods, backups } = sources;
         let busy = Arc::new(Busy::default());
         let sampled = Arc::clone(&busy);
         Ok(Site(Arc::new(Inner {
@@ -109,10 +86,8 @@ impl Site {
             others,
             names,
             doctor,
-            own_findings,
+            complete,
             backups,
-            encryption,
-            zones,
             busy,
             begun: Instant::now(),
             history: History::start(move || sampled.sample(methods()))?,
@@ -144,18 +119,18 @@ impl Site {
     pub fn mount_for_members(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
         routes.mount(Route::Facts, move |_, _| {
-            let facts = json!(site.facts());
-            async move { data(&facts).into() }
+            let report = json!(site.report());
+            async move { data(&report).into() }
         })
     }
 
-    /// Adds the endpoint from which commands read [`Backups::own_answer`].
+    /// Adds the endpoint from which commands read [`Report::backup`].
     #[must_use]
     pub fn mount_backup_answer(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
         routes.mount(Route::Backup, move |peer, request| {
             let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
-            let answer = refusal.unwrap_or_else(|| data(&json!((site.backups.own_answer)())));
+            let answer = refusal.unwrap_or_else(|| data(&json!(site.report().backup)));
             async move { answer.into() }
         })
     }
@@ -172,9 +147,8 @@ impl Site {
                     return refusal.into();
                 }
                 let seen = site.seen().await;
-                let members = seen.iter().filter(|one| one.facts.is_some()).count();
-                data(&json!({ "members": members, "events": merge(seen.iter().flat_map(Seen::events)) }))
-                    .into()
+                let members = states(&seen).count();
+                data(&json!({ "members": members, "events": events(&seen) })).into()
             }
         })
     }
@@ -182,6 +156,11 @@ impl Site {
     /// The figures of all members, which may be some hundred milliseconds old.
     pub async fn seen(&self) -> Arc<[Seen]> {
         self.0.seen().await
+    }
+
+    /// This member's report.
+    pub fn report(&self) -> Report {
+        self.0.report()
     }
 
     /// Counts a sampled client call.
@@ -215,18 +194,12 @@ impl Site {
 }
 
 impl Inner {
-    fn facts(&self) -> Facts {
-        Facts {
-            backup: (self.backups.own_answer)(),
-            encryption: Some((self.encryption)()),
-            placement: Some((self.zones.own_report)()),
-            findings: (self.own_findings)(),
-            ..Facts::now(&self.summary, self.history.sync_seconds(), self.up())
-        }
+    fn report(&self) -> Report {
+        (self.complete)(figures(&self.summary, self.history.sync_seconds(), self.up()))
     }
 
     async fn seen(&self) -> Arc<[Seen]> {
-        self.gatherer.gather(|| self.facts(), self.others.as_deref()).await
+        self.gatherer.gather(|| self.report(), &self.summary.learners(), self.others.as_deref()).await
     }
 
     fn up(&self) -> Duration {
@@ -258,12 +231,10 @@ impl Inner {
         Some(match route {
             Route::UiCluster => {
                 let seen = self.seen().await;
-                // The page needs only the merged events and findings, and polls this endpoint every second.
-                let mut members = seen.to_vec();
-                for facts in members.iter_mut().flat_map(|one| &mut one.facts) {
-                    facts.events.clear();
-                    facts.findings.clear();
-                }
+                let backup = doctor::backup_of(&seen).map(|mut summary| {
+                    summary.details.extend(summary.witnesses());
+                    summary
+                });
                 // The browser's clock may differ from the clock that timestamps the events.
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 data(&json!({
@@ -271,20 +242,38 @@ impl Inner {
                     "cluster": self.summary.cluster_id.to_string(),
                     "auth_enabled": self.summary.auth_enabled(),
                     "unix_ms": now.as_millis() as u64,
-                    "members": members,
-                    "events": merge(seen.iter().flat_map(Seen::events)),
-                    "findings": (self.doctor)(&seen),
-                    "zones": (self.zones.of_cluster)(&seen),
-                    "backups": self.backups.page.is_some(),
-                    "backup": (self.backups.answer)(&seen),
+                    "members": seen.iter().map(member).collect::<Value>(),
+                    "events": events(&seen),
+                    "findings": doctor::document((self.doctor)(&seen)),
+                    "zones": Layout { seen: &seen }.zones().iter().map(zone).collect::<Value>(),
+                    "backups": self.backups.is_some(),
+                    "backup": backup,
                 }))
             }
-            Route::UiBackups => data(&(self.backups.page.as_ref()?)()),
-            Route::UiChecks => data(&json!({ "findings": (self.doctor)(&self.seen().await) })),
+            Route::UiBackups => data(&(self.backups.as_ref()?)()),
+            Route::UiChecks => {
+                data(&json!({ "findings": doctor::document((self.doctor)(&self.seen().await)) }))
+            }
             Route::UiHistory => page(self.history.text()),
             _ => return None,
         })
     }
+}
+
+fn events(seen: &[Seen]) -> Vec<Event> {
+    merge(states(seen).flat_map(|(_, report)| &report.events))
+}
+
+/// The page polls every second, and needs only the merged events and findings.
+fn member(one: &Seen) -> Value {
+    let facts =
+        one.report().map(|report| Report { events: Vec::new(), findings: Vec::new(), ..report.clone() });
+    json!({ "id": Id(one.id), "facts": facts, "error": one.status.as_ref().err().map(ToString::to_string) })
+}
+
+fn zone(zone: &Zone<'_>) -> Value {
+    let members: Vec<String> = zone.members.iter().map(|one| one.label()).collect();
+    json!({ "name": zone.name, "members": members, "may_be_lost": zone.may_be_lost })
 }
 
 /// A response with JSON.

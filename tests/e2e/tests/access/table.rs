@@ -8,6 +8,8 @@ use e2e::{
     TIMEOUT, binary,
     http1::{self, Answer},
 };
+use prost::Message;
+use proto::pages;
 use routes::{Port, Program, Route};
 
 use super::setup::{KEY, LOCATION, Request, Security, Setup, VALUE, shows};
@@ -90,6 +92,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::Backup
         | Route::Encryption
         | Route::Findings
+        | Route::Report
         | Route::Authorities
         | Route::PeerPort
         | Route::Placement
@@ -159,6 +162,29 @@ fn check_content(route: Route, caller: Caller, answer: &Answer) {
     }
 }
 
+/// Over gRPC, each caller gets what HTTP gives, or no page.
+fn check_over_grpc(setup: &Setup, caller: Caller, token: Option<&str>) {
+    let mut client = e2e::client::Client::connect(setup.members[0].client);
+    if let Some(token) = token {
+        client = client.with("token", token.as_bytes());
+    }
+    let ask = |client: &e2e::client::Client, route: Route| -> pages::PageReply {
+        let method = if route.row().method == "POST" { pages::POST } else { pages::GET };
+        client.unary(&method[1..], pages::PageRequest { path: request(route).path }.encode_to_vec()).unwrap()
+    };
+    for route in routes_of(Program::Member) {
+        let reply = ask(&client, route);
+        let is_carried = route.path().starts_with("/mainstay/")
+            || ["/metrics", "/readyz", "/version", "/debug/vars"].contains(&route.path());
+        let expected = if is_carried { at_client_port(route, caller) } else { 404 };
+        assert_eq!(reply.status, u32::from(expected), "{route:?} for {caller:?}");
+        let page = String::from_utf8_lossy(&reply.body);
+        let is_leak = [KEY, VALUE, LOCATION].iter().any(|secret| page.contains(secret));
+        assert!(caller >= Caller::ReaderOfAll || !is_leak, "{route:?} for {caller:?}");
+    }
+    assert_eq!(ask(&client.with("origin", b"https://other.test"), Route::Report).status, 403);
+}
+
 #[test]
 fn each_route_answers_each_caller_as_its_row_says() {
     let setup = Setup::start(Security::Plain, 2);
@@ -182,6 +208,7 @@ fn each_route_answers_each_caller_as_its_row_says() {
             }
             None => (caller == Caller::UnknownToken).then(|| "unknown.1".to_owned()),
         };
+        check_over_grpc(&setup, caller, token.as_deref());
         for route in routes_of(Program::Member) {
             for (port, request, expected) in [
                 (Port::Client, request(route), at_client_port(route, caller)),

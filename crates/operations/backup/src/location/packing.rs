@@ -63,6 +63,13 @@ fn read_keys(path: &str) -> std::result::Result<(Vec<Recipient>, Vec<Identity>),
 }
 
 impl Packing {
+    /// See [`crate::Target::public_keys`].
+    pub(super) fn public_keys(&self) -> Vec<String> {
+        let keys: std::collections::BTreeSet<String> =
+            self.recipients.iter().map(ToString::to_string).collect();
+        keys.into_iter().collect()
+    }
+
     /// Creates the settings for new objects. `encrypt_to` is a list, separated by commas, of public keys and of files with
     /// public or private keys. If it is empty, objects are not encrypted.
     ///

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
-use client::{Client, Endpoint, Reason, Settings};
-use doctor::{Metrics, Seen, states};
+use client::{Client, Reason, Settings};
+use doctor::{Cause, Metrics, Seen, states};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::status::{NOT_STARTED, members};
+use super::survey::members;
 use crate::{
     change::{Goal, Plan},
     context::Context,
@@ -42,7 +42,7 @@ pub(crate) async fn run(context: Context) -> Done {
         return Err(Failed::misused(format!("--keep must be from 0 to {}", now - 1)));
     };
     let mut seen = members(&client).await?;
-    seen.retain(|one| one.status.as_ref().err().is_none_or(|why| why != NOT_STARTED));
+    seen.retain(|one| one.cause() != Some(Cause::NotStarted));
     let backup = behind(&context, client.settings(), &seen, wanted).await;
     let revision = backup.as_ref().map_or(wanted, |backup| stored(backup).min(wanted));
     let Some(mut goal) = plan(revision, &seen, backup.is_some()).ask(&context, Some(&client)).await? else {
@@ -175,10 +175,10 @@ struct Shrunk {
 
 /// Defragments a member, unless it is a learner, which refuses that.
 async fn shrink(settings: &Settings, one: &Seen) -> Done<Shrunk> {
-    let first = one.status.clone().map_err(Failed::new)?;
+    let first = one.status.as_ref().map_err(|absence| Failed::new(&absence.reason))?;
     let settings = settings.only(&one.endpoint);
     let quota =
-        if first.db_size_quota == 0 { quota_of_metrics(&settings).await } else { Some(first.db_size_quota) };
+        if first.quota_bytes == 0 { quota_of_metrics(&settings).await } else { Some(first.quota_bytes) };
     // It waits for a long defragmentation, but not for a member that has gone.
     let member = Client::open(&Settings { request_timeout: None, ..settings }).await?;
     let before = member.status(pb::StatusRequest {}).await?.db_size;
@@ -211,8 +211,7 @@ async fn defragment(member: &Client) -> Done<i64> {
 
 /// The quota of a member whose status lacks it, as that of etcd 3.5 does.
 async fn quota_of_metrics(settings: &Settings) -> Option<i64> {
-    let endpoint = Endpoint::parse(settings.endpoints.first()?, settings.secure).ok()?;
-    let page = client::fetch(&endpoint, settings, "/metrics").await.ok()?;
+    let page = client::get_page(settings.endpoints.first()?, settings, "/metrics").await.ok()?;
     Metrics::read(&page).value("etcd_server_quota_backend_bytes").map(|bytes| bytes as i64)
 }
 

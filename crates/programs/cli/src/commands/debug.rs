@@ -11,7 +11,7 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use client::{Endpoint, Settings};
+use client::Settings;
 use cmdline::words;
 use doctor::Seen;
 use flate2::{Compression, write::GzEncoder};
@@ -21,7 +21,7 @@ use ring::{
 };
 use serde_json::{Map, Value, json};
 
-use super::{status, top};
+use super::{survey::Survey, top};
 use crate::{
     change::Goal,
     context::Context,
@@ -111,16 +111,20 @@ async fn gather(context: &Context, archive: &mut Archive, goal: &mut Goal) -> Do
         archive.add(name, bytes).map_err(|error| Failed::new(format!("{name} cannot be added: {error}")))
     };
     add(archive, "README", README.as_bytes())?;
-    let (seen, alarms) = status::look(context).await?;
+    let survey = Survey::of(context).await?;
+    if survey.is_blind() {
+        return Err(survey.failure());
+    }
+    let seen = &survey.seen;
     let states: Value = seen.iter().map(state).collect();
-    let alarms: Value = alarms
+    let alarms: Value = doctor::alarms(seen)
         .iter()
-        .map(|alarm| json!({ "member": format!("{:x}", alarm.member_id), "alarm": alarm.alarm().as_str_name() }))
+        .map(|alarm| json!({ "member": format!("{:x}", alarm.member.0), "alarm": alarm.kind.name() }))
         .collect();
     let about =
         json!({ "made": seconds(), "by": env!("CARGO_PKG_VERSION"), "members": states, "alarms": alarms });
     add(archive, "status.json", format!("{about:#}\n").as_bytes())?;
-    let found = super::doctor::found(context).await?;
+    let found = doctor::document(super::doctor::examine(context, &survey).await);
     add(archive, "doctor.json", format!("{found:#}\n").as_bytes())?;
 
     // That a member is down may be the subject of the report.
@@ -171,10 +175,7 @@ async fn gather(context: &Context, archive: &mut Archive, goal: &mut Goal) -> Do
 
 /// A page of a member, or a line with the error.
 async fn fetch(one: &Seen, settings: &Settings, path: &str) -> String {
-    let asked = async {
-        let endpoint = Endpoint::parse(&one.endpoint, settings.secure)?;
-        client::fetch(&endpoint, settings, path).await
-    };
+    let asked = client::get_page(&one.endpoint, settings, path);
     match tokio::time::timeout(PAGE_TIMEOUT, asked).await {
         Ok(Ok(page)) => page,
         Ok(Err(error)) => format!("# {error}\n"),
@@ -205,18 +206,18 @@ fn without_secrets(page: String) -> String {
 fn state(one: &Seen) -> Value {
     let mut about = json!({ "id": format!("{:x}", one.id), "name": one.name, "learner": one.learner, "endpoint": one.endpoint });
     about["status"] = match &one.status {
-        Err(reason) => json!({ "error": reason }),
+        Err(reason) => json!({ "error": reason.reason }),
         Ok(status) => json!({
             "version": status.version,
             "storage_version": status.storage_version,
-            "db_bytes": status.db_size,
-            "db_bytes_in_use": status.db_size_in_use,
-            "quota_bytes": status.db_size_quota,
-            "leader": format!("{:x}", status.leader),
-            "raft_term": status.raft_term,
-            "raft_index": status.raft_index,
-            "raft_applied_index": status.raft_applied_index,
-            "revision": status.header.as_ref().map_or(0, |header| header.revision),
+            "db_bytes": status.db_bytes,
+            "db_bytes_in_use": status.db_bytes_in_use,
+            "quota_bytes": status.quota_bytes,
+            "leader": format!("{:x}", status.leader.0),
+            "raft_term": status.term,
+            "raft_index": status.committed,
+            "raft_applied_index": status.applied,
+            "revision": status.revision,
             "errors": status.errors,
         }),
     };

@@ -38,7 +38,12 @@ pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
     let range = prefix_range(&prefix);
     let keys = pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() };
-    match space_pages::first(&context, &client, &space_pages::usage_path(&prefix, max), keys.clone()).await? {
+    let page =
+        space_pages::first(&context, &client, &space_pages::usage_path(&prefix, max), keys.clone()).await;
+    // etcd with a second port answers calls, but no request for a page.
+    match page.or_else(|failed| {
+        if failed.unanswered && !context.is_typed(flag::HTTP_ENDPOINTS) { Ok(None) } else { Err(failed) }
+    })? {
         Some(breakdown) => show(context.format, &breakdown, true),
         None => {
             output::eprint_text(

@@ -16,7 +16,7 @@ use keysource::{KeyReport, Problem, Report};
 use serde_json::json;
 
 use self::members::Member;
-use super::status::members as statuses;
+use super::survey::members as statuses;
 use crate::{
     change::Goal,
     context::Context,

@@ -5,7 +5,6 @@
 //! problem began.
 
 mod backups;
-pub(super) mod certificate;
 mod file;
 mod html;
 mod judge;
@@ -156,9 +155,9 @@ fn write(format: Format, reports: &[Report]) -> Done {
         for trouble in &report.troubles {
             let Trouble { health, since, next, .. } = trouble;
             let what = trouble.text();
-            let tone = if *health == Health::Red { Tone::Bad } else { Tone::Warn };
+            let weight = if *health == Health::Red { doctor::Weight::Fail } else { doctor::Weight::Warn };
             let since = since.as_ref().map_or_else(String::new, |since| format!(" ({since})"));
-            let what = screen.paint(&screen.hang("  ", &format!("{}{since}", shown(what.as_bytes()))), tone);
+            let what = super::doctor::marked(weight, &format!("{}{since}", shown(what.as_bytes())), screen);
             output::say(format!("{what}\n{}\n", screen.hang("    do: ", next)))?;
         }
     }

@@ -2,7 +2,6 @@
 
 pub(crate) mod gate;
 pub(crate) mod lead;
-mod pages;
 mod retire;
 
 use std::{net::IpAddr, time::Duration};
@@ -11,7 +10,7 @@ use client::{Client, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use super::{releases::Releases, space_pages, status};
+use super::{releases::Releases, reports, space_pages, survey};
 use crate::{
     change::Plan,
     context::Context,
@@ -129,6 +128,9 @@ pub(crate) async fn add(context: Context) -> Done {
     let Some(goal) = Plan::new(summary).asks_if(stops_writes).ask(&context, Some(&client)).await? else {
         return Ok(());
     };
+    if !learner {
+        gate::respect_hold(&client, &before, None).await?;
+    }
     let request = pb::MemberAddRequest { peer_ur_ls: urls.to_vec(), is_learner: learner };
     let reply = client.member_add(request).await?;
     let member = reply.member.unwrap_or_default();
@@ -158,7 +160,21 @@ pub(crate) async fn add(context: Context) -> Done {
         member.id
     );
     output::one(context.format, row, plain)?;
+    output::eprint_text(&protections(&client).await);
     goal.reached()
+}
+
+/// Names the flags of the other members without which a new one would weaken the cluster; empty if there are none.
+async fn protections(client: &Client) -> String {
+    let reports = reports::ask_endpoints::<doctor::Report>(client.settings(), routes::Route::Report).await;
+    let mut text = String::new();
+    if reports.iter().flat_map(|report| &report.encryption).any(|encryption| encryption.key.is_some()) {
+        text += "Note: the cluster is encrypted: add --encryption-key-file, with a key from `mainstay encryption new-key`\n";
+    }
+    if reports.iter().any(|report| report.settings.backup_to.is_some()) {
+        text += "Note: the cluster keeps a backup: add the --backup- flags of the other members\n";
+    }
+    text
 }
 
 /// # Errors
@@ -206,10 +222,14 @@ pub(crate) async fn remove(context: Context) -> Done {
         return Err(Failed::new("this is the only voting member, which cannot be removed")
             .next("add another member first, with `mainstay member add NAME PEER_URL`; or stop the server to shut down the cluster"));
     }
-    let mut remaining = status::members(&client).await?;
+    gate::respect_hold(&client, &members, Some(&member)).await?;
+    let mut remaining = survey::members(&client).await?;
     // Behind a tunnel or a proxy, no member may be reachable at its own address.
     let is_known = remaining.iter().any(|one| one.status.is_ok());
     remaining.retain(|one| one.id != member.id && !one.learner);
+    for one in remaining.iter_mut().filter(|one| one.report().is_some_and(|report| !report.has_leader())) {
+        one.status = Err(doctor::Cause::Silent.because("it has no leader"));
+    }
     let mut plan = Plan::new(removal(&member, if is_known { &remaining } else { &[] }, left));
     if !is_known {
         plan.not_checked("whether the other members run: none answers at its client URL");
@@ -219,6 +239,8 @@ pub(crate) async fn remove(context: Context) -> Done {
         ));
     }
     let Some(mut goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
+    // A tool may have taken the hold during the question.
+    gate::respect_hold(&client, &members, Some(&member)).await?;
     let retires =
         !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
     if let Err(error) = client.member_remove(pb::MemberRemoveRequest { id: member.id }).await {
@@ -285,6 +307,9 @@ pub(crate) async fn update(context: Context) -> Done {
     let members = all(&client).await?;
     let mut member = called(&members, context.arg(0))?.ok_or_else(|| no_member(context.arg(0)))?;
     let is_moved = members.len() > 1 && !member.peer_ur_ls.iter().any(|url| context.args[1..].contains(url));
+    if is_moved {
+        gate::respect_hold(&client, &members, Some(&member)).await?;
+    }
     member.peer_ur_ls = context.args[1..].to_vec();
     let request = pb::MemberUpdateRequest { id: member.id, peer_ur_ls: member.peer_ur_ls.clone() };
     client.member_update(request).await?;
@@ -342,7 +367,11 @@ mod tests {
                 name: format!("m{id}"),
                 learner: false,
                 endpoint: String::new(),
-                status: if state == 'u' { Ok(pb::StatusResponse::default()) } else { Err("down".into()) },
+                status: if state == 'u' {
+                    Ok(Default::default())
+                } else {
+                    Err(doctor::Cause::Stopped.because("down"))
+                },
             };
             let summary = removal(
                 &pb::Member::default(),

@@ -1,20 +1,12 @@
-//! Asks members about zones and round trips, for `status` and `doctor`.
+//! Zones and round trips in the output of `status`.
 
 use std::time::Duration;
 
-use client::Settings;
-use doctor::{Layout, PlacementReport, Quorum, Seen, Zone};
-use routes::Route;
+use doctor::{Layout, Quorum, Seen, Zone};
 use serde_json::{Map, Value, json};
 
 use super::backup::span;
 use crate::output::shown;
-
-/// The reports of the members that serve one; etcd does not.
-pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Vec<PlacementReport> {
-    let reports = super::reports::ask(settings, seen, Route::Placement).await;
-    reports.into_iter().map(|(_, report)| report).collect()
-}
 
 /// The lines below the table of `status`; empty without zones and without a hold.
 pub(super) fn text(layout: Layout<'_>) -> String {

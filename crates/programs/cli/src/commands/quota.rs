@@ -10,7 +10,7 @@ use quota::{
 use routes::Route;
 use serde_json::json;
 
-use super::{space_pages, status};
+use super::{space_pages, survey};
 use crate::{
     change::Goal,
     context::Context,
@@ -174,7 +174,7 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
         return goal;
     }
     let say = |text: String| output::eprint_text(&usertext::escape::controls(format!("Warning: {text}\n")));
-    let seen = status::members(client).await.unwrap_or_default();
+    let seen = survey::members(client).await.unwrap_or_default();
     let mut exceeded = None;
     for member in space_pages::quotas_of(&seen, &space_pages::logged_in(client)).await {
         match member.report {
@@ -197,7 +197,7 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
         say(format!("{name} has {} already, so more is refused from now on", resource.format(used)));
     }
     if limit.0.values().any(|amount| amount.resolve(None).is_none()) {
-        for (one, _) in doctor::states(&seen).filter(|(_, status)| status.db_size_quota < 0) {
+        for (one, _) in doctor::states(&seen).filter(|(_, status)| status.quota_bytes < 0) {
             say(format!(
                 "{} has no --quota-backend-bytes, so a percentage limits nothing there",
                 one.title()

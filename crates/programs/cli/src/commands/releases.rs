@@ -14,9 +14,10 @@ use crate::output::shown;
 pub(super) struct Releases(BTreeMap<u64, String>);
 
 impl Releases {
-    /// Asks the members that have answered.
-    pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Releases {
-        Releases::ask_at(settings, states(seen).map(|(one, _)| (one.id, one.endpoint.clone()))).await
+    /// As far as the reports tell.
+    pub(super) fn of_reports(seen: &[Seen]) -> Releases {
+        let known = states(seen).filter(|(_, report)| !report.release.is_empty());
+        Releases(known.map(|(one, report)| (one.id, shown(report.release.as_bytes()))).collect())
     }
 
     /// Asks the members with these ids and addresses.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Endpoint, Settings, fetch};
+use client::{Settings, get_page};
 use doctor::{Seen, states};
 use routes::Route;
 use serde::de::DeserializeOwned;
@@ -55,6 +55,5 @@ pub(super) async fn pages(
 
 /// `None` if the member does not serve the page in time.
 pub(super) async fn page(settings: &Settings, address: &str, path: &str) -> Option<String> {
-    let endpoint = Endpoint::parse(address, settings.secure).ok()?;
-    timeout(TIMEOUT, fetch(&endpoint, settings, path)).await.ok()?.ok()
+    timeout(TIMEOUT, get_page(address, settings, path)).await.ok()?.ok()
 }

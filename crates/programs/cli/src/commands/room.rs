@@ -23,7 +23,7 @@ use self::{
     database::Growth,
     limits::{Account, Accounts},
 };
-use super::{quota::rule_keys, space_pages, status};
+use super::{quota::rule_keys, space_pages, survey};
 use crate::{
     change::Goal,
     context::Context,
@@ -142,12 +142,12 @@ impl<'a> Room<'a> {
             return verdict;
         }
         verdict.not_checked = std::mem::take(&mut self.not_checked);
-        let members = status::members(self.client).await.unwrap_or_else(|failed| {
+        let members = survey::members(self.client).await.unwrap_or_else(|failed| {
             verdict.not_checked.push(format!("the room in the members' databases: {}", failed.what));
             Vec::new()
         });
         let quotas =
-            doctor::states(&members).filter_map(|(_, status)| u64::try_from(status.db_size_quota).ok());
+            doctor::states(&members).filter_map(|(_, status)| u64::try_from(status.quota_bytes).ok());
         // The cures are in the order in which they work: no limit can be raised in a full database.
         self.check_databases(&members, &mut verdict).await;
         self.check_limits(quotas.filter(|quota| *quota > 0).min(), &mut verdict).await;

@@ -1,7 +1,7 @@
 //! Reads the pages in which members report space and limits. etcd and earlier releases do not have them.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use client::{Client, Endpoint, Error, Reason, Settings, endpoint_entries, with_usual_port};
+use client::{Client, Error, Reason, Settings, with_usual_port};
 use doctor::{Seen, states};
 use proto::etcdserverpb as pb;
 use quota::Report;
@@ -32,7 +32,7 @@ pub(super) async fn at<T: DeserializeOwned>(
     path: &str,
 ) -> Done<Option<T>> {
     let is_missing = |error: &Error| error.reason() == Some(Reason::PageNotFound);
-    match client::fetch(&Endpoint::parse(address, settings.secure)?, settings, path).await {
+    match client::get_page(address, settings, path).await {
         Ok(text) => serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| Failed::new(format!("the answer of {address} cannot be read: {error}"))),
@@ -52,7 +52,9 @@ pub(crate) async fn first<T: DeserializeOwned>(
     let listed = context.flags.optional(flag::HTTP_ENDPOINTS).unwrap_or_default();
     let addresses = match listed {
         "" => settings.endpoints.clone(),
-        _ => endpoint_entries(&[listed.to_owned()]).iter().map(|entry| with_usual_port(entry)).collect(),
+        _ => {
+            listed.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(with_usual_port).collect()
+        }
     };
     let mut is_missing = false;
     let mut failure = None;

@@ -13,14 +13,13 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use client::{Client, Endpoint, Interrupt, Settings, prefix_end};
+use client::{Client, Interrupt, Settings, prefix_end};
 use doctor::Seen;
-use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
 use self::keyboard::Keyboard;
-use super::status;
+use super::{status, survey::Survey};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -227,10 +226,11 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
         Some(login) => login,
         None => (Instant::now(), as_user(context).await?),
     };
-    let client = Client::open(&settings).await?;
-    let seen = status::members(&client).await?;
-    let alarms =
-        client.alarm(pb::AlarmRequest::default()).await.map(|reply| reply.alarms).unwrap_or_default();
+    let survey = Survey::take(&settings, context.flags.get(flag::HTTP_ENDPOINTS)).await?;
+    if survey.is_blind() {
+        return Err(survey.failure());
+    }
+    let seen = &survey.seen;
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {
         let endpoint = one.endpoint.clone();
@@ -258,8 +258,8 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
     }
     // After a refusal, the next read logs in again, since the token may have become invalid.
     before.login = seen.iter().all(|one| one.status.is_ok()).then_some((since, settings));
-    let line = status::line_of(&seen, &alarms, Screen::of_stdout());
-    Ok((seen, line, all))
+    let line = status::line_of(&survey, Screen::of_stdout());
+    Ok((survey.seen, line, all))
 }
 
 enum Page {
@@ -269,13 +269,12 @@ enum Page {
 }
 
 async fn pages(endpoint: &str, settings: &Settings) -> Page {
-    let Ok(endpoint) = Endpoint::parse(endpoint, settings.secure) else { return Page::None };
-    if let Ok(text) = client::fetch(&endpoint, settings, "/mainstay/top").await
+    if let Ok(text) = client::get_page(endpoint, settings, "/mainstay/top").await
         && let Ok(top) = serde_json::from_str(&text)
     {
         return Page::Top(top);
     }
-    client::fetch(&endpoint, settings, "/metrics").await.map_or(Page::None, Page::Metrics)
+    client::get_page(endpoint, settings, "/metrics").await.map_or(Page::None, Page::Metrics)
 }
 
 /// Parses the page `/mainstay/top`. Missing fields count as 0 or empty.

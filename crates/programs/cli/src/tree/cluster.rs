@@ -2,9 +2,9 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{CLUSTER, DRY_RUN, YES};
+use super::{CLUSTER, DRY_RUN, YES, encryption::HTTP_ENDPOINTS};
 use crate::{
-    commands::{bench, compact, debug, disk, doctor, fleet, member, status, top},
+    commands::{bench, compact, debug, disk, doctor, fleet, health, member, status, top},
     context::Run,
     flag,
 };
@@ -12,9 +12,11 @@ use crate::{
 pub(super) static STATUS: Command<Run> = Command {
     name: "status",
     short: "Show the state of the cluster and of each member",
-    long: "Show the state of the cluster and of each member. The cluster is healthy, degraded (it works, but has \
+    long: "Show the state of the cluster and of each member. The cluster is healthy, unknown (it works, but a member could \
+           not be checked), degraded (it works, but has \
            a problem that is listed with its cure), read-only (a database is full) or unavailable. The exit code is 3 for the last two.",
     group: CLUSTER,
+    flags: &[HTTP_ENDPOINTS],
     positional: Positional::Never,
     action: run!(status::status),
     ..Command::NEW
@@ -29,6 +31,7 @@ pub(super) static TOP: Command<Run> = Command {
     flags: &[
         flag::INTERVAL.help("time between two updates").default("2s"),
         flag::ONCE.help("print once and exit, even on a terminal"),
+        HTTP_ENDPOINTS,
     ],
     positional: Positional::Never,
     action: run!(top::run),
@@ -41,7 +44,7 @@ pub(super) static HEALTH: Command<Run> = Command {
     long: "Check that each endpoint answers linearizable reads, and that there is no alarm. The exit code is 3 otherwise.",
     group: CLUSTER,
     positional: Positional::Never,
-    action: run!(status::health),
+    action: run!(health::run),
     ..Command::NEW
 };
 
@@ -110,9 +113,6 @@ static PROMOTE: Command<Run> = Command {
     ..Command::NEW
 };
 
-const HTTP_ENDPOINTS: Flag =
-    flag::HTTP_ENDPOINTS.help("comma-separated addresses to ask, if members use --listen-client-http-urls");
-
 static LEAD: Command<Run> = Command {
     name: "lead",
     usage: "MEMBER",
@@ -172,7 +172,7 @@ pub(super) static DOCTOR: Command<Run> = Command {
     long: "Find problems of the cluster and say what to do about them. It only reads, from the API and the metrics pages, and \
            works with any etcd. The exit code is 3 when there is a failure.",
     group: CLUSTER,
-    flags: &[METRICS],
+    flags: &[METRICS, HTTP_ENDPOINTS],
     positional: Positional::Never,
     action: run!(doctor::run),
     ..Command::NEW

@@ -27,7 +27,7 @@ use crate::{
 
 /// The parsed head of a request, shared by all requests with the same head.
 pub(crate) enum Opening {
-    /// The request is for a service in [`crate::Config::routes`].
+    /// The request is for a service in [`crate::Config::routes`], or for a page.
     Mounted,
     /// It is not a valid call.
     Refused(NotGrpc),
@@ -47,7 +47,7 @@ pub(crate) struct Settings {
 impl Opening {
     pub(crate) fn of(thread: &Thread, parts: &Parts) -> Opening {
         let path = parts.uri.path();
-        if thread.common.routes.has_service(path) {
+        if thread.common.routes.has_service(path) || proto::pages::has_method(path) {
             return Opening::Mounted;
         }
         match head::parse(parts) {

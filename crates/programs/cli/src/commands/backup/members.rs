@@ -1,47 +1,19 @@
-//! Asks the members that write backups whether the backup can be restored. Used by `status`, `doctor` and `fleet`.
+//! Asks the members that write backups whether the backup can be restored.
 
 use backup::{MemberAnswer, Summary, Time, Verdict};
-use client::{Client, Settings};
+use client::Settings;
 use doctor::{Metrics, Seen};
-use tokio::task::JoinSet;
 
-use crate::commands::reports::{self, TIMEOUT};
+use crate::commands::survey::report::complete_all;
 
 /// Lag in milliseconds above which a backup counts as late, for members that run Mainstay's first release.
 const LAG_MAX: u64 = 60_000;
 
 /// The answer of the cluster. `None` if no member that answers keeps a backup.
 pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Summary> {
-    let mut asked = JoinSet::new();
-    for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let settings = settings.clone();
-        let address = one.endpoint.clone();
-        let name = one.label();
-        // The outer `None` means that the member serves no pages there.
-        asked.spawn(async move {
-            let page = async |path| reports::page(&settings, &address, path).await;
-            let answer = match page(MemberAnswer::PATH).await {
-                Some(text) => serde_json::from_str::<Option<MemberAnswer>>(&text).ok()?,
-                None => from_metrics(&Metrics::read(&page("/metrics").await?), backup::clock()),
-            };
-            Some(answer.map(|answer| answer.or_named(&name)))
-        });
-    }
-    let fetched = asked.join_all().await;
-    let lacks_pages = fetched.iter().any(Option::is_none);
-    let mut answers: Vec<MemberAnswer> = fetched.into_iter().flatten().flatten().collect();
-    if lacks_pages {
-        let mut published = published(settings).await.unwrap_or_default();
-        published.retain(|one| answers.iter().all(|other| other.member != one.member));
-        answers.extend(published);
-    }
-    MemberAnswer::of_cluster(answers)
-}
-
-/// The answers that members with `--listen-client-http-urls` keep in the cluster.
-async fn published(settings: &Settings) -> Option<Vec<MemberAnswer>> {
-    let read = async { backup::published(&Client::open(settings).await.ok()?).await.ok() };
-    tokio::time::timeout(TIMEOUT, read).await.ok()?
+    let mut seen: Vec<Seen> = seen.iter().filter(|one| one.status.is_ok()).cloned().collect();
+    complete_all(&mut seen, settings, "").await;
+    doctor::backup_of(&seen)
 }
 
 /// The answer of a member for which only the metrics can be read.

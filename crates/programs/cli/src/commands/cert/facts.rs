@@ -102,8 +102,3 @@ pub(super) fn subject(certificate: &[u8]) -> Option<DistinguishedName> {
     }
     Some(subject)
 }
-
-/// `notAfter` of a certificate (RFC 5280, 4.1).
-pub(in crate::commands) fn end_of(certificate: &[u8]) -> Option<i64> {
-    Certificate::parse(certificate)?.not_after()
-}

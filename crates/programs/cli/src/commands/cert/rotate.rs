@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     change::Goal,
-    commands::{reports, status},
+    commands::{reports, survey},
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -194,12 +194,16 @@ pub(crate) async fn finish(context: Context) -> Done {
 /// The name and the report of each member that gives one. The others are noted in `ready`: the next step would lock
 /// out a member that is down and lacks the files of this one.
 async fn ask(context: &Context, ready: &mut Goal) -> Done<Vec<(String, Authorities)>> {
-    let seen = status::members(&context.connect().await?).await?;
+    let seen = survey::members(&context.connect().await?).await?;
     let mut reports = reports::ask::<Authorities>(&context.settings()?, &seen, Route::Authorities).await;
     let mut members = Vec::new();
     for one in &seen {
         let Some(index) = reports.iter().position(|(id, _)| *id == one.id) else {
-            let why = one.status.as_ref().err().map_or("it runs etcd or an earlier release", String::as_str);
+            let why = one
+                .status
+                .as_ref()
+                .err()
+                .map_or("it runs etcd or an earlier release", |absence| &absence.reason);
             let what = format!("{} does not say which authorities it uses: {why}", one.title());
             ready.left(what, "`mainstay status`; all members must answer");
             continue;

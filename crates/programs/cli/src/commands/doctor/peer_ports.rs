@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Client, Endpoint, Settings, Tls, fetch};
+use client::{Client, Endpoint, Settings, Tls, fetch, get_page};
 use doctor::{Finding, Kind, PeerPort, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use routes::Route;
@@ -42,6 +42,7 @@ pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding
                 at: vec![member],
                 why: PeerPort::RISK.into(),
                 next: "check that `--peer-trusted-ca-file` signs no certificates of clients, or that `--peer-cert-allowed-cn` is set".into(),
+                cure: Vec::new(),
             }),
         }
     }
@@ -49,8 +50,7 @@ pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding
 
 /// What the member says. etcd and earlier releases do not have this page.
 async fn reported(endpoint: &str, settings: &Settings) -> Option<PeerPort> {
-    let endpoint = Endpoint::parse(endpoint, settings.secure).ok()?;
-    serde_json::from_str(&fetch(&endpoint, settings, Route::PeerPort.path()).await.ok()?).ok()
+    serde_json::from_str(&get_page(endpoint, settings, Route::PeerPort.path()).await.ok()?).ok()
 }
 
 /// Asks a member for its version at its peer URLs. A refusal proves nothing, because a firewall may be its cause.

@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use backup::Time;
-use client::{Endpoint, Reason, Settings, fetch};
-use doctor::{Seen, explain};
+use client::{Reason, Settings, get_page};
+use doctor::{Depth, Seen, explain};
 use keysource::{KeyReport, Report};
 use tokio::task::JoinSet;
 
 use crate::{fail::Failed, output::shown};
-
-/// Timeout for `status` and `doctor`. It is short because they must also work while members are down.
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member with its report, or the reason why there is none.
 #[derive(Clone, Debug)]
@@ -30,7 +27,7 @@ impl Member {
             name: seen.label(),
             id: format!("{:x}", seen.id),
             endpoint: seen.endpoint.clone(),
-            report: seen.status.as_ref().map(|_| Report::default()).map_err(Clone::clone),
+            report: seen.status.as_ref().map(|_| Report::default()).map_err(ToString::to_string),
         }
     }
 
@@ -39,9 +36,16 @@ impl Member {
     }
 }
 
-/// The reports of the members that answer.
-pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Vec<Member> {
-    ask(settings, seen.iter().map(Member::of).collect(), TIMEOUT).await
+/// The members, as far as their reports tell.
+pub(in crate::commands) fn of_reports(seen: &[Seen]) -> Vec<Member> {
+    let member = |one: &Seen| {
+        let known = one.report().filter(|report| report.depth > Depth::Status);
+        Member {
+            report: known.map(|report| report.encryption.clone().unwrap_or_default()).ok_or_else(String::new),
+            ..Member::of(one)
+        }
+    };
+    seen.iter().map(member).collect()
 }
 
 /// Fetches a new report from each member, except those for which an error is already recorded.
@@ -60,8 +64,7 @@ pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, timeout: 
 }
 
 async fn report(settings: &Settings, address: &str) -> Result<Report, String> {
-    let endpoint = Endpoint::parse(address, settings.secure).map_err(|error| error.to_string())?;
-    match fetch(&endpoint, settings, Report::PATH).await.map_err(Failed::from) {
+    match get_page(address, settings, Report::PATH).await.map_err(Failed::from) {
         Ok(text) => {
             serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use client::{Client, Endpoint, Reason, Settings};
+use client::{Client, Reason, Settings};
 use keysource::{KeyReport, Report};
 use proto::etcdserverpb as pb;
 use serde_json::Value;
@@ -111,10 +111,10 @@ async fn warn_of_unlisted(context: &Context, client: &Client, listed: usize) {
 }
 
 async fn begin(settings: &Settings, address: &str) -> Result<Report, String> {
-    let endpoint = Endpoint::parse(address, settings.secure).map_err(|error| error.to_string())?;
     let request_timeout = settings.request_timeout.max(Some(ROTATE_TIMEOUT));
     let posted =
-        client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;
+        client::post_page(address, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH)
+            .await;
     let text = posted.map_err(|error| {
         // The gateway returns its errors as JSON.
         let what = Failed::from(error).what;

@@ -24,9 +24,10 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 const CLUSTERS_MAX: usize = 2000;
 /// Default for the maximum age of the newest snapshot file: a day, plus time to take the snapshot.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 13] = [
     "name",
     "endpoints",
+    "http-endpoints",
     "certs-dir",
     "cacert",
     "cert",
@@ -44,6 +45,8 @@ const KEYS: [&str; 12] = [
 pub(super) struct Cluster {
     pub(super) name: String,
     pub(super) settings: Settings,
+    /// As the flag.
+    pub(super) http_endpoints: String,
     pub(super) backup: Option<Backups>,
     /// Maximum age of the newest snapshot file.
     pub(super) backup_age_max: Duration,
@@ -159,14 +162,20 @@ fn cluster(
     };
     // Paths are relative to the directory of this file.
     let path = |key: &str| text(key).map(|path| path.map(|path| folder.join(path)));
-    let endpoints = match one.get("endpoints") {
-        Some(Value::String(list)) => list.split(',').map(|one| with_usual_port(one.trim())).collect(),
-        Some(Value::Array(list)) => {
-            let all = list.iter().map(|one| one.as_str().map(with_usual_port));
-            all.collect::<Option<Vec<_>>>().ok_or("`endpoints` must be strings")?
+    let addresses = |key: &str| match one.get(key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(list)) => {
+            Ok(Some(list.split(',').map(|one| with_usual_port(one.trim())).collect()))
         }
-        _ => return Err("`endpoints` are missing".into()),
+        Some(list) => {
+            let all = list.as_array().and_then(|list| {
+                list.iter().map(|one| one.as_str().map(with_usual_port)).collect::<Option<Vec<_>>>()
+            });
+            all.map(Some).ok_or_else(|| format!("`{key}` must be strings"))
+        }
     };
+    let endpoints = addresses("endpoints")?.ok_or("`endpoints` are missing")?;
+    let http_endpoints = addresses("http-endpoints")?.unwrap_or_default();
     if endpoints.is_empty() {
         return Err("`endpoints` is empty".into());
     }
@@ -187,7 +196,7 @@ fn cluster(
         None => false,
     };
     let secure = tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify;
-    for endpoint in &endpoints {
+    for endpoint in endpoints.iter().chain(&http_endpoints) {
         Endpoint::parse(endpoint, secure).map_err(|error| error.to_string())?;
     }
     let login = match (user, path("password-file")?) {
@@ -228,6 +237,7 @@ fn cluster(
         ..Settings::default()
     };
     Ok(Cluster {
+        http_endpoints: http_endpoints.join(","),
         name: name.to_owned(),
         settings,
         backup,

@@ -43,7 +43,7 @@ fn look(health: Health) -> (&'static str, &'static str) {
     match health {
         Health::Green => ("good", "Healthy"),
         Health::Amber => ("warn", "Warning"),
-        Health::Red => ("bad", "Critical"),
+        Health::Red => ("bad", "Failure"),
     }
 }
 
@@ -65,7 +65,7 @@ fn counts(reports: &[Report]) -> String {
     let [red, amber, green] =
         [Health::Red, Health::Amber, Health::Green].map(|health| number(reports, health));
     let warnings = if amber == 1 { "1 with a warning".to_owned() } else { format!("{amber} with warnings") };
-    format!("{red} critical, {warnings}, {green} healthy.")
+    format!("{red} failing, {warnings}, {green} healthy.")
 }
 
 fn card(report: &Report) -> String {
@@ -136,7 +136,7 @@ mod tests {
         assert!(warned.contains("Warning</p><h1>1 of 2 clusters needs attention"));
         let failed = rendered(&[report("a", &[Health::Amber]), report("b", &[Health::Red, Health::Amber])]);
         assert!(
-            failed.contains("Critical</p><h1>2 of 2 clusters need attention") && !failed.contains("Healthy")
+            failed.contains("Failure</p><h1>2 of 2 clusters need attention") && !failed.contains("Healthy")
         );
         assert!(failed.find("<h2>b</h2>") < failed.find("<h2>a</h2>"), "the worst comes first");
     }

@@ -8,15 +8,16 @@ use std::{
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
 use doctor::{Finding, Kind, Quorum, Seen, Weight, states};
-use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
-use super::{Report, Target, backups::Found, certificate::SOON_DAYS, file::Cluster, look::Look};
+use super::{Report, Target, backups::Found, file::Cluster, look::Look};
 use crate::{
-    commands::{cert::DAY, findings},
+    commands::{cert::DAY, releases::Releases},
     output::{count, size},
 };
 
+/// Certificates that expire within this many days are reported.
+const SOON_DAYS: i64 = 30;
 /// Releases of etcd that can corrupt data when they crash.
 const UNSAFE: [&str; 3] = ["3.5.0", "3.5.1", "3.5.2"];
 
@@ -65,8 +66,15 @@ impl Trouble {
     }
 
     fn of(finding: &Finding) -> Trouble {
-        let health = if finding.weight == Weight::Fail { Health::Red } else { Health::Amber };
-        Trouble { health, ..Trouble::red(finding.kind, finding.title(), &finding.next) }
+        // The cluster as a whole works without one member.
+        let is_of_one = matches!(finding.kind, Kind::MemberDown | Kind::NoLeader);
+        let health = if finding.weight == Weight::Fail && !is_of_one { Health::Red } else { Health::Amber };
+        let what = match finding.kind {
+            Kind::DatabaseFull => "the database is full: writes are refused".to_owned(),
+            Kind::Corrupt => "the members have different data".to_owned(),
+            _ => finding.title(),
+        };
+        Trouble { health, ..Trouble::red(finding.kind, what, &finding.next) }
     }
 
     /// The problem with its error.
@@ -83,50 +91,47 @@ impl Trouble {
 pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
     let mut troubles = Vec::new();
-    let state = match &look.members {
-        Err(why) => {
-            let next = if why.contains("certificate has expired") || why.contains("CertificateExpired") {
-                "renew its certificates, for example with `mainstay cert renew`"
-            } else {
-                "start its members, or check its endpoints and certificates in the file of clusters"
-            };
-            troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {why}"), next));
-            "state unknown".to_owned()
-        }
-        Ok(seen) => {
-            quorum(seen, &mut troubles);
-            members(seen, &mut troubles);
-            space(seen, &look.alarms, &mut troubles);
-            summary(seen)
-        }
-    };
+    let seen = &look.survey.seen;
+    if let Some(failed) = &look.refusal {
+        let next = "check its endpoints, certificates and user in the file of clusters, and whether the certificates have expired";
+        troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {}", failed.what), next));
+    }
+    let state = if look.survey.is_blind() { "state unknown".to_owned() } else { summary(seen) };
+    down(seen, &mut troubles);
+    unsafe_releases(seen, &mut troubles);
     certificates(&look.certificates, now, &mut troubles);
     let backup = backup(look, &mut troubles);
     if let Some(Found::Snapshots(newest)) = &look.backup {
         snapshots(cluster, newest, now, &mut troubles);
     }
     let own: Vec<Kind> = troubles.iter().map(|trouble| trouble.kind).collect();
-    let others = findings::beyond(&own, look.findings.clone());
-    troubles.extend(others.iter().filter(|finding| finding.alerts()).map(Trouble::of));
+    let lagging = look.survey.fleeting.iter().filter(|finding| finding.kind == Kind::MemberBehind);
+    let is_said = |kind: Kind| {
+        own.contains(&kind)
+            || look.survey.problems().any(|other| other.kind != kind && other.kind.covers(kind))
+    };
+    troubles.extend(
+        look.survey.problems().chain(lagging).filter(|finding| !is_said(finding.kind)).map(Trouble::of),
+    );
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
-    let releases = look.releases.distinct();
+    let releases = Releases::of_reports(seen).distinct();
     Report { name: cluster.name.clone(), state, releases, troubles, targets: targets(cluster, look), backup }
 }
 
 fn summary(seen: &[Seen]) -> String {
-    let largest = states(seen).map(|(_, status)| status.db_size).max();
+    let largest = states(seen).map(|(_, status)| status.db_bytes).max();
     format!("{}, db {}", count(seen.len() as i64, "member"), size(largest.unwrap_or(0)))
 }
 
-fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
+/// One line for all voters that are down.
+fn down(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     let quorum = Quorum::of(seen);
-    if quorum.is_lost() {
-        troubles.push(Trouble::red(Kind::NoQuorum, quorum.problem(), quorum.remedy()));
-        return;
-    }
-    let down: Vec<String> =
-        seen.iter().filter(|one| one.status.is_err() && !one.learner).map(Seen::label).collect();
-    if down.is_empty() {
+    let down: Vec<String> = seen
+        .iter()
+        .filter(|one| one.status.is_err() && !one.is_unknown() && !one.learner)
+        .map(Seen::label)
+        .collect();
+    if down.is_empty() || quorum.is_lost() {
         return;
     }
     let what = match quorum.spare() {
@@ -140,51 +145,14 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     ));
 }
 
-fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
+fn unsafe_releases(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     for (one, status) in states(seen) {
-        troubles.extend(
-            doctor::of_lag(one, seen).map(|lag| Trouble::amber(Kind::MemberBehind, lag.what, lag.next)),
-        );
         if UNSAFE.contains(&status.version.as_str()) {
             troubles.push(Trouble::red(
                 Kind::UnsafeRelease,
                 format!("{} runs {}, which can corrupt data when it crashes", one.title(), status.version),
                 "upgrade it to the newest release of 3.5, one member after the other",
             ));
-        }
-    }
-}
-
-fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>) {
-    if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Corrupt) {
-        troubles.push(Trouble::red(
-            Kind::Corrupt,
-            "the members have different data",
-            "run `mainstay doctor` with the endpoints of this cluster",
-        ));
-    }
-    if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace) {
-        troubles.push(Trouble::red(
-            Kind::DatabaseFull,
-            "the database is full: writes are refused",
-            "run `mainstay compact` with the endpoints of this cluster",
-        ));
-        return;
-    }
-    for (one, status) in states(seen) {
-        let quota = status.db_size_quota;
-        if quota > 0 && status.db_size > quota / 10 * 8 {
-            troubles.push(Trouble::amber(
-                Kind::DatabaseFilling,
-                format!(
-                    "the database of {} uses {} of its quota of {}",
-                    one.label(),
-                    size(status.db_size),
-                    size(quota)
-                ),
-                "run `mainstay compact`, or raise `--quota-backend-bytes`",
-            ));
-            return;
         }
     }
 }
@@ -211,9 +179,7 @@ fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
 
 /// Whether its backup can be restored: the worse of this command's own result and the members' report.
 fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
-    let mut headers =
-        look.members.iter().flatten().filter_map(|one| one.status.as_ref().ok()?.header.as_ref());
-    let id = headers.next().map(|header| header.cluster_id);
+    let id = states(&look.survey.seen).next().map(|(_, report)| report.cluster.0);
     let (found, error) = match &look.backup {
         Some(Found::Backup(found)) if found.cluster().zip(id).is_some_and(|(stored, id)| stored.0 != id) => {
             (Some(Coverage::foreign(String::new(), found.checked).summary()), None)
@@ -279,7 +245,7 @@ impl Trouble {
 
 /// The targets for Prometheus: the members' client URLs, or the endpoints from the file if the URLs are unknown.
 fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
-    let members = look.members.iter().flatten().map(|one| one.endpoint.clone());
+    let members = look.survey.seen.iter().map(|one| one.endpoint.clone());
     let mut addresses: Vec<String> = members.filter(|endpoint| !endpoint.is_empty()).collect();
     if addresses.is_empty() {
         addresses.clone_from(&cluster.settings.endpoints);
@@ -292,44 +258,22 @@ fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn seen(id: u64) -> Seen {
-        let status = pb::StatusResponse {
-            leader: 1,
-            version: "3.6.1".into(),
-            raft_index: 9000,
-            raft_applied_index: 9000,
-            ..Default::default()
-        };
-        Seen {
-            id,
-            name: format!("m{id}"),
-            learner: false,
-            endpoint: format!("http://db{id}:2379"),
-            status: Ok(status),
-        }
-    }
+    use crate::commands::survey::samples;
 
     /// Evaluates the cluster at a time 100 days after the start of 1970.
     fn judged(change: impl FnOnce(&mut Look, &mut Vec<Seen>)) -> Vec<(Health, String)> {
         let cluster = Cluster {
             name: "a".into(),
             settings: client::Settings::default(),
+            http_endpoints: String::new(),
             backup: None,
             backup_age_max: Duration::from_secs(3600),
         };
-        let mut members = vec![seen(1), seen(2), seen(3)];
-        let mut look = Look {
-            members: Err(String::new()),
-            alarms: vec![],
-            certificates: vec![],
-            backup: None,
-            kept: None,
-            findings: Vec::new(),
-            releases: Default::default(),
-        };
+        let mut members = samples::members("uuu");
+        let mut look = Look::default();
         change(&mut look, &mut members);
-        look.members = Ok(members);
+        look.survey.found.extend(doctor::of_cluster(&members));
+        look.survey.seen = members;
         let now = UNIX_EPOCH + Duration::from_secs(100 * DAY as u64);
         let report = report(&cluster, &look, now);
         report.troubles.into_iter().map(|trouble| (trouble.health, trouble.what)).collect()
@@ -344,25 +288,32 @@ mod tests {
         use Health::{Amber, Red};
         assert!(judged(|_, _| {}).is_empty());
         only(
-            judged(|_, all| all[2].status = Err("gone".into())),
+            judged(|_, all| all[2].status = Err(doctor::Cause::Stopped.because("gone"))),
             Amber,
             "m3 does not answer: the loss of one more",
         );
-        let status = |all: &mut Vec<Seen>, change: fn(&mut pb::StatusResponse)| {
-            change(all[1].status.as_mut().unwrap());
+        let status = |all: &mut Vec<Seen>, change: fn(&mut doctor::Report)| {
+            change(all[2].status.as_mut().unwrap());
         };
         only(
-            judged(|_, all| status(all, |status| status.raft_applied_index = 5)),
+            judged(|_, all| {
+                for report in all.iter_mut().flat_map(|one| &mut one.status) {
+                    (report.committed, report.applied) = (9000, 9000);
+                }
+                status(all, |status| status.applied = 5);
+            }),
             Amber,
             "8995 entries behind",
         );
         only(
             judged(|_, all| status(all, |status| status.version = "3.5.1".into())),
             Red,
-            "member m2 runs 3.5.1",
+            "member m3 runs 3.5.1",
         );
-        let full = pb::AlarmMember { member_id: 1, alarm: pb::AlarmType::Nospace.into() };
-        only(judged(|look, _| look.alarms.push(full)), Red, "full");
+        let full = doctor::Alarm { member: doctor::Id(1), kind: doctor::AlarmKind::NoSpace };
+        only(judged(|_, all| all[2].status.as_mut().unwrap().alarms.push(full)), Red, "full");
+        only(judged(|_, all| *all = samples::members("uuc")), Amber, "has no leader");
+        only(judged(|_, all| *all = samples::members("uu?")), Amber, "could not be asked");
         only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "expires in 7 days");
         only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has expired");
         let old = UNIX_EPOCH + Duration::from_secs(99 * DAY as u64);
@@ -375,7 +326,9 @@ mod tests {
             Verdict::ALL.into_iter().all(|verdict| kept(verdict).is_empty() == (verdict == Verdict::Current))
         );
         only(kept(Verdict::Empty), Red, "nothing can be restored");
-        let lost = judged(|_, all| all.iter_mut().skip(1).for_each(|one| one.status = Err("gone".into())));
+        let lost = judged(|_, all| {
+            all.iter_mut().skip(1).for_each(|one| one.status = Err(doctor::Cause::Stopped.because("gone")));
+        });
         only(lost, Red, "no quorum: 1 of 3");
     }
 
@@ -390,8 +343,9 @@ mod tests {
                 at: vec![],
                 why: String::new(),
                 next: String::new(),
+                cure: Vec::new(),
             };
-            judged(|look, _| look.findings.push(finding))
+            judged(|look, _| look.survey.found.push(finding))
         };
         only(found(Kind::EncryptionKey), Health::Red, "encryption-key");
         assert!(found(Kind::Voters).is_empty());

@@ -3,7 +3,6 @@
 //! The order of a check matters: it reads the hold, then asks whether the held member has restarted, then examines the
 //! members, and finally replaces the hold if that has not changed. So of two tools that check at once, only one gets a yes.
 
-mod hold;
 mod probe;
 mod verdict;
 
@@ -13,15 +12,18 @@ use client::{Client, Reason};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use self::{hold::Slot, probe::Prober};
+use self::probe::Prober;
 use super::{all, called, no_member, row};
 use crate::{
     change::Goal,
-    commands::backup::span,
+    commands::{
+        backup::span,
+        hold::{self, Hold, Slot},
+    },
     context::Context,
     fail::{Done, Failed, MISUSED, UNHEALTHY},
     flag,
-    output::{self, quoted, shown},
+    output::{self, shown},
 };
 
 /// Pause between two checks of `--wait`.
@@ -42,12 +44,10 @@ impl From<Failed> for Refusal {
                 failed.next(format!("a user who may read and write the key {}, such as root", hold::KEY)),
             ),
             Some(Reason::NoSpace) => {
-                Refusal::Final(failed.next("a check without --hold, or `mainstay compact`"))
+                Refusal::Final(failed.next("a check without --hold, which writes nothing"))
             }
-            Some(Reason::NoUser) => Refusal::Final(failed),
-            _ if failed.code == MISUSED || failed.what.contains("authentication failed") => {
-                Refusal::Final(failed)
-            }
+            Some(Reason::NoUser | Reason::AuthenticationFailed) => Refusal::Final(failed),
+            _ if failed.code == MISUSED => Refusal::Final(failed),
             _ => Refusal::NotNow(failed),
         }
     }
@@ -139,38 +139,78 @@ async fn check(
         )));
     }
     let prober = Prober::new(client, context.flags.get(flag::HTTP_ENDPOINTS), &members).await;
-    // The hold of a member that has been removed is void.
-    if let Some(hold) = &slot.hold
-        && let Some(held) = members.iter().find(|member| member.id == hold.member)
-        && !hold.is_over(prober.examine(held).await.as_ref().ok())
-    {
+    if let Some(held) = held(&slot, &prober, &members).await {
         let what = format!(
             "{name} must not be stopped: a stop of {} is held, and that member is not back yet",
             label(held)
         );
-        let id = quoted(&format!("{:x}", held.id));
-        let next =
-            format!("--wait; or `mainstay member ok-to-stop {id} --release` if no tool is going to stop it");
-        return Err(Refusal::NotNow(no(what, next)));
+        return Err(Refusal::NotNow(no(what, format!("--wait; or {}", release_advice(held)))));
     }
     let probes = prober.examine_all(&members).await;
+    let own = probes.iter().find(|probe| probe.seen.id == target.id).ok_or_else(|| no_member(&name))?;
     if let Some(reason) = verdict::objection(target.id, &probes) {
         return Err(Refusal::NotNow(no(
             format!("{name} must not be stopped: {reason}"),
-            "--wait, or `mainstay doctor`",
+            own.obstacle.as_ref().map_or("--wait, or `mainstay doctor`", |obstacle| &obstacle.next),
         )));
     }
     if let Some(time) = hold_for {
-        let own = probes.iter().find(|probe| probe.id == target.id);
-        let hold = hold::Hold::new(target.id, own.map(|probe| &probe.outcome));
+        let hold = Hold::new(&own.seen);
         if !slot.replace(client, &hold, time).await? {
             return Err(Refusal::NotNow(no(
                 format!("{name} must not be stopped: another tool has just taken the hold"),
                 "--wait",
             )));
         }
+        if !hold.notices_restart() {
+            output::eprint_text(&format!(
+                "Warning: a restart of {name} cannot be seen from here; end the hold with --release afterwards\n"
+            ));
+        }
+    }
+    if let Some(unchecked) = &own.unchecked {
+        output::eprint_text(&format!("Warning: {}; {}\n", unchecked.what, unchecked.next));
     }
     Ok(target)
+}
+
+/// The member whose stop is held, unless it is back. The hold of a member that has been removed is void.
+async fn held<'a>(slot: &Slot, prober: &Prober, members: &'a [pb::Member]) -> Option<&'a pb::Member> {
+    let hold = slot.hold.as_ref()?;
+    let member = members.iter().find(|member| member.id == hold.member)?;
+    let now = prober.examine(member).await;
+    (now.absence.is_some() || !hold.is_over(&now.seen)).then_some(member)
+}
+
+fn release_advice(held: &pb::Member) -> String {
+    format!("`mainstay member ok-to-stop {:x} --release` if no tool is going to stop it", held.id)
+}
+
+/// Refuses a change of the voters while the stop of another voter than `changed` is held: its approval has counted on them.
+pub(super) async fn respect_hold(
+    client: &Client,
+    members: &[pb::Member],
+    changed: Option<&pb::Member>,
+) -> Done {
+    if changed.is_some_and(|member| member.is_learner) {
+        return Ok(());
+    }
+    let slot = match Slot::read(client).await {
+        // No stop is approved during this alarm, and a removal is its cure.
+        Err(failed) if failed.reason == Some(Reason::Corrupt) => return Ok(()),
+        slot => slot?,
+    };
+    match held(&slot, &Prober::new(client, "", members).await, members).await {
+        Some(held) if !held.is_learner && changed.is_none_or(|member| member.id != held.id) => {
+            let what = format!(
+                "not done: a stop of {} is held, and with this change it could end the quorum",
+                label(held)
+            );
+            Err(Failed::new(what)
+                .next(format!("again when that member is back; or {}", release_advice(held))))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn named(members: &[pb::Member], word: &str) -> Done<pb::Member> {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use client::{Client, Endpoint, Reason, Settings, fetch, post};
+use client::{Client, Reason, Settings, get_page, post_page};
 use proto::etcdserverpb as pb;
 use routes::Route;
 use serde_json::json;
 
-use super::{all, find, pages, row};
+use super::{all, find, row};
 use crate::{
     change::Goal,
-    commands::{backup::span, space_pages::logged_in},
+    commands::{backup::span, space_pages::logged_in, survey::http_ports},
     context::Context,
     fail::{Done, Failed},
     flag, output,
@@ -99,17 +99,16 @@ async fn hold(context: &Context, client: &Client, leader: &pb::Member, duration:
     // The other members may learn of the election first. Once the member has answered, its pages know of it too.
     Client::open(&settings.only(address)).await?.status(pb::StatusRequest {}).await?;
     let separate =
-        pages::addresses(&settings, context.flags.get(flag::HTTP_ENDPOINTS), std::slice::from_ref(leader))
-            .await;
-    let endpoint = Endpoint::parse(separate.get(&leader.id).unwrap_or(address), settings.secure)?;
-    match fetch(&endpoint, &settings, Route::Placement.path()).await {
+        http_ports::addresses(&settings, context.flags.get(flag::HTTP_ENDPOINTS), &[leader.id]).await;
+    let address = separate.get(&leader.id).unwrap_or(address);
+    match get_page(address, &settings, Route::Placement.path()).await {
         Err(error) if error.reason() == Some(Reason::PageNotFound) => return Ok(Held::Needless),
         Err(error) => {
             return Err(Failed::from(error).next("--http-endpoints, if it has --listen-client-http-urls"));
         }
         Ok(_) => {}
     }
-    post(&endpoint, &settings, &format!("{}?seconds={}", Route::HoldLeader.path(), duration.as_secs()))
+    post_page(address, &settings, &format!("{}?seconds={}", Route::HoldLeader.path(), duration.as_secs()))
         .await?;
     Ok(Held::Yes)
 }

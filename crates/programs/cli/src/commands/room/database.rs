@@ -90,17 +90,17 @@ impl Growth {
             let status = match &member.status {
                 Ok(status) => status,
                 Err(why) => {
-                    unknown(why);
+                    unknown(&why.reason);
                     continue;
                 }
             };
-            has_alarm |= status.errors.iter().any(|error| error.contains("NOSPACE"));
-            let Ok(quota) = u64::try_from(status.db_size_quota) else { continue };
+            has_alarm |= status.has_alarm(doctor::AlarmKind::NoSpace);
+            let Ok(quota) = u64::try_from(status.quota_bytes) else { continue };
             if quota == 0 {
                 unknown("it does not report its quota");
                 continue;
             }
-            let [size, in_use] = [status.db_size, status.db_size_in_use].map(i64::unsigned_abs);
+            let [size, in_use] = [status.db_bytes, status.db_bytes_in_use].map(i64::unsigned_abs);
             // Free pages are used first.
             let batch = self.batch();
             let leaves = if is_etcd(member) { self.etcd_file_bytes } else { self.file_bytes };
@@ -156,15 +156,18 @@ mod tests {
                 name: format!("m{id}"),
                 learner: id == 2,
                 endpoint: String::new(),
-                status: status.map_err(str::to_owned).map(|(size, in_use, quota, error)| {
-                    pb::StatusResponse {
-                        db_size: size * MB,
-                        db_size_in_use: in_use * MB,
-                        db_size_quota: quota * MB,
-                        errors: vec![error.to_owned()],
-                        ..Default::default()
-                    }
-                }),
+                status: status.map_err(|why| doctor::Cause::Silent.because(why)).map(
+                    |(size, in_use, quota, error)| {
+                        pb::StatusResponse {
+                            db_size: size * MB,
+                            db_size_in_use: in_use * MB,
+                            db_size_quota: quota * MB,
+                            errors: vec![error.to_owned()],
+                            ..Default::default()
+                        }
+                        .into()
+                    },
+                ),
             };
             let mut verdict = Verdict::default();
             growth.check(&[member(1, Ok((1, 1, 100, ""))), member(2, status)], |_| true, &mut verdict);

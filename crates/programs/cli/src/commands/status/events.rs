@@ -2,34 +2,22 @@
 
 use std::time::Duration;
 
-use client::{Endpoint, Settings, fetch};
+use client::Settings;
+use doctor::Seen;
+use routes::Route;
 use serde_json::{Value, json};
-use tokio::{task::JoinSet, time::timeout};
 
-use super::Seen;
-use crate::{output::shown, table::Screen};
+use crate::{commands::reports, output::shown, table::Screen};
 
-const PATH: &str = "/mainstay/events";
-/// Timeout for a member's page. It is short because `status` must also work while members are down.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits on the number and age of the events in the text.
 const LINES_MAX: usize = 8;
 const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The events, oldest first, with member names in their texts. `None` if no member serves the page, as with etcd.
 pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
-    let mut asked = JoinSet::new();
-    for one in seen.iter().filter(|one| one.status.is_ok()) {
-        let settings = settings.clone();
-        let address = one.endpoint.clone();
-        asked.spawn(async move {
-            let endpoint = Endpoint::parse(&address, settings.secure).ok()?;
-            let page = timeout(TIMEOUT, fetch(&endpoint, &settings, PATH)).await.ok()?.ok()?;
-            serde_json::from_str::<Value>(&page).ok()
-        });
-    }
+    let pages = reports::ask::<Value>(settings, seen, Route::Events).await;
     // A member that is cut off from the others knows only some of the events.
-    let page = asked.join_all().await.into_iter().flatten().max_by_key(|page| page["members"].as_u64())?;
+    let page = pages.into_iter().map(|(_, page)| page).max_by_key(|page| page["members"].as_u64())?;
     let mut events = page["events"].as_array()?.clone();
     for text in events.iter_mut().filter_map(|event| event.get_mut("text")) {
         *text = json!(with_names(text.as_str().unwrap_or_default(), seen));
@@ -87,7 +75,7 @@ mod tests {
             name: name.into(),
             learner: false,
             endpoint: String::new(),
-            status: Err(String::new()),
+            status: Ok(Default::default()),
         };
         let seen = [member(0xa1, "b2"), member(0xb2, "two"), member(0xc3, "")];
         assert_eq!(

@@ -1,45 +1,34 @@
-//! Asks a member whether it is up to date, and could start again. Only etcd's calls and pages are required.
+//! Asks a member whether it is up to date, and whether its findings allow a restart. Only etcd's calls are required.
 
 use std::collections::BTreeMap;
 
-use client::{Client, Endpoint, Reason, Settings, fetch};
-use doctor::{Metrics, PlacementReport};
-use keysource::{Problem, Report};
+use client::{Client, Settings, get_page};
+use doctor::{AlarmKind, Finding, Seen};
 use proto::etcdserverpb as pb;
 use routes::Route;
 use tokio::task::JoinSet;
 
-use super::label;
 use crate::{
-    commands::member::pages,
+    commands::{
+        space_pages::logged_in,
+        survey::{
+            certificate, http_ports,
+            report::{Gap, Source},
+            roll,
+        },
+    },
     fail::{Done, Failed},
 };
 
-/// A member that is up to date.
-#[derive(Debug, Default)]
-pub(super) struct Presence {
-    /// Differs for each start of the member; `None` if it does not tell.
-    pub(super) start: Option<String>,
-    /// The members that it is connected to; `None` if it does not tell.
-    pub(super) connected: Option<Vec<u64>>,
-    /// Why it could not start again.
-    pub(super) obstacle: Option<&'static str>,
-}
-
-/// A member that is not known to be up to date.
-#[derive(Debug)]
-pub(super) struct Absence {
-    pub(super) reason: String,
-    /// Whether it refuses connections.
-    pub(super) is_stopped: bool,
-}
-
-/// A member with its answer.
+/// A member with its answers.
 pub(super) struct Probe {
-    pub(super) id: u64,
-    pub(super) label: String,
-    pub(super) is_voter: bool,
-    pub(super) outcome: Result<Presence, Absence>,
+    pub(super) seen: Seen,
+    /// Why it is not known to be up to date.
+    pub(super) absence: Option<String>,
+    /// Why it might not start again.
+    pub(super) obstacle: Option<Finding>,
+    /// What it cannot be asked.
+    pub(super) unchecked: Option<Finding>,
 }
 
 /// Reaches each member by itself.
@@ -53,98 +42,70 @@ pub(super) struct Prober {
 impl Prober {
     /// `http_endpoints` is the value of that flag.
     pub(super) async fn new(client: &Client, http_endpoints: &str, members: &[pb::Member]) -> Prober {
-        let settings = Settings { token: client.token(), ..client.settings().clone() };
-        let http_addresses = pages::addresses(&settings, http_endpoints, members).await;
+        let settings = logged_in(client);
+        let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+        let http_addresses = http_ports::addresses(&settings, http_endpoints, &ids).await;
         Prober { settings, http_addresses }
     }
 
     /// The answers in the order of `members`.
     pub(super) async fn examine_all(&self, members: &[pb::Member]) -> Vec<Probe> {
         let mut asked = JoinSet::new();
-        for member in members.iter().cloned() {
+        for member in members {
+            let member = member.clone();
             let prober = self.clone();
-            asked.spawn(async move {
-                let outcome = prober.examine(&member).await;
-                Probe { id: member.id, label: label(&member), is_voter: !member.is_learner, outcome }
-            });
+            asked.spawn(async move { prober.examine(&member).await });
         }
         let mut probes = asked.join_all().await;
-        probes.sort_by_key(|probe| members.iter().position(|member| member.id == probe.id));
+        probes.sort_by_key(|probe| members.iter().position(|member| member.id == probe.seen.id));
         probes
     }
 
-    pub(super) async fn examine(&self, member: &pb::Member) -> Result<Presence, Absence> {
-        let Some(address) = member.client_ur_ls.first() else {
-            return Err(Absence { reason: "it has not been started".into(), is_stopped: false });
-        };
-        let absent =
-            |Failed { what, .. }| Absence { is_stopped: what.contains("onnection refused"), reason: what };
-        let client = self.identify(member, address).await.map_err(absent)?;
-        let presence =
-            self.inspect(member, &client, self.http_addresses.get(&member.id).unwrap_or(address)).await;
-        presence.map_err(|Failed { what, .. }| Absence { reason: what, is_stopped: false })
-    }
-
-    /// A client of the member, if it is the member itself that answers at `address`.
-    async fn identify(&self, member: &pb::Member, address: &str) -> Done<Client> {
-        let client = Client::open(&self.settings.only(address)).await?;
-        let status = client.status(pb::StatusRequest {}).await?;
-        if status.header.is_none_or(|header| header.member_id != member.id) {
-            return Err(Failed::new(format!("another member answers at {address}")));
-        }
-        // A full database is no objection: a restart with a larger quota may be the cure.
-        match status.errors.iter().find(|error| !error.contains("NOSPACE")) {
-            Some(error) => Err(Failed::new(error.trim())),
-            None => Ok(client),
-        }
-    }
-
-    async fn inspect(&self, member: &pb::Member, client: &Client, address: &str) -> Done<Presence> {
+    pub(super) async fn examine(&self, member: &pb::Member) -> Probe {
+        let mut seen = roll::ask(member.clone(), self.settings.clone()).await;
+        let http_address = self.http_addresses.get(&member.id).cloned();
+        let source = Source { settings: self.settings.clone(), http_address, is_fresh: true };
         // The start is read first, so that the answers below are from that start or a later one.
-        let mut presence = match self.page(address, Route::Placement).await? {
-            Some(page) => {
-                let report: PlacementReport = serde_json::from_str(&page).map_err(invalid)?;
-                let connected = report.connected.iter().filter_map(|id| u64::from_str_radix(id, 16).ok());
-                Presence { start: Some(report.start), connected: Some(connected.collect()), obstacle: None }
-            }
-            None => {
-                let metrics = self.page(address, Route::Metrics).await?.map(|page| Metrics::read(&page));
-                let start = metrics.and_then(|metrics| metrics.value("process_start_time_seconds"));
-                Presence { start: start.map(|start| start.to_string()), ..Presence::default() }
-            }
+        let gap = if seen.status.is_ok() || seen.is_unknown() {
+            source.complete(&mut seen).await.err()
+        } else {
+            None
         };
+        let absence = self.check_current(&seen).await.err().map(|failed| failed.what);
+        let alone = std::slice::from_ref(&seen);
+        let found = [doctor::of_cluster(alone), certificate::look(alone, &self.settings).await].concat();
+        let mut obstacle = found.into_iter().find(Finding::blocks_restart);
+        let mut unchecked = gap.as_ref().map(|gap| gap.finding(&seen));
+        if matches!(gap, Some(Gap::Unreadable(_))) {
+            obstacle = obstacle.or(unchecked.take());
+        }
+        Probe { seen, absence, obstacle, unchecked }
+    }
+
+    async fn check_current(&self, member: &Seen) -> Done {
+        let report = member.status.as_ref().map_err(|absence| Failed::new(&absence.reason))?;
+        // A full database is no objection: a restart with a larger quota may be the cure.
+        let objections = [
+            (!report.has_leader(), "it has no leader"),
+            (report.disk_stalled, "its disk is stalled"),
+            (report.has_alarm(AlarmKind::Corrupt), "alarm CORRUPT"),
+        ];
+        if let Some((_, objection)) = objections.into_iter().find(|(holds, _)| *holds) {
+            return Err(Failed::new(objection));
+        }
         // Learners refuse both checks, and no quorum depends on them.
-        if !member.is_learner {
-            // This returns only when the member has applied all that the leader had committed.
-            client.member_list(pb::MemberListRequest { linearizable: true }).await?;
-            // A member with a stalled disk still serves reads, but is not ready.
-            self.page(address, Route::Ready).await?;
+        if member.learner {
+            return Ok(());
         }
-        if let Some(page) = self.page(address, Route::Encryption).await? {
-            let report: Report = serde_json::from_str(&page).map_err(invalid)?;
-            presence.obstacle = match report.key.and_then(|key| key.problem) {
-                Some(Problem::Unavailable) => Some("the source of its encryption key does not answer"),
-                Some(Problem::WrongKey) => Some("the source of its encryption key does not have that key"),
-                Some(Problem::RotationFailed) | None => None,
-            };
-        }
-        Ok(presence)
-    }
-
-    /// `None` if the member does not have the page.
-    async fn page(&self, address: &str, route: Route) -> Done<Option<String>> {
-        let endpoint = Endpoint::parse(address, self.settings.secure)?;
-        match fetch(&endpoint, &self.settings, route.path()).await.map_err(Failed::from) {
-            Ok(page) => Ok(Some(page)),
-            Err(failed) if failed.reason == Some(Reason::PageNotFound) => Ok(None),
-            Err(Failed { what, .. }) if route == Route::Placement => {
-                Err(Failed::new(format!("its pages cannot be read: {what} (see --http-endpoints)")))
+        // This returns only when the member has applied all that the leader had committed.
+        let client = Client::open(&self.settings.only(&member.endpoint)).await?;
+        client.member_list(pb::MemberListRequest { linearizable: true }).await?;
+        let address = self.http_addresses.get(&member.id).unwrap_or(&member.endpoint);
+        match get_page(address, &self.settings, Route::Ready.path()).await {
+            Err(error) if report.depth > doctor::Depth::Status && error.http_status() != Some(404) => {
+                Err(Failed::new(format!("it is not ready: {}", Failed::from(error).what)))
             }
-            Err(Failed { what, .. }) => Err(Failed::new(format!("{}: {what}", route.path()))),
+            _ => Ok(()),
         }
     }
-}
-
-fn invalid(error: serde_json::Error) -> Failed {
-    Failed::new(format!("its response is not valid: {error}"))
 }

@@ -1,24 +1,26 @@
 //! Decides from the members' answers whether one of them may be stopped.
 
-use super::probe::{Presence, Probe};
+use doctor::Id;
+
+use super::probe::Probe;
 
 /// Why the member `target` must not be stopped; `None` if it may be.
 pub(super) fn objection(target: u64, probes: &[Probe]) -> Option<String> {
-    let needed = probes.iter().filter(|probe| probe.is_voter).count() / 2 + 1;
-    let mut reliable: Vec<(u64, &Presence)> = Vec::new();
+    let needed = probes.iter().filter(|probe| !probe.seen.learner).count() / 2 + 1;
+    let mut reliable: Vec<&Probe> = Vec::new();
     let mut reasons = Vec::new();
     for probe in probes {
-        let label = &probe.label;
-        match &probe.outcome {
-            Ok(Presence { obstacle: Some(obstacle), .. }) if probe.id == target => {
-                return Some(format!("it could not start again, because {obstacle}"));
+        let label = probe.seen.label();
+        match (&probe.absence, &probe.obstacle) {
+            (_, Some(obstacle)) if probe.seen.id == target => {
+                return Some(format!("it could not start again, because {}", obstacle.what));
             }
-            _ if probe.id == target || !probe.is_voter => {}
-            Ok(Presence { obstacle: Some(obstacle), .. }) => {
-                reasons.push(format!("{label} could not start again, because {obstacle}"));
+            _ if probe.seen.id == target || probe.seen.learner => {}
+            (Some(absence), _) => reasons.push(format!("{label}: {absence}")),
+            (None, Some(obstacle)) => {
+                reasons.push(format!("{label} could not start again, because {}", obstacle.what));
             }
-            Ok(presence) => reliable.push((probe.id, presence)),
-            Err(absence) => reasons.push(format!("{label}: {}", absence.reason)),
+            (None, None) => reliable.push(probe),
         }
     }
     if reliable.len() < needed {
@@ -29,11 +31,13 @@ pub(super) fn objection(target: u64, probes: &[Probe]) -> Option<String> {
         ));
     }
     // They may all be up to date only through the member that stops.
-    let reaches = |from: &(u64, &Presence), to: u64| {
-        from.0 == to || from.1.connected.as_ref().is_none_or(|connected| connected.contains(&to))
+    let reaches = |from: &Probe, to: &Probe| {
+        let placement = from.seen.report().and_then(|report| report.placement.as_ref());
+        from.seen.id == to.seen.id
+            || placement.is_none_or(|placement| placement.connected.contains(&Id(to.seen.id)))
     };
-    let could_lead = |one: &(u64, &Presence)| {
-        reliable.iter().filter(|other| reaches(one, other.0) && reaches(other, one.0)).count() >= needed
+    let could_lead = |one: &&Probe| {
+        reliable.iter().filter(|other| reaches(one, other) && reaches(other, one)).count() >= needed
     };
     (!reliable.iter().any(could_lead)).then(|| "the other members are not connected to each other".to_owned())
 }
@@ -41,22 +45,21 @@ pub(super) fn objection(target: u64, probes: &[Probe]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::member::gate::probe::Absence;
+    use crate::commands::survey::samples;
 
     /// One letter for each of the members 1, 2 and so on: up, down, without its key, alone with member 1, a learner.
     fn objection_to_first(members: &str) -> Option<String> {
-        let probe = |(id, state): (u64, char)| Probe {
-            id,
-            label: format!("m{id}"),
-            is_voter: state != 'l',
-            outcome: match state {
-                'd' => Err(Absence { reason: "down".into(), is_stopped: true }),
-                'k' => Ok(Presence { obstacle: Some("no key"), ..Presence::default() }),
-                'a' => Ok(Presence { connected: Some(vec![1]), ..Presence::default() }),
-                _ => Ok(Presence::default()),
-            },
+        let probe = |(mut seen, state): (doctor::Seen, char)| {
+            if state == 'a' {
+                seen.status.as_mut().unwrap().placement.get_or_insert_default().connected = vec![Id(1)];
+            }
+            let obstacle = (state == 'k').then(|| doctor::Awaited::Key.finding());
+            Probe { seen, absence: (state == 'd').then(|| "down".into()), obstacle, unchecked: None }
         };
-        objection(1, &(1..).zip(members.chars()).map(probe).collect::<Vec<_>>())
+        objection(
+            1,
+            &samples::members(members).into_iter().zip(members.chars()).map(probe).collect::<Vec<_>>(),
+        )
     }
 
     #[test]

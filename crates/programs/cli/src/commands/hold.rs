@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use client::Client;
+use doctor::{Cause, Seen};
 use proto::etcdserverpb::{
     self as pb,
     compare::{CompareResult, CompareTarget, TargetUnion},
@@ -13,7 +14,6 @@ use proto::etcdserverpb::{
 };
 use serde_json::{Value, json};
 
-use super::probe::{Absence, Presence};
 use crate::fail::{Done, Failed};
 
 pub(super) const KEY: &str = "mainstay/restart/hold";
@@ -37,18 +37,23 @@ pub(super) struct Hold {
 }
 
 impl Hold {
-    pub(super) fn new(member: u64, outcome: Option<&Result<Presence, Absence>>) -> Hold {
-        let before = match outcome {
-            Some(Ok(Presence { start: Some(start), .. })) => Before::Started(start.clone()),
-            Some(Err(Absence { is_stopped: true, .. })) => Before::Stopped,
-            _ => Before::Unknown,
+    pub(super) fn new(member: &Seen) -> Hold {
+        let before = match member.report().and_then(|report| report.start.clone()) {
+            Some(start) => Before::Started(start),
+            None if member.cause() == Some(Cause::Stopped) => Before::Stopped,
+            None => Before::Unknown,
         };
-        Hold { member, before }
+        Hold { member: member.id, before }
     }
 
-    /// Whether the member has started since the approval, and is up to date.
-    pub(super) fn is_over(&self, now: Option<&Presence>) -> bool {
-        now.is_some_and(|now| match &self.before {
+    /// Whether a restart can end it. Otherwise only its time or a release does.
+    pub(super) fn notices_restart(&self) -> bool {
+        self.before != Before::Unknown
+    }
+
+    /// Whether the member has started since the approval, and has a leader.
+    pub(super) fn is_over(&self, now: &Seen) -> bool {
+        now.report().filter(|now| now.has_leader()).is_some_and(|now| match &self.before {
             Before::Started(start) => now.start.as_ref().is_some_and(|other| other != start),
             Before::Stopped => true,
             Before::Unknown => false,
@@ -144,21 +149,30 @@ mod tests {
 
     #[test]
     fn only_a_proven_restart_ends_a_hold() {
-        let up = |start: Option<&str>| Presence { start: start.map(str::to_owned), ..Presence::default() };
-        let absent = |is_stopped| Err(Absence { reason: String::new(), is_stopped });
+        let member =
+            |status| Seen { id: 0xab, name: String::new(), learner: false, endpoint: String::new(), status };
+        let up = |start: Option<&str>| {
+            member(Ok(doctor::Report {
+                start: start.map(str::to_owned),
+                leader: doctor::Id(1),
+                ..Default::default()
+            }))
+        };
+        let absent =
+            |is_stopped| member(Err(if is_stopped { Cause::Stopped } else { Cause::Silent }.because("")));
         for (before, expected) in [
-            (Ok(up(Some("1"))), [false, true, false]),
-            (Ok(up(None)), [false; 3]),
+            (up(Some("1")), [false, true, false]),
+            (up(None), [false; 3]),
             (absent(true), [true; 3]),
             (absent(false), [false; 3]),
         ] {
-            let hold = Hold::decode(Hold::new(0xab, Some(&before)).encode().as_bytes()).unwrap();
+            let hold = Hold::decode(Hold::new(&before).encode().as_bytes()).unwrap();
             assert_eq!(
-                [Some("1"), Some("2"), None].map(|start| hold.is_over(Some(&up(start)))),
+                [Some("1"), Some("2"), None].map(|start| hold.is_over(&up(start))),
                 expected,
                 "{hold:?}"
             );
-            assert!(hold.member == 0xab && !hold.is_over(None));
+            assert!(hold.member == 0xab && !hold.is_over(&absent(true)));
         }
         assert_eq!(Hold::decode(b"mine"), None);
     }

@@ -3,20 +3,33 @@
 use std::{io, sync::Arc, time::Duration};
 
 use client::{Endpoint, Settings};
-use doctor::Seen;
+use doctor::{Cause, ETCD, FIRST_RELEASE, Finding, Holder, Seen};
 use rustls_pki_types::ServerName;
-use tls::ClientTls;
+use tls::{ClientTls, validity::Validity};
 use tokio::{net::TcpStream, task::JoinSet, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::commands::cert::facts::end_of;
+use crate::commands::cert::now;
 
-/// Certificates that expire within this many days are reported.
-pub(in crate::commands) const SOON_DAYS: i64 = 30;
+/// Checks the certificates of the members that cannot report on their own.
+pub(in crate::commands) async fn look(seen: &[Seen], settings: &Settings) -> Vec<Finding> {
+    const NEXT: &str = "renew the certificate in its `--cert-file`; the member reads it without a restart";
+    let is_mute = |one: &&Seen| match &one.status {
+        Ok(report) => ["", ETCD, FIRST_RELEASE].contains(&report.release.as_str()),
+        Err(absence) => matches!(absence.cause, Cause::Rejecting | Cause::Denied),
+    };
+    let finding =
+        |(member, validity)| Some(Holder::Member.finding(validity, now(), NEXT.into())?.located(member));
+    ends(&Vec::from_iter(seen.iter().filter(is_mute).cloned()), settings)
+        .await
+        .into_iter()
+        .filter_map(finding)
+        .collect()
+}
 
-/// Members with the expiry times of their certificates, in seconds since 1970. Leaves out members without TLS, and those that do
+/// Members with the validity of their certificates. Leaves out members without TLS, and those that do
 /// not answer.
-pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, i64)> {
+pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, Validity)> {
     // Concurrently, because an unreachable machine takes the whole timeout.
     let mut asked = JoinSet::new();
     for (index, one) in members.iter().enumerate() {
@@ -32,12 +45,12 @@ pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> 
     ends.into_iter().filter_map(|(_, label, end)| Some((label, end.ok()??))).collect()
 }
 
-/// The expiry time of a server's certificate, in seconds since 1970; `None` for an endpoint without TLS. The certificate is not
+/// The validity of a server's certificate; `None` for an endpoint without TLS. The certificate is not
 /// verified, because an expired one must be reported too.
 ///
 /// # Errors
 /// If the connection fails, or the certificate cannot be parsed.
-async fn end(endpoint: &Endpoint, settings: &Settings) -> io::Result<Option<i64>> {
+async fn end(endpoint: &Endpoint, settings: &Settings) -> io::Result<Option<Validity>> {
     if !endpoint.secure || endpoint.socket.is_some() {
         return Ok(None);
     }
@@ -53,7 +66,7 @@ async fn end(endpoint: &Endpoint, settings: &Settings) -> io::Result<Option<i64>
         let stream = connector.connect(name, socket).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         shown
-            .and_then(|certificate| end_of(certificate))
+            .and_then(|certificate| Validity::of(certificate))
             .ok_or_else(|| io::Error::other("its certificate cannot be read"))
     };
     let time_limit = settings.dial_timeout.max(Duration::from_millis(1));

@@ -13,11 +13,13 @@ use crate::output::shown;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Compares the clusters of the members that have answered, and of the other endpoints.
-pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
+pub(super) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
     let authority = |address: &str| Endpoint::parse(address, settings.secure).ok().map(|it| it.authority);
     let is_unlisted = |only: &Settings| {
         settings.endpoints.len() > 1
-            && seen.iter().all(|one| authority(&one.endpoint) != authority(&only.endpoints.concat()))
+            && seen.iter().all(|one| {
+                one.is_unknown() || authority(&one.endpoint) != authority(&only.endpoints.concat())
+            })
     };
     let brief = Settings { dial_timeout: TIMEOUT, request_timeout: Some(TIMEOUT), ..settings.clone() };
     let mut asked = JoinSet::new();
@@ -28,8 +30,7 @@ pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Opt
         });
     }
     let mut answers: Vec<(u64, String)> = asked.join_all().await.into_iter().flatten().collect();
-    let listed = states(seen)
-        .filter_map(|(one, status)| Some((status.header.as_ref()?.cluster_id, one.endpoint.clone())));
+    let listed = states(seen).map(|(one, report)| (report.cluster.0, one.endpoint.clone()));
     answers.extend(listed);
     answers.sort();
     let mut clusters: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -46,6 +47,7 @@ pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Opt
         what: format!("the endpoints belong to {} different clusters: {}", groups.len(), groups.join("; ")),
         at: Vec::new(),
         why: "a client with these endpoints sees different data from call to call".into(),
-        next: "keep the cluster with the right data. Stop each other member, move its data directory away, and start it with `--join ADDRESS`".into(),
+        next: "compare their keys first: the smaller cluster may have the only copy of the old data. Keep the right one. Stop each other member, move its data directory away, and start it with `--join ADDRESS`".into(),
+        cure: Vec::new(),
     })
 }

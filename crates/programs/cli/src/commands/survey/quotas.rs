@@ -1,30 +1,23 @@
 //! Checks the limits of prefixes and users, and finds who fills the database.
 
 use client::{Client, Settings};
-use doctor::{Finding, Kind, Seen, Weight};
+use doctor::{Finding, Kind, Seen, Weight, states};
 use proto::etcdserverpb as pb;
-use quota::{Breakdown, Holders, Usage};
+use quota::{Breakdown, Holders};
 
 use crate::commands::{quota::rule_keys, space_pages};
 
-/// Checks each member that answers.
-pub(super) async fn look(
-    client: &Client,
-    seen: &[Seen],
-    alarms: &[pb::AlarmMember],
-    found: &mut Vec<Finding>,
-) {
+/// Checks each member that has a leader, with the rights of the user.
+pub(super) async fn look(client: &Client, seen: &[Seen]) -> Vec<Finding> {
     let settings = space_pages::logged_in(client);
     let mut reports = Vec::new();
     let mut lax = Vec::new();
     let mut silent = Vec::new();
-    let mut reporter = None;
-    for member in space_pages::quotas_of(seen, &settings).await {
+    let led: Vec<Seen> =
+        states(seen).filter(|(_, report)| report.has_leader()).map(|(one, _)| one.clone()).collect();
+    for member in space_pages::quotas_of(&led, &settings).await {
         match member.report {
-            Ok(Some(report)) => {
-                reports.push(report);
-                reporter.get_or_insert(member.endpoint);
-            }
+            Ok(Some(report)) => reports.push(report),
             Ok(None) => lax.push(member.label),
             Err(failed) => silent.push(Finding {
                 kind: Kind::Unchecked,
@@ -33,6 +26,7 @@ pub(super) async fn look(
                 at: vec![member.label],
                 why: "a limit may be nearly used up, or not be enforced".into(),
                 next: "run `mainstay quota list`".into(),
+                cure: Vec::new(),
             }),
         }
     }
@@ -40,30 +34,34 @@ pub(super) async fn look(
         let count = pb::RangeRequest { count_only: true, serializable: true, ..rule_keys() };
         client.range(count).await.is_ok_and(|reply| reply.count > 0)
     };
+    let mut found = doctor::of_quotas(&reports);
     if has_limits {
         found.extend(lax.into_iter().map(doctor::of_unenforced_quotas).chain(silent));
     }
-    found.extend(doctor::of_quotas(&reports));
-    if let Some(endpoint) = reporter.filter(|_| doctor::is_filling(seen, alarms)) {
-        found.extend(holders(&endpoint, &settings).await.as_ref().and_then(doctor::of_holders));
-        let all = space_pages::at::<Breakdown>(&endpoint, &settings, &space_pages::usage_path(b"", 1)).await;
-        if all.ok().flatten().is_some_and(|all| !all.is_partial && is_mostly_live(&all.total, seen)) {
-            for finding in
-                found.iter_mut().filter(|one| matches!(one.kind, Kind::DatabaseFull | Kind::DatabaseFilling))
-            {
-                "the keys themselves fill it, not their history: delete keys, or raise `--quota-backend-bytes`; then run `mainstay compact`"
-                    .clone_into(&mut finding.next);
-            }
-        }
+    found
+}
+
+/// A member that can say what fills the database, if one is filling.
+fn counter(seen: &[Seen]) -> Option<usize> {
+    let counts = |one: &Seen| {
+        !one.learner
+            && one.report().is_some_and(|report| report.has_leader() && report.release != doctor::ETCD)
+    };
+    seen.iter().position(counts).filter(|_| doctor::is_filling(seen))
+}
+
+/// Asks how much of a filling database is history, on which the cure depends.
+pub(super) async fn note_history(settings: &Settings, seen: &mut [Seen]) {
+    let Some(one) = counter(seen).map(|index| &mut seen[index]) else { return };
+    let all = space_pages::at::<Breakdown>(&one.endpoint, settings, &space_pages::usage_path(b"", 1)).await;
+    if let (Ok(Some(all)), Ok(report)) = (all, &mut one.status) {
+        report.history_bytes = (!all.is_partial).then_some(all.total.history_bytes);
     }
 }
 
-/// Whether history and free pages together are less than a tenth of each database, so that a compaction cannot help.
-fn is_mostly_live(all: &Usage, seen: &[Seen]) -> bool {
-    doctor::states(seen).all(|(_, status)| {
-        let free = status.db_size.saturating_sub(status.db_size_in_use).unsigned_abs();
-        all.history_bytes + free < status.db_size.unsigned_abs() / 10
-    })
+/// Names the prefixes that fill a database.
+pub(in crate::commands) async fn of_holders(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
+    doctor::of_holders(&holders(&seen[counter(seen)?].endpoint, settings).await?)
 }
 
 /// `None` if the member does not say, or if the user may not read every key: an innocent prefix might be named then.

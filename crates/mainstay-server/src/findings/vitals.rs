@@ -1,0 +1,64 @@
+//! Follows the member's own counters, so that a finding ends some minutes after its cause.
+
+use std::{collections::VecDeque, time::Duration};
+
+use doctor::{Action, ELECTION_PERIOD, Finding, Kind, Latencies, Step, Vitals, Weight};
+use telemetry::metrics;
+
+/// A disk is judged by this many checks.
+const DISK_CHECKS: usize = 30;
+const ELECTION_CHECKS: usize = (ELECTION_PERIOD.as_secs() / super::INTERVAL.as_secs()) as usize;
+/// An output of the log that has not taken a line in this time counts as stalled.
+const LOG_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The counters at the last checks, the oldest first.
+pub(super) struct Window(VecDeque<Vitals>);
+
+fn totals() -> Vitals {
+    let m = metrics();
+    Vitals {
+        syncs: Latencies::of(m.disk_wal_fsync_duration_seconds.cumulative()),
+        commits: Latencies::of(m.disk_backend_commit_duration_seconds.cumulative()),
+        descriptors: telemetry::open_fds().map(|open| (open, telemetry::fd_limit())),
+        panics: telemetry::panics::count().unwrap_or(0),
+        elections: m.server_leader_changes_seen_total.value(),
+        old_revisions: Some(
+            m.debugging_mvcc_current_revision.value() - m.debugging_mvcc_compact_revision.value().max(0),
+        ),
+    }
+}
+
+impl Window {
+    pub(super) fn new() -> Window {
+        Window([totals()].into())
+    }
+
+    /// The counters of the last minutes. Each call is one check.
+    pub(super) fn advance(&mut self) -> Vitals {
+        let now = totals();
+        let before = &self.0[self.0.len().saturating_sub(DISK_CHECKS)];
+        let recent = Vitals {
+            syncs: now.syncs.since(&before.syncs),
+            commits: now.commits.since(&before.commits),
+            elections: now.elections.saturating_sub(self.0[0].elections),
+            ..now
+        };
+        self.0.push_back(now);
+        if self.0.len() > ELECTION_CHECKS {
+            self.0.pop_front();
+        }
+        recent
+    }
+}
+
+pub(super) fn of_log() -> Option<Finding> {
+    (telemetry::log::blocked_for()? > LOG_WAIT_MAX).then(|| Finding {
+        kind: Kind::LogStalled,
+        weight: Weight::Warn,
+        what: "an output of the log accepts no more lines".into(),
+        at: Vec::new(),
+        why: "new lines reach none of the `--log-outputs`, and are dropped".into(),
+        next: "check the program that reads the member's output, and the disk of its log file".into(),
+        cure: vec![Step::of(Action::FixLog)],
+    })
+}

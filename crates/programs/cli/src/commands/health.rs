@@ -1,0 +1,72 @@
+//! `health`: whether each endpoint serves.
+
+use client::{Client, Reason, Settings};
+use proto::etcdserverpb as pb;
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use crate::{
+    context::Context,
+    fail::{Done, Failed, UNHEALTHY},
+    output,
+    table::{Row, Tone},
+};
+
+/// Checks that each endpoint serves linearizable reads, and that there is no alarm.
+pub(crate) async fn run(context: Context) -> Done {
+    let settings = context.settings()?;
+    let mut asked = JoinSet::new();
+    for (index, only) in settings.each().enumerate() {
+        asked.spawn(async move {
+            let begun = std::time::Instant::now();
+            let read = async {
+                // The key need not exist. A refusal because of missing permissions is also an answer.
+                let request = pb::RangeRequest { key: "health".into(), ..Default::default() };
+                Client::open(&only).await?.range(request).await
+            };
+            let problem = match read.await {
+                Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
+                    Some(Failed::from(error).what)
+                }
+                _ => alarms(&only).await,
+            };
+            (index, only.endpoints.concat(), problem, begun.elapsed())
+        });
+    }
+    let mut all = asked.join_all().await;
+    all.sort_by_key(|(index, ..)| *index);
+    let healthy = all.iter().all(|(_, _, problem, _)| problem.is_none());
+    let rows = all.into_iter().map(|(_, endpoint, error, took)| {
+        let ms = took.as_secs_f64() * 1e3;
+        let tone = if error.is_none() { Tone::Good } else { Tone::Bad };
+        let row = Row::new(
+            [
+                ("endpoint", json!(endpoint)),
+                ("healthy", json!(error.is_none())),
+                ("milliseconds", json!((ms * 10.0).round() / 10.0)),
+                ("error", json!(error)),
+            ],
+            vec![
+                endpoint,
+                if error.is_none() { "healthy" } else { "unhealthy" }.to_owned(),
+                format!("{ms:.1} ms"),
+                error.unwrap_or_default(),
+            ],
+        );
+        Row { tone: Some((1, tone)), ..row }
+    });
+    output::rows(context.format, &["ENDPOINT", "STATE", "TOOK", "WHY"], rows.collect())?;
+    if healthy { Ok(()) } else { Err(Failed::quietly(UNHEALTHY)) }
+}
+
+/// The active alarms, which stop writes or all requests.
+async fn alarms(settings: &Settings) -> Option<String> {
+    let asked = async { Client::open(settings).await?.alarm(pb::AlarmRequest::default()).await };
+    let raised = match asked.await {
+        Ok(reply) => reply.alarms,
+        Err(error) if error.reason() == Some(Reason::PermissionDenied) => return None,
+        Err(error) => return Some(format!("the alarms cannot be read: {}", Failed::from(error).what)),
+    };
+    let names: Vec<_> = raised.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
+    (!names.is_empty()).then(|| format!("alarm {}: `mainstay doctor` says what to do", names.join(", ")))
+}

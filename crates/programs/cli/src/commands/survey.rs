@@ -1,0 +1,220 @@
+//! One look at a cluster. `status`, `doctor`, `top` and `fleet` all show its result, and the check of a stop uses its parts.
+
+pub(super) mod certificate;
+mod endpoints;
+pub(super) mod http_ports;
+pub(super) mod quotas;
+pub(super) mod report;
+pub(super) mod roll;
+mod views;
+
+use client::{Client, Reason, Settings};
+use doctor::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
+use proto::etcdserverpb as pb;
+
+pub(super) use self::{roll::members, views::of_waiting};
+use super::{hold::Slot, space_pages::logged_in};
+use crate::{
+    context::Context,
+    fail::{Done, Failed},
+    flag,
+};
+
+/// The members of a cluster, and its problems.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// If no member lists the others, these are the endpoints, with the id 0.
+    pub(super) seen: Vec<Seen>,
+    /// The worst first.
+    pub(super) found: Vec<Finding>,
+    /// What this one look shows, but may be gone in a moment.
+    pub(super) fleeting: Vec<Finding>,
+    /// The member that a tool has been allowed to stop, and that is not back yet.
+    pub(super) held: Option<u64>,
+    /// For the members that serve; `None` without a quorum.
+    pub(super) client: Option<Client>,
+}
+
+impl Survey {
+    /// Looks at the cluster of a command.
+    pub(super) async fn of(context: &Context) -> Done<Survey> {
+        let http = [flag::METRICS, flag::HTTP_ENDPOINTS]
+            .map(|flag| context.flags.optional(flag).unwrap_or_default());
+        Survey::take(&context.settings()?, &http.join(",")).await
+    }
+
+    /// `http_endpoints` is the value of that flag.
+    ///
+    /// # Errors
+    /// If the caller is refused. That no member answers is a result.
+    pub(super) async fn take(settings: &Settings, http_endpoints: &str) -> Done<Survey> {
+        let (client, mut seen) = match roll::call(settings).await {
+            Err(failed) if failed.unanswered => {
+                let seen = roll::of_endpoints(settings).await;
+                let (waiting, mut expired) =
+                    tokio::join!(of_waiting(settings), certificate::look(&seen, settings));
+                expired.retain(|finding| finding.weight == Weight::Fail);
+                let reasons = [waiting, expired].concat();
+                // Then the caller's own certificates or addresses are the likely cause.
+                if reasons.is_empty() && seen.iter().all(|one| one.cause() == Some(Cause::Rejecting)) {
+                    return Err(failed);
+                }
+                return Ok(Survey::without_members(seen, reasons));
+            }
+            called => called?,
+        };
+        let settings = logged_in(&client);
+        let mut found = report::complete_all(&mut seen, &settings, http_endpoints).await;
+        let client = serving(client, &mut seen).await;
+        let mut held = None;
+        if let Some(client) = &client {
+            held = note_hold(client, &mut seen).await;
+            quotas::note_history(&settings, &mut seen).await;
+            found.extend(quotas::look(client, &seen).await);
+        } else if !Quorum::of(&seen).is_lost() {
+            let next = "run the command with the endpoints of all members, and start those that are down";
+            found.push(no_quorum("no member that can be asked confirms a quorum", next));
+        }
+        let (separate, certificates, views) = tokio::join!(
+            endpoints::look(&settings, &seen),
+            certificate::look(&seen, &settings),
+            views::ask(&settings, &seen)
+        );
+        let (mut fleeting, lasting): (Vec<_>, Vec<_>) = doctor::of_cluster(&seen)
+            .into_iter()
+            .partition(|one| matches!(one.kind, Kind::MemberBehind | Kind::LeaderFar));
+        let mut found = [Vec::from_iter(separate), lasting, found, certificates].concat();
+        views::add(&mut found, views, &seen);
+        fleeting.retain(|one| found.iter().all(|other| other.kind != one.kind));
+        let found = doctor::ranked(found.into_iter().map(|finding| views::named(finding, &seen)).collect());
+        Ok(Survey { seen, found, fleeting, held, client })
+    }
+
+    fn without_members(seen: Vec<Seen>, mut found: Vec<Finding>) -> Survey {
+        let reasons: Vec<String> =
+            seen.iter().filter_map(|one| Some(one.status.as_ref().err()?.to_string())).collect();
+        let next = "check that these are the cluster's endpoints, and start the members that are down, each with its own data directory";
+        if found.is_empty() {
+            let down = seen.iter().filter(|one| matches!(one.cause(), Some(Cause::Stopped | Cause::Silent)));
+            let cure = down.map(|one| Step::at(Action::Restart, one.label())).collect();
+            found.push(Finding {
+                cure,
+                ..no_quorum(&format!("no member answers: {}", reasons.join("; ")), next)
+            });
+        }
+        Survey { seen, found, ..Survey::default() }
+    }
+
+    /// The findings with which the cluster is not healthy: those that alert, and what could not be asked.
+    pub(super) fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.found.iter().filter(|one| one.alerts() || one.kind == Kind::SeparateClusters || is_doubt(one))
+    }
+
+    /// Whether there is a finding of this kind.
+    pub(super) fn has(&self, kind: Kind) -> bool {
+        self.found.iter().any(|finding| finding.kind == kind)
+    }
+
+    /// The worst finding as an error, for commands that have nothing to show without a member.
+    pub(super) fn failure(&self) -> Failed {
+        self.found.first().map_or_else(
+            || Failed::new("no member answers"),
+            |worst| Failed::new(worst.title()).next(&worst.next),
+        )
+    }
+
+    /// Whether no member has listed the others.
+    pub(super) fn is_blind(&self) -> bool {
+        self.seen.iter().all(|one| one.id == 0 && one.status.is_err())
+    }
+}
+
+/// Whether the finding says only that something important is not known.
+pub(super) fn is_doubt(finding: &Finding) -> bool {
+    finding.kind == Kind::Unchecked && finding.weight > Weight::Note
+}
+
+fn no_quorum(what: &str, next: &str) -> Finding {
+    let why = "nothing can be written through these endpoints".into();
+    Finding {
+        kind: Kind::NoQuorum,
+        weight: Weight::Fail,
+        what: what.into(),
+        at: Vec::new(),
+        why,
+        next: next.into(),
+        cure: Vec::new(),
+    }
+}
+
+/// A client for the members that serve, if there is a quorum. If too few of them can be reached from here, a read decides.
+async fn serving(first: Client, seen: &mut [Seen]) -> Option<Client> {
+    let quorum = Quorum::of(seen);
+    if quorum.serving >= quorum.needed {
+        let voters = seen.iter().filter(|one| !one.learner && quorum.counts_on(one));
+        let endpoints = voters.map(|one| one.endpoint.clone()).collect();
+        return Some(Client::open(&Settings { endpoints, ..logged_in(&first) }).await.unwrap_or(first));
+    }
+    let is_absent =
+        |one: &Seen| matches!(one.cause(), Some(Cause::Stopped | Cause::Silent | Cause::Rejecting));
+    let absent = seen.iter().filter(|one| !one.learner && is_absent(one)).count();
+    let is_leaderless = quorum.leader.is_none() && quorum.unknown == 0 && states(seen).next().is_some();
+    if is_leaderless || quorum.serving + quorum.unknown + absent < quorum.needed {
+        return None;
+    }
+    let read = first.member_list(pb::MemberListRequest { linearizable: true }).await;
+    if read.is_err_and(|error| error.reason() != Some(Reason::PermissionDenied)) {
+        return None;
+    }
+    if quorum.is_lost() {
+        for absence in
+            seen.iter_mut().filter(|one| is_absent(one)).filter_map(|one| one.status.as_mut().err())
+        {
+            absence.cause = Cause::Unreachable;
+        }
+    }
+    Some(first)
+}
+
+/// Users who may not read the key see no hold.
+async fn note_hold(client: &Client, seen: &mut [Seen]) -> Option<u64> {
+    let hold = Slot::read(client).await.ok()?.hold?;
+    let member = seen.iter_mut().find(|one| one.id == hold.member && !hold.is_over(one))?;
+    member.status.iter_mut().for_each(|report| report.is_held = true);
+    Some(member.id)
+}
+
+#[cfg(test)]
+pub(super) mod samples {
+    use doctor::{Id, Report};
+
+    use super::*;
+
+    /// Members m1, m2 and so on, of which m1 leads. A letter for each: down, cut off, `?`, a learner, or any other for up.
+    pub(crate) fn members(states: &str) -> Vec<Seen> {
+        let member = |(id, state)| {
+            let status = match state {
+                'd' => Err(Cause::Stopped.because("down")),
+                '?' => Err(Cause::Denied.because("denied")),
+                _ => Ok(Report {
+                    leader: Id(u64::from(state != 'c')),
+                    db_bytes: 412_000_000,
+                    db_bytes_in_use: 412_000_000,
+                    ..Report::default()
+                }),
+            };
+            Seen {
+                id,
+                name: format!("m{id}"),
+                learner: state == 'l',
+                endpoint: format!("http://db{id}:2379"),
+                status,
+            }
+        };
+        (1..).zip(states.chars()).map(member).collect()
+    }
+
+    pub(in crate::commands) fn surveyed(seen: Vec<Seen>) -> Survey {
+        Survey { found: doctor::ranked(doctor::of_cluster(&seen)), seen, ..Survey::default() }
+    }
+}

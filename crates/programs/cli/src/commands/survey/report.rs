@@ -1,0 +1,246 @@
+//! Gets the report of a member. For etcd and for releases before 1.1, it is put together from their pages.
+
+use std::time::Duration;
+
+use client::{Client, Error, Reason, Settings, get_page};
+use doctor::{Cause, Depth, ETCD, FIRST_RELEASE, Finding, Id, Kind, Metrics, Report, Seen, Vitals};
+use routes::Route;
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+
+use super::{http_ports, roll, views};
+use crate::{
+    commands::{backup::members as keepers, cert::now},
+    fail::Failed,
+};
+
+/// The findings in the list of release 1.0 that the affected member has made itself.
+const OWN_KINDS: [Kind; 12] = [
+    Kind::WrongPeerUrl,
+    Kind::DiskFilling,
+    Kind::DiskSlow,
+    Kind::Descriptors,
+    Kind::Clock,
+    Kind::MemberCertificate,
+    Kind::AuthorityCertificate,
+    Kind::ClientCertificate,
+    Kind::TlsFiles,
+    Kind::SettingIgnored,
+    Kind::PeerPortOpen,
+    Kind::ChecksStalled,
+];
+
+/// Why only the status of a member is known.
+pub(in crate::commands) enum Gap {
+    /// It has no pages at that address, as with `--listen-client-http-urls` before release 1.1.
+    NoPages,
+    /// A page is late, not valid, or another member's.
+    Unreadable(String),
+}
+
+impl From<Error> for Gap {
+    fn from(error: Error) -> Gap {
+        Gap::Unreadable(Failed::from(error).what)
+    }
+}
+
+impl Gap {
+    pub(in crate::commands) fn finding(&self, member: &Seen) -> Finding {
+        let (reason, next) = match self {
+            Gap::NoPages => (
+                "it serves no pages at its client URL",
+                "give `--http-endpoints` the addresses in the members' `--listen-client-http-urls`",
+            ),
+            Gap::Unreadable(reason) => (reason.as_str(), "run the command again, with a longer `--timeout`"),
+        };
+        Finding::unchecked(
+            format!("the member's disk and files were not checked: {reason}"),
+            member.label(),
+            next,
+        )
+    }
+}
+
+/// How to ask for a report.
+#[derive(Clone)]
+pub(in crate::commands) struct Source {
+    pub(in crate::commands) settings: Settings,
+    /// Where else the member's pages may be.
+    pub(in crate::commands) http_address: Option<String>,
+    /// Whether the member should check its files first.
+    pub(in crate::commands) is_fresh: bool,
+}
+
+impl Source {
+    /// Adds to the status of a member. Reports need no user, so one may come where the status was refused.
+    pub(in crate::commands) async fn complete(&self, one: &mut Seen) -> Result<(), Gap> {
+        let path = [Route::Report.path(), if self.is_fresh { "?fresh" } else { "" }].concat();
+        match get_page(&one.endpoint, &self.settings, &path).await {
+            Ok(page) => {
+                let own: Report = parsed(&page)?;
+                if own.id != Id(one.id) {
+                    return Err(Gap::Unreadable(format!("another member answers at {}", one.endpoint)));
+                }
+                one.status = Ok(with_figures(own, one.report()));
+            }
+            Err(error) if error.is_timeout() => return Err(error.into()),
+            Err(_) => {
+                if let Ok(status) = &mut one.status {
+                    self.adapt(&one.endpoint, status).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn adapt(&self, endpoint: &str, report: &mut Report) -> Result<(), Gap> {
+        let mut addresses = [endpoint].into_iter().chain(self.http_address.as_deref());
+        let (address, metrics) = loop {
+            let address = addresses.next().ok_or(Gap::NoPages)?;
+            let metrics = Metrics::read(
+                &get_page(address, &self.settings, Route::Metrics.path()).await.unwrap_or_default(),
+            );
+            if let Some(release) = doctor::release_of(&metrics, report.id.0) {
+                release.clone_into(&mut report.release);
+                break (address, metrics);
+            }
+        };
+        add_metrics(report, &metrics);
+        if report.release != ETCD {
+            self.add_pages(address, report).await?;
+        }
+        report.depth = Depth::Pages;
+        Ok(())
+    }
+
+    async fn add_pages(&self, address: &str, report: &mut Report) -> Result<(), Gap> {
+        let (placement, encryption, backup, findings) = tokio::try_join!(
+            self.page::<doctor::PlacementReport>(address, Route::Placement),
+            self.page(address, Route::Encryption),
+            self.page::<serde_json::Value>(address, Route::Backup),
+            self.page::<Vec<Finding>>(address, Route::Findings),
+        )?;
+        if findings.is_none() && report.release != FIRST_RELEASE {
+            return Err(Gap::NoPages);
+        }
+        report.start = placement.as_ref().map(|placement| placement.start.clone()).or(report.start.take());
+        report.placement = placement;
+        report.encryption = encryption;
+        report.backup =
+            backup.and_then(|answer| serde_json::from_value(answer).ok()).unwrap_or(report.backup.take());
+        let mut own = findings.unwrap_or_default();
+        own.retain(|finding| finding.at.contains(&report.id.to_string()));
+        report.disk_stalled = own.iter().any(|finding| finding.kind == Kind::DiskStalled);
+        own.retain(|finding| OWN_KINDS.contains(&finding.kind));
+        report.findings.retain(|finding| own.iter().all(|other| other.kind != finding.kind));
+        report.findings.extend(own);
+        Ok(())
+    }
+
+    /// `None` if the member's release does not have the page.
+    async fn page<T: DeserializeOwned>(&self, address: &str, route: Route) -> Result<Option<T>, Gap> {
+        match get_page(address, &self.settings, route.path()).await {
+            Err(error) if error.reason() == Some(Reason::PageNotFound) => Ok(None),
+            page => parsed(&page?).map(Some),
+        }
+    }
+}
+
+fn parsed<T: DeserializeOwned>(page: &str) -> Result<T, Gap> {
+    serde_json::from_str(page).map_err(|error| Gap::Unreadable(format!("its response is not valid: {error}")))
+}
+
+/// All members were asked for their status at one moment, so those figures are the ones to compare.
+fn with_figures(own: Report, status: Option<&Report>) -> Report {
+    let Some(status) = status.cloned() else { return own };
+    let Report { leader, term, committed, applied, revision, db_bytes, db_bytes_in_use, errors, .. } = status;
+    Report {
+        leader,
+        term,
+        committed,
+        applied,
+        revision,
+        db_bytes,
+        db_bytes_in_use,
+        errors,
+        storage_version: status.storage_version,
+        ..own
+    }
+}
+
+fn add_metrics(report: &mut Report, metrics: &Metrics) {
+    let start = metrics.value("process_start_time_seconds");
+    report.start = start.map(|start| start.to_string());
+    report.up_seconds = start.map_or(0, |start| (now() as f64 - start) as u64);
+    // The status of etcd 3.5 has no quota.
+    report.quota_bytes =
+        metrics.value("etcd_server_quota_backend_bytes").map_or(report.quota_bytes, |bytes| bytes as i64);
+    let vitals = Vitals::of_page(metrics, Duration::from_secs(report.up_seconds));
+    report.history_bytes = (vitals.old_revisions == Some(0)).then_some(0);
+    report.sync_seconds = vitals.syncs.p99();
+    report.findings = vitals.findings();
+    report.backup = keepers::from_metrics(metrics, backup::clock());
+}
+
+/// Completes all members at once. Returns what could not be checked, and what those that do not serve yet wait for.
+pub(in crate::commands) async fn complete_all(
+    seen: &mut [Seen],
+    settings: &Settings,
+    http_endpoints: &str,
+) -> Vec<Finding> {
+    let mut separate =
+        http_ports::addresses(settings, http_endpoints, &Vec::from_iter(seen.iter().map(|one| one.id))).await;
+    let mut asked = JoinSet::new();
+    for (index, mut one) in seen.iter().cloned().enumerate() {
+        let source =
+            Source { settings: settings.clone(), http_address: separate.remove(&one.id), is_fresh: false };
+        asked.spawn(async move { (index, complete_one(&mut one, source).await, one) });
+    }
+    let mut found = vec![Vec::new(); seen.len()];
+    for (index, findings, one) in asked.join_all().await {
+        (seen[index], found[index]) = (one, findings);
+    }
+    add_published_backups(seen, settings).await;
+    found.concat()
+}
+
+async fn complete_one(one: &mut Seen, source: Source) -> Vec<Finding> {
+    match one.cause() {
+        None | Some(Cause::Denied) => {
+            let gap = source.complete(one).await.err().filter(|_| one.status.is_ok());
+            gap.iter().map(|gap| gap.finding(one)).collect()
+        }
+        Some(Cause::Silent | Cause::Rejecting) => {
+            let source = Source { settings: roll::brief(&source.settings), ..source };
+            let endpoint = one.endpoint.clone();
+            let mut asked = one.clone();
+            let (reasons, _) =
+                tokio::join!(views::waiting_at(&endpoint, &source.settings), source.complete(&mut asked));
+            if !reasons.is_empty() {
+                one.status = Err(Cause::Waiting.because("it has started, and does not serve yet"));
+            } else if asked.report().is_some_and(|report| !report.has_leader() || report.disk_stalled) {
+                // It has not learned of the caller's login, and waits for that.
+                *one = asked;
+            }
+            reasons.into_iter().map(|reason| reason.located(one.label())).collect()
+        }
+        Some(_) => Vec::new(),
+    }
+}
+
+/// Members of release 1.0 with a second port keep their answers about the backup in the cluster.
+async fn add_published_backups(seen: &mut [Seen], settings: &Settings) {
+    let lacks_pages = |report: &Report| report.depth == Depth::Status && report.has_leader();
+    if !seen.iter().filter_map(Seen::report).any(lacks_pages) {
+        return;
+    }
+    let Ok(client) = Client::open(settings).await else { return };
+    for answer in backup::published(&client).await.unwrap_or_default() {
+        let member = seen.iter_mut().find(|one| one.name == answer.member);
+        if let Some(report) =
+            member.and_then(|one| one.status.as_mut().ok()).filter(|report| lacks_pages(report))
+        {
+            report.backup = Some(answer);
+        }
+    }
+}
