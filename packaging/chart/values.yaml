@@ -87,6 +87,10 @@ podMonitor:
 alerts:
   enabled: false
   labels: {}
+# A ConfigMap for the sidecar of Grafana. One release is enough: the dashboard shows them all.
+dashboard:
+  enabled: false
+  labels: {grafana_dashboard: "1"}
 
 # Only members reach the port for members. The lists have peers of a NetworkPolicy, such as {podSelector: {}}.
 networkPolicy:
