@@ -1,19 +1,17 @@
-//! A library for `LD_PRELOAD` that gives a process the faults of its machine. The test of a year compiles and uses it.
+//! A library for `LD_PRELOAD` that gives a process the faults of its machine. The tests of health compile and use it.
 //! Each fault lasts while the working directory has a file:
 //!
 //! | file | fault |
 //! |---|---|
 //! | `stalled` | syncs do not end |
-//! | `slow` | each sync takes 60 ms |
+//! | `slow` | each sync takes 400 ms |
 //! | `hung` | asking for the size of the database by its name does not end, as on a network disk that is gone |
-//! | `far` | what is sent leaves 15 ms late |
-//! | `no-calendar` | a network thread cannot read the calendar, which makes Rust's library panic. This removes the file |
 #![cfg(target_os = "linux")]
 #![allow(unsafe_code, reason = "it replaces functions of the C library")]
 
 use std::{
     ffi::{CStr, c_char, c_int, c_void},
-    fs, mem,
+    mem,
     path::Path,
     ptr,
     sync::atomic::{AtomicPtr, Ordering},
@@ -21,14 +19,11 @@ use std::{
     time::Duration,
 };
 
-const CLOCK_REALTIME: c_int = 0;
-const PR_GET_NAME: c_int = 16;
 const RTLD_NEXT: *mut c_void = usize::MAX as *mut c_void;
 
 unsafe extern "C" {
     safe fn fsync(file: c_int) -> c_int;
     fn dlsym(handle: *mut c_void, name: *const c_char) -> *mut c_void;
-    fn prctl(option: c_int, ...) -> c_int;
 }
 
 /// The next library's function of this name, whose type `F` must be.
@@ -49,23 +44,8 @@ fn wait_if(file: &str, millis: u64) -> bool {
 #[unsafe(no_mangle)]
 pub extern "C" fn fdatasync(file: c_int) -> c_int {
     while wait_if("stalled", 100) {}
-    wait_if("slow", 60);
+    wait_if("slow", 400);
     fsync(file)
-}
-
-/// Writes to a socket, as TLS does.
-///
-/// # Safety
-/// As for the C function.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn writev(socket: c_int, buffers: *const c_void, count: c_int) -> isize {
-    static NEXT: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
-    wait_if("far", 15);
-    unsafe {
-        next::<unsafe extern "C" fn(c_int, *const c_void, c_int) -> isize>(&NEXT, c"writev")(
-            socket, buffers, count,
-        )
-    }
 }
 
 /// Describes a file.
@@ -86,25 +66,5 @@ pub unsafe extern "C" fn statx(
         let is_database = !path.is_null() && CStr::from_ptr(path).to_bytes().ends_with(b"snap/db");
         while is_database && wait_if("hung", 100) {}
         next::<Call>(&NEXT, c"statx")(dir, path, flags, mask, about)
-    }
-}
-
-/// Reads a clock.
-///
-/// # Safety
-/// As for the C function.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut c_void) -> c_int {
-    static NEXT: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
-    let mut name = [0_u8; 16];
-    unsafe {
-        if clock == CLOCK_REALTIME
-            && prctl(PR_GET_NAME, name.as_mut_ptr()) == 0
-            && name.starts_with(b"net-")
-            && fs::remove_file("no-calendar").is_ok()
-        {
-            return -1;
-        }
-        next::<unsafe extern "C" fn(c_int, *mut c_void) -> c_int>(&NEXT, c"clock_gettime")(clock, time)
     }
 }

@@ -23,13 +23,11 @@ const (
 	repository = "../../../.."
 	// mount is each machine's own link to the shared directory of the backups.
 	mount = "/proc/self/cwd/mnt/backups"
-	// quota is small, so that a runaway writer fills it in seconds.
-	quota = "ETCD_QUOTA_BACKEND_BYTES=33554432"
 )
 
 var manualPaths = strings.NewReplacer("/etc/", "etc/", "/var/lib/", "var/lib/", "/mnt/backups", mount)
 
-// program stands in for the binary. It has the clock and the disk of its machine, and cannot read what its user may not.
+// program stands in for the binary. It has the clock of its machine, and cannot read what its user may not.
 const program = `#!/bin/sh
 exec setpriv --bounding-set=-dac_override,-dac_read_search env LD_PRELOAD=%s MOVED_CLOCK_FILE=clock %s "$@"
 `
@@ -50,30 +48,21 @@ mainstay etcdctl role add kube
 mainstay etcdctl role grant-permission kube readwrite --prefix=true /registry/
 mainstay cert user kube --role kube
 echo token,admin,1,system:masters > tokens
-echo '[]' > fourth.json
 echo "clusters: [{name: shop, endpoints: ['https://10.0.0.1:2379', 'https://10.0.0.2:2379', 'https://10.0.0.3:2379'],
   cacert: certs/ca.crt, cert: certs/root.crt, key: certs/root.key}]" > clusters.yaml
 until [ "$(mainstay member list | grep -c voter)" = 3 ]; do sleep 0.2; done
 start_api
 `
 
-// habits are what the operator and the mishaps do with machines.
+// habits are what the operator does with machines.
 const habits = `
-export MAINSTAY_CERTS_DIR=certs MAINSTAY_ENDPOINTS=$(cat endpoints 2> /dev/null || echo 10.0.0.1,10.0.0.2,10.0.0.3)
+export MAINSTAY_CERTS_DIR=certs MAINSTAY_ENDPOINTS=10.0.0.1,10.0.0.2,10.0.0.3
 on() { local n=$1; shift; ssh root@10.0.0.$n "$@"; }
 settings() { echo 10.0.0.$1/etc/default/mainstay; }
 runs() { grep -qs '^State:[^ZT]*$' /proc/$(cat 10.0.0.$1/pid 2> /dev/null || echo none)/status; }
 restart() { on $1 systemctl restart mainstay; }
 await_member() { until mainstay health --timeout 2s --endpoints 10.0.0.$1 > /dev/null 2>&1; do runs $1 || return 1; sleep 0.5; done; }
-change() { sed -i "$2" $(settings $1); restart $1; await_member $1; }
-add_flag() { grep -q -- "$2" $(settings $1) || sed -i "/^MAINSTAY_ARGS/s|\"\$| $2\"|" $(settings $1); }
 wipe() { on $1 "systemctl stop mainstay; rm -rf var/lib/mainstay/data"; }
-# Unlike a real mount, these take two commands, between which a writer may create the directory.
-unmount_backups() { rm 10.0.0.$1/mnt/backups; mkdir -p 10.0.0.$1/mnt/backups; }
-mount_backups() {
-  local point=10.0.0.$1/mnt/backups
-  until [ -L $point ]; do mv $point $(mktemp -dp .); ln -sT "$PWD/backups" $point || [ -d $point ]; done
-}
 start_api() {
   if [ -f api.pid ]; then kill -9 $(cat api.pid); while grep -qs '^State:[^Z]*$' /proc/$(cat api.pid)/task/*/status; do sleep 0.05; done; fi
   mainstay apiserver --cert-dir api --token-auth-file tokens --etcd-compaction-interval 0 --etcd-cafile certs/ca.crt \
@@ -85,9 +74,7 @@ start_api() {
 `
 
 // scrapes are added to the manual's configuration of Prometheus.
-const scrapes = `- job_name: fourth
-  file_sd_configs: [{files: [fourth.json], refresh_interval: 2s}]
-- job_name: apiserver
+const scrapes = `- job_name: apiserver
   scheme: https
   authorization: {credentials: token}
   tls_config: {insecure_skip_verify: true}
@@ -110,26 +97,20 @@ type year struct {
 	shown map[string]bool
 	// hasSuffered is set from the first mishap on.
 	hasSuffered bool
-	// libraries give a program the clock and the disk of its machine.
-	libraries []string
 }
 
 // wrapper returns a script that stands in for a binary.
 func (y *year) wrapper(binary string) []byte {
-	return fmt.Appendf(nil, program, strings.Join(y.libraries, ":"), binary)
+	return fmt.Appendf(nil, program, y.path("moved_clock.so"), binary)
 }
 
 // prepare makes the operator's machine.
 func prepare(t *testing.T, target harness.Binary) *year {
 	y := &year{T: t, dir: t.TempDir(), shown: map[string]bool{}, functions: remote + habits}
-	for _, name := range []string{"faulty_machine", "moved_clock"} {
-		library := y.path(name + ".so")
-		rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", library, "tests/e2e/examples/"+name+".rs")
-		rustc.Dir = repository
-		if out, err := rustc.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		y.libraries = append(y.libraries, library)
+	rustc := exec.Command("rustc", "--edition=2024", "--crate-type=cdylib", "-O", "-o", y.path("moved_clock.so"), "tests/e2e/examples/moved_clock.rs")
+	rustc.Dir = repository
+	if out, err := rustc.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	y.check(os.Mkdir(y.path("bin"), 0o755))
 	y.check(os.WriteFile(y.path("bin/mainstay"), y.wrapper(target.Path), 0o755))
@@ -143,7 +124,6 @@ func prepare(t *testing.T, target harness.Binary) *year {
 func setUp(t *testing.T, target harness.Binary) *year {
 	y := prepare(t, target)
 	production := manualPaths.Replace(strings.Join(blocks(page(t, "production")), ""))
-	production = replace(t, production, "ETCD_UI=true\n", "ETCD_UI=true\n"+quota+"\n")
 	y.sh(network + hardware + production + controlPlane + `{ declare -p backup_key; declare -f start; } > kept`)
 	_, copying, _ := strings.Cut(blocks(page(t, "certificates"))[0], "\n")
 	y.functions += ". ./kept\n" + manualPaths.Replace(copying)

@@ -1,0 +1,102 @@
+package health
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// mishap is something that happens to the last voter, which runs our binary if any member does.
+type mishap struct {
+	name string
+	// finding is what doctor must come to say.
+	finding string
+	fits    func(shape) bool
+	act     func(*cluster, *member)
+	// endsStart is set if the member then runs on, but would end at its next start.
+	endsStart bool
+}
+
+func always(shape) bool        { return true }
+func threeOfOurs(s shape) bool { return s.hasThree() && s.isOurs() }
+func protected(s shape) bool   { return s.isProtected }
+func secured(s shape) bool     { return s.hasTLS }
+
+var mishaps = []mishap{
+	{name: "calm", fits: always, act: func(*cluster, *member) {}},
+	{name: "crash", finding: "member-down", fits: shape.hasThree, act: func(_ *cluster, m *member) { m.Kill() }},
+	{name: "hang", finding: "member-down", fits: shape.hasThree, act: func(c *cluster, m *member) { c.check(m.Pause()) }},
+	{name: "cut-off", finding: "no-leader", fits: shape.hasThree, act: func(c *cluster, m *member) { c.links.cut(m) }},
+	{name: "majority-crash", finding: "no-quorum", fits: always, act: func(c *cluster, _ *member) {
+		for _, m := range c.members[:len(c.voters)/2+1] {
+			m.Kill()
+		}
+	}},
+	{name: "never-started", finding: "member-down", fits: shape.hasThree, act: func(c *cluster, _ *member) {
+		c.eventually(func() error { return c.says(c.root, "member add m9 "+c.scheme+"127.0.0.1:1 --voter", "added") })
+	}},
+	{name: "stalled-disk", finding: "disk-stalled", fits: threeOfOurs, act: fault("stalled")},
+	{name: "slow-disk", finding: "disk-slow", fits: shape.hasOurs, act: fault("slow")},
+	{name: "hung-directory", finding: "checks-stalled", fits: shape.hasOurs, act: fault("hung")},
+	{name: "full-of-history", finding: "database-full", fits: func(s shape) bool { return !s.hasLearner }, act: fill(1)},
+	{name: "full-of-keys", finding: "database-full", fits: always, act: fill(1000)},
+	{name: "corruption", finding: "corrupt", fits: func(s shape) bool { return threeOfOurs(s) && !s.hasTLS }, act: accuse},
+	{name: "other-quota", finding: "settings-differ", fits: shape.hasThree, act: restartWith("--quota-backend-bytes=9000000")},
+	{name: "other-limit", finding: "settings-differ", fits: threeOfOurs, act: restartWith("--max-txn-ops=1000")},
+	{name: "other-retention", finding: "settings-differ", fits: protected, act: restartWith("--backup-keep=last=1")},
+	{name: "other-backup-key", finding: "settings-differ", fits: protected, act: func(c *cluster, m *member) {
+		c.restart(m, c.newBackupKey("other.key"))
+	}},
+	{name: "misspelled", finding: "setting-ignored", fits: shape.hasOurs, act: func(c *cluster, m *member) {
+		m.env = []string{"ETCD_ENCRYPTON_KEY_FILE=data.key"}
+		c.restart(m)
+	}},
+	{name: "key-deleted", finding: "encryption-key", fits: protected, endsStart: true, act: func(c *cluster, m *member) {
+		c.check(os.Remove(m.path("data.key")))
+	}},
+	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
+		c.check(os.Truncate(m.path("server.crt"), 300))
+		// Even before the member's next check.
+		c.expect(c.root, 3, "member ok-to-stop "+m.name)
+	}},
+	{name: "server-only", finding: "certificate-usage", fits: secured, act: func(c *cluster, m *member) {
+		c.authority.issue(c, m.path("peer"), "peer", serverOnly)
+	}},
+}
+
+func fault(file string) func(*cluster, *member) {
+	return func(c *cluster, m *member) { c.check(os.WriteFile(m.path(file), nil, 0o600)) }
+}
+
+func restartWith(flag string) func(*cluster, *member) {
+	return func(c *cluster, m *member) { c.restart(m, flag) }
+}
+
+// fill writes to this many keys in turn, until the database is full.
+func fill(keys int) func(*cluster, *member) {
+	return func(c *cluster, _ *member) {
+		for i := range 200 {
+			put := c.command(c.viewer, "put", fmt.Sprint("shop/", i%keys), "-")
+			put.Stdin = strings.NewReader(strings.Repeat("x", 400_000))
+			if out, _ := put.CombinedOutput(); strings.Contains(string(out), "database space exceeded") {
+				return
+			}
+		}
+		c.Fatal("the database does not fill")
+	}
+}
+
+func accuse(c *cluster, m *member) {
+	client, err := harness.Dial(m.client)
+	c.check(err)
+	defer client.Close()
+	ctx := harness.Context(c.T, limit)
+	status, err := client.Maintenance.Status(ctx, &pb.StatusRequest{})
+	c.check(err)
+	_, err = client.Maintenance.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: status.Header.MemberId, Alarm: pb.AlarmType_CORRUPT})
+	c.check(err)
+}

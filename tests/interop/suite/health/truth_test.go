@@ -1,0 +1,156 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// usualCases run without HEALTH_CASES, which asks for that many, drawn with HEALTH_SEED.
+var usualCases = []string{"few-rights/cut-off", "second-port/half-a-certificate", "lone/slow-disk", "three/other-backup-key", "zones/full-of-keys"}
+
+// TestTruth lets a mishap happen to a shape, holds all that is said about it against puts and restarts, and runs the cure.
+func TestTruth(t *testing.T) {
+	seed, _ := strconv.ParseUint(os.Getenv("HEALTH_SEED"), 10, 64)
+	left, _ := strconv.Atoi(os.Getenv("HEALTH_CASES"))
+	isDrawn := left > 0
+	random := rand.New(rand.NewPCG(seed, 0))
+	for _, pair := range random.Perm(len(shapes) * len(mishaps)) {
+		s, m := shapes[pair%len(shapes)], mishaps[pair/len(shapes)]
+		name := s.name + "/" + m.name
+		leader, stopped := random.IntN(len(s.voters)), random.IntN(len(s.voters))
+		if !m.fits(s) || (isDrawn && left == 0) || (!isDrawn && !slices.Contains(usualCases, name)) {
+			continue
+		}
+		left--
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t, s)
+			c.eventually(func() error { return c.says(c.root, "member lead "+c.members[leader].name, "is the leader") })
+			c.eventually(c.isHealthy)
+			m.act(c, c.last())
+			c.eventually(func() error { return c.agrees(m.finding) })
+			c.tryGate(c.members[stopped], m)
+			c.eventually(func() error { return c.agrees(m.finding) })
+			c.cure()
+			if m.endsStart {
+				m.act(c, c.last())
+				c.restart(c.last())
+				c.check(c.last().WaitExit(limit))
+			}
+		})
+	}
+}
+
+// writable returns the number of voters at which a put works.
+func (c *cluster) writable() int {
+	done := make(chan bool, len(c.voters))
+	var all sync.WaitGroup
+	for _, m := range c.members[:len(c.voters)] {
+		all.Go(func() {
+			if _, code := c.run(c.viewer, "put shop/probe 1 --timeout 2s --endpoints "+m.client); code == 0 {
+				done <- true
+			}
+		})
+	}
+	all.Wait()
+	return len(done)
+}
+
+// alerts returns the findings in the metrics of all members, and whether any has answered.
+func (c *cluster) alerts() (ids []string, hasAnswered bool) {
+	client := http.Client{Timeout: 2 * time.Second}
+	for _, m := range c.members {
+		if m.program != ours {
+			continue
+		}
+		response, err := client.Get("http://" + m.metrics + "/metrics")
+		if err != nil {
+			continue
+		}
+		page, _ := io.ReadAll(response.Body)
+		response.Body.Close()
+		hasAnswered = true
+		for _, match := range regexp.MustCompile(`mainstay_finding\{id="(.*?)"`).FindAllSubmatch(page, -1) {
+			ids = append(ids, string(match[1]))
+		}
+	}
+	return ids, hasAnswered
+}
+
+func (c *cluster) isHealthy() error { return c.agrees("") }
+
+// agrees returns the contradictions. Without a wanted finding, the cluster must be calm.
+func (c *cluster) agrees(wanted string) error {
+	writable := c.writable()
+	status, code := c.run(c.viewer, "status --timeout 3s"+c.httpFlag())
+	var found []string
+	for _, one := range c.doctor(c.viewer) {
+		found = append(found, one.ID)
+	}
+	alerts, hasMetrics := c.alerts()
+	var wrong []error
+	must := func(holds bool, what string) {
+		if !holds {
+			wrong = append(wrong, errors.New(what))
+		}
+	}
+	must((code == 0) == (writable > 0), "the exit code of status is not what puts say")
+	must(strings.HasPrefix(status, "healthy") == (wanted == ""), "the first word of status is wrong")
+	must(writable == 0 || !slices.Contains(append(found, alerts...), "no-quorum"), "puts work without a quorum")
+	if match := regexp.MustCompile(`/(\d) members · can lose (\d)`).FindStringSubmatch(status); writable > 0 {
+		must(match != nil && int(match[2][0]-'0') == writable-int(match[1][0]-'0')/2-1, "another number of members can be lost")
+	}
+	// Members learn of etcd's settings nothing, and of those of release 1.0 only the quota.
+	must(!hasMetrics || (len(alerts) == 0) == (wanted == "") || (wanted == "settings-differ" && !c.isOurs()), "the metrics disagree")
+	for _, id := range alerts {
+		// To the others, a member that is cut off is down. Without a quorum, that is all that matters.
+		isCovered := (id == "member-down" && slices.Contains(found, "no-leader")) || slices.Contains(found, "no-quorum")
+		must(slices.Contains(found, id) || isCovered, "doctor lacks "+id)
+	}
+	if wanted == "" {
+		isProblem := func(id string) bool { return id != "voters" && id != "mixed-versions" }
+		must(writable == len(c.voters) && !slices.ContainsFunc(found, isProblem), "the cluster is not calm")
+	} else {
+		must(slices.Contains(found, wanted) && strings.Contains(status, wanted+":"), "status or doctor lacks "+wanted)
+	}
+	if len(wrong) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w\nputs work at %d members; doctor has %v; the metrics have %v\n%s", errors.Join(wrong...), writable, found, alerts, status)
+}
+
+// tryGate stops the member if that is approved. Then writes must go on, and it must come back.
+func (c *cluster) tryGate(m *member, happened mishap) {
+	line := "member ok-to-stop --timeout 3s "
+	if happened.endsStart {
+		c.expect(c.root, 3, line+c.last().name)
+	}
+	if happened.finding == "" && c.hasThree() {
+		c.expect(c.root, 0, line+m.name+" --wait")
+	}
+	_, unserved := c.run(c.viewer, "get --count shop/probe --timeout 2s --endpoints "+m.client)
+	// The stop of a member that serves nobody changes nothing, and would end some mishaps.
+	if _, code := c.run(c.root, line+m.name); code != 0 || unserved != 0 || (m == c.last() && happened.finding == "disk-stalled") {
+		return
+	}
+	m.Kill()
+	c.eventually(func() error {
+		if happened.finding == "database-full" {
+			return c.says(c.viewer, "get --prefix shop/probe -o name", "shop/probe")
+		}
+		return c.says(c.viewer, "put shop/probe 1", "at revision")
+	})
+	c.launch(m)
+	c.check(c.await(m))
+}
