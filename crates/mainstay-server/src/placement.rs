@@ -74,7 +74,11 @@ impl Reporter {
                 report.connected.push(Id(id.0));
             }
             if let Some(peer::Announcement { zone, standing }) = questions.announcement(id) {
-                let quorum_round_trip_ms = standing.quorum_round_trip.map(millis);
+                // A lone member has nothing to measure.
+                let quorum_round_trip_ms = standing
+                    .quorum_round_trip
+                    .map(millis)
+                    .or_else(|| questions.others().is_empty().then_some(0.0));
                 let placement = Placement { zone, leader_priority: standing.priority, quorum_round_trip_ms };
                 report.members.insert(Id(id.0), placement);
             }
