@@ -9,6 +9,7 @@
 mod announced;
 mod certificates;
 mod own;
+mod restart;
 mod settings;
 mod usage;
 mod vitals;
@@ -38,7 +39,8 @@ use tokio::{
 use ui::{Site, StartupSite};
 
 pub(crate) use self::{
-    announced::Announced, certificates::Certificates, own::Own, settings::shared_settings, usage::PeerUsages,
+    announced::Announced, certificates::Certificates, own::Own, restart::NextStart,
+    settings::shared_settings, usage::PeerUsages,
 };
 use crate::{
     placement::page,

@@ -77,7 +77,15 @@ impl Prepared {
         let known = backup.as_ref().map(backups::Plan::known);
         let ignored = settings.ignored.clone();
         let shared = crate::findings::shared_settings(&settings, backup.as_ref().map(|plan| &plan.settings));
-        let setup = Setup { command_line, storage, backup: known, ignored, shared, embedded };
+        let setup = Setup {
+            command_line,
+            storage,
+            backup: known,
+            ignored,
+            shared,
+            next_start: crate::findings::NextStart::of(&settings),
+            embedded,
+        };
         let mut repairs = 0;
         let mut lost = None;
         loop {

@@ -128,6 +128,7 @@ impl Running {
             backup,
             ignored: Vec::new(),
             shared: Default::default(),
+            next_start: Default::default(),
             embedded: Embedded::default(),
         };
         Running::from_plan(plan, &setup, stop)
@@ -168,7 +169,13 @@ impl Running {
             &network.listen,
             peers.as_ref().and_then(|plan| plan.certificate.clone()),
         );
-        let examination = findings::Own::new(Arc::clone(&exposure), usages, &config, &setup.ignored);
+        let examination = findings::Own::new(
+            Arc::clone(&exposure),
+            usages,
+            setup.next_start.clone(),
+            &config,
+            &setup.ignored,
+        );
         let (member, peer_server, questions) = match peers {
             None => (node::start(config, Arc::clone(&storage.disk))?, None, None),
             Some(plan) => {

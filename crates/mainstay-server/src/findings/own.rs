@@ -14,7 +14,10 @@ use types::MemberId;
 use usertext::escape::{shell_path, shell_word};
 use vfs::{Disk, RealDisk};
 
-use super::usage::PeerUsages;
+use super::{
+    restart::{NextStart, of_missing},
+    usage::PeerUsages,
+};
 use crate::peer_port::Exposure;
 
 /// Room for the next two segments of the log.
@@ -32,12 +35,14 @@ pub(crate) struct Own {
     wal_dir: PathBuf,
     ignored: Vec<config::Ignored>,
     usages: PeerUsages,
+    next_start: NextStart,
 }
 
 impl Own {
     pub(crate) fn new(
         exposure: Arc<Exposure>,
         usages: PeerUsages,
+        next_start: NextStart,
         config: &node::Config,
         ignored: &[config::Ignored],
     ) -> Own {
@@ -48,14 +53,19 @@ impl Own {
             wal_dir: config.wal_dir(),
             ignored: ignored.to_vec(),
             usages,
+            next_start,
         }
     }
 
     /// The findings, without the affected member.
     pub(super) fn examine(&self, summary: &Summary, members: &[pb::Member]) -> Vec<Finding> {
         let mut found = Vec::new();
+        let listed = members.iter().find(|member| member.id == summary.member_id.0);
+        found.extend(self.next_start.examine(members.len() > 1));
+        found.extend(of_missing(&self.snap_dir.join("db")).or_else(|| of_missing(&self.wal_dir)));
         if members.len() != 1 {
-            found.extend(self.usages.examine());
+            let urls = listed.map_or(&self.advertised_peer_urls, |listed| &listed.peer_ur_ls);
+            found.extend(self.usages.examine(urls, summary.leader().is_some()));
         }
         if summary.auth_enabled() {
             found.extend(self.exposure.admits().finding(String::new()));
@@ -67,7 +77,6 @@ impl Own {
         found.extend(self.ignored.iter().map(of_ignored));
         let peers = members.iter().map(|member| MemberId(member.id)).filter(|id| *id != summary.member_id);
         found.extend(peers.filter_map(peer::clock_drift).min().and_then(of_drift));
-        let listed = members.iter().find(|member| member.id == summary.member_id.0);
         found.extend(listed.and_then(|listed| of_peer_urls(listed, &self.advertised_peer_urls)));
         found
     }

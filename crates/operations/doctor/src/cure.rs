@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum Action {
     /// Run the command in `args`, with the connection to this cluster.
     Run,
-    /// Stop the member if it runs, and start it with the flags in `args` added.
+    /// Stop the member if it runs, and start it with the settings in `args`, which are spelled as flags.
     Restart,
     /// The same, with its data directory moved away in between.
     Replace,

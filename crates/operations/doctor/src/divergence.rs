@@ -2,7 +2,7 @@
 
 use crate::{Action, AlarmKind, Finding, Kind, Quorum, Seen, Step, Weight, alarms, label_of, states};
 
-const REPLACE: &str = "stop it, move its data directory away, and start it with `--replace-lost-member`";
+const REPLACE: &str = "stop it, move its data directory away, and start it with `--replace-lost-member`. If two members were made anew, the majority may be the wrong side: compare the keys first";
 const KEEP: &str = "replace no member yet: each may have data that no other has. Copy every data directory, and compare the keys \
     with your backup; then `mainstay recover plan DIRECTORY` continues with the right one, or `mainstay restore` with the backup";
 
@@ -18,13 +18,7 @@ pub struct DataHash {
 }
 
 /// The finding if these members differ, and `is_witness` holds for those that agree.
-fn finding(
-    what: String,
-    why: &str,
-    suspects: &[u64],
-    is_witness: impl Fn(u64) -> bool,
-    seen: &[Seen],
-) -> Finding {
+fn finding(what: String, suspects: &[u64], is_witness: impl Fn(u64) -> bool, seen: &[Seen]) -> Finding {
     let witnesses = || seen.iter().filter(|one| !one.learner && one.status.is_ok() && is_witness(one.id));
     // Members are asked at different moments, so a higher revision proves more data only without a higher index.
     let has_more = |id: &u64| {
@@ -42,18 +36,50 @@ fn finding(
     let at: Vec<String> = suspects.iter().map(|id| label_of(*id, seen)).collect();
     let replace = |member: &String| Step::at(Action::Replace, member.clone()).with("--replace-lost-member");
     let (next, cure) = if is_safe { (REPLACE, at.iter().map(replace).collect()) } else { (KEEP, Vec::new()) };
-    Finding { kind: Kind::Corrupt, weight: Weight::Fail, what, at, why: why.into(), next: next.into(), cure }
+    Finding {
+        kind: Kind::Corrupt,
+        weight: Weight::Fail,
+        what,
+        at,
+        why: "the result of a read depends on which member answers".into(),
+        next: next.into(),
+        cure,
+    }
 }
 
+/// The leader raises the alarm for members that differ from it, also if it is the one that is wrong. So the alarm alone
+/// has no cure.
 pub(crate) fn of_corruption_alarms(seen: &[Seen]) -> Option<Finding> {
-    let raised = alarms(seen).into_iter().filter(|alarm| alarm.kind == AlarmKind::Corrupt);
-    let mut suspects: Vec<u64> = raised.map(|alarm| alarm.member.0).collect();
-    // The leader names no member if no majority agrees.
-    if *suspects.first()? == 0 {
-        suspects.clear();
-    }
-    let why = "the members have different data; requests are refused while the alarm lasts";
-    Some(finding("alarm CORRUPT".into(), why, &suspects, |id| !suspects.contains(&id), seen))
+    alarms(seen).iter().any(|alarm| alarm.kind == AlarmKind::Corrupt).then(|| Finding {
+        kind: Kind::Corrupt,
+        weight: Weight::Fail,
+        what: "alarm CORRUPT".into(),
+        at: Vec::new(),
+        why: "members were found to have different data; requests are refused while the alarm lasts".into(),
+        next: "the alarm may name a good member: replace none until `mainstay doctor`, as root and with all members up, has compared them".into(),
+        cure: Vec::new(),
+    })
+}
+
+/// Whether members have different revisions after the same entry. During a write, that can seem so for a moment.
+pub fn revisions_differ(seen: &[Seen]) -> bool {
+    let idle = || states(seen).map(|(_, report)| report).filter(|report| report.applied == report.committed);
+    idle().any(|one| idle().any(|other| other.applied == one.applied && other.revision != one.revision))
+}
+
+/// The finding for an alarm that has outlived its cause.
+fn of_stale_alarm(hashes: &[DataHash], seen: &[Seen]) -> Option<Finding> {
+    let is_equal =
+        hashes.windows(2).all(|pair| (pair[0].compacted, pair[0].hash) == (pair[1].compacted, pair[1].hash));
+    let is_proven = is_equal && hashes.len() >= Quorum::of(seen).voters.max(2) && !revisions_differ(seen);
+    let alarm = of_corruption_alarms(seen)?;
+    let what = "alarm CORRUPT, although all voting members have the same data now".into();
+    let next = "run `mainstay etcdctl alarm disarm`".into();
+    Some(if is_proven {
+        Finding { what, next, cure: vec![Step::run(["etcdctl", "alarm", "disarm"])], ..alarm }
+    } else {
+        Finding { next: KEEP.into(), ..alarm }
+    })
 }
 
 /// Compares the hashes of one revision.
@@ -63,7 +89,9 @@ pub fn of_hashes(revision: i64, hashes: &[DataHash], seen: &[Seen]) -> Option<Fi
         comparable.filter(|other| (other.hash == one.hash) == is_equal).map(|other| other.member).collect()
     };
     let disputed = hashes.iter().filter(|one| !peers(one, false).is_empty());
-    let common = disputed.max_by_key(|one| peers(one, true).len())?;
+    let Some(common) = disputed.max_by_key(|one| peers(one, true).len()) else {
+        return of_stale_alarm(hashes, seen);
+    };
     let (agreeing, mut suspects) = (peers(common, true), peers(common, false));
     if agreeing.len() <= suspects.len() {
         suspects.clear();
@@ -71,6 +99,5 @@ pub fn of_hashes(revision: i64, hashes: &[DataHash], seen: &[Seen]) -> Option<Fi
     let all: Vec<_> =
         hashes.iter().map(|one| format!("{} {:08x}", label_of(one.member, seen), one.hash)).collect();
     let what = format!("members hold different data at revision {revision}: {}", all.join(", "));
-    let why = "the result of a read depends on which member answers";
-    Some(finding(what, why, &suspects, |id| agreeing.contains(&id), seen))
+    Some(finding(what, &suspects, |id| agreeing.contains(&id), seen))
 }

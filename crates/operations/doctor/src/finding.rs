@@ -75,7 +75,7 @@ impl Finding {
     /// Whether the affected members work now, but might not start or rejoin after a stop.
     pub fn blocks_restart(&self) -> bool {
         match self.kind {
-            Kind::TlsFiles | Kind::CertificateUsage | Kind::ChecksStalled => true,
+            Kind::TlsFiles | Kind::RestartUnsafe | Kind::CertificateUsage | Kind::ChecksStalled => true,
             // Open connections outlive their certificates.
             Kind::MemberCertificate | Kind::AuthorityCertificate => self.weight == Weight::Fail,
             _ => self.cure.iter().any(|step| step.action == Action::FixKey),

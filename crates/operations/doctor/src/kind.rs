@@ -81,7 +81,8 @@ table! {
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
     SettingsDiffer "settings-differ" Alerts "members have different request limits, quotas, or settings for the backup";
-    CertificateUsage "certificate-usage" Alerts "a member's peer certificate does not allow a use that its peers need";
+    CertificateUsage "certificate-usage" Alerts "a member's peer certificate lacks a usage, an address or an authority that its peers need";
+    RestartUnsafe "restart-unsafe" Alerts "a member's data directory is gone, its configuration file is no longer valid, or it still has `--force-new-cluster`";
     LogStalled "log-stalled" Alerts "an output of a member's log accepts no more lines";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";

@@ -25,7 +25,7 @@ mod vitals;
 pub use certificates::{Authorities, Holder, authority_id};
 pub use cluster::{as_seen_by, backup_of, of_backup, of_cluster};
 pub use cure::{Action, Step};
-pub use divergence::{DataHash, of_hashes};
+pub use divergence::{DataHash, of_hashes, revisions_differ};
 pub use encryption::{explain, of_encryption};
 pub use finding::{Finding, Weight, document, ranked};
 pub use kind::{Kind, Urgency};

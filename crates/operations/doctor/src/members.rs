@@ -121,7 +121,11 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
             };
             let mut next = "check its machine and its network, read its log, and start it again".to_owned();
             if !quorum.is_lost() {
-                next += ". If its data directory is lost, start it with `--replace-lost-member`";
+                next += if states(all).any(|(_, report)| report.release == crate::ETCD) {
+                    ". If its data directory is lost, treat its machine as lost"
+                } else {
+                    ". If its data directory is lost, start it with `--replace-lost-member`"
+                };
                 next += &format!(
                     ". If its machine is lost, run `mainstay member remove {argument}` and join a new member"
                 );

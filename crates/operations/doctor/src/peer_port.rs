@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Finding, Kind, Step, Weight};
+use crate::{Finding, Kind, Weight};
 
 /// Whom the peer port of a member admits, from the safest to the most open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ impl PeerPort {
             )),
             PeerPort::Anyone => Some((
                 "the peer port accepts callers without a certificate",
-                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members",
+                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `mainstay member update` with its new URL, and restart it there",
             )),
         }
     }
@@ -43,7 +43,8 @@ impl PeerPort {
             kind: Kind::PeerPortOpen,
             weight: Weight::Fail,
             what: format!("authentication is enabled, but {what}"),
-            cure: vec![Step::at(Action::FixSettings, member.clone())],
+            // It takes rounds over all members, and certificates that only a person can provide.
+            cure: Vec::new(),
             at: vec![member],
             why: PeerPort::RISK.into(),
             next: next.into(),

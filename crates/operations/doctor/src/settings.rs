@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Action, Finding, Kind, Report, Seen, Step, Weight, states};
+use crate::{Action, Depth, Finding, Kind, Report, Seen, Step, Weight, states};
+
+/// A flag beside its variable stops the start, and one beside a file has no effect.
+pub(crate) const ELSEWHERE: &str = " (where a variable or `--config-file` has the settings, change it there)";
 
 /// The members by their values; `None` if all that tell have the same.
 fn groups<T: Ord>(seen: &[Seen], value: impl Fn(&Report) -> Option<T>) -> Option<BTreeMap<T, Vec<String>>> {
@@ -27,7 +30,7 @@ fn of_limit(seen: &[Seen], flag: &str, why: &str, value: fn(&Report) -> Option<u
         weight: Weight::Warn,
         what: format!("{flag} is {highest} on {} but {} on others", models.join(" and "), lower.join(" or ")),
         why: why.into(),
-        next: format!("restart one of these members after the other with `{setting}`"),
+        next: format!("restart one of these members after the other with `{setting}`{ELSEWHERE}"),
         cure: at.iter().map(|member| Step::at(Action::Restart, member.clone()).with(&setting)).collect(),
         at,
     })
@@ -59,6 +62,23 @@ fn of_digest(
     })
 }
 
+/// Whether to give up a quota, or to impose one, is a person's decision.
+fn of_missing_quota(seen: &[Seen], why: &str) -> Option<Finding> {
+    let at = groups(seen, |report| (report.depth > Depth::Status).then_some(report.quota_bytes > 0))?
+        .remove(&false)?;
+    let what = "--quota-backend-bytes is switched off on only some members".into();
+    let next = "give all members the same `--quota-backend-bytes`".into();
+    Some(Finding {
+        kind: Kind::SettingsDiffer,
+        weight: Weight::Warn,
+        what,
+        at,
+        why: why.into(),
+        next,
+        cure: Vec::new(),
+    })
+}
+
 /// `is_confirmed` is whether all members find the same current backup, as they do if they mount it at different paths.
 pub(crate) fn of_settings(seen: &[Seen], is_confirmed: bool) -> impl Iterator<Item = Finding> {
     const REQUESTS: &str = "the same request works at one member, and fails at another";
@@ -73,6 +93,7 @@ pub(crate) fn of_settings(seen: &[Seen], is_confirmed: bool) -> impl Iterator<It
         of_limit(seen, "--quota-backend-bytes", QUOTA, |report| {
             u64::try_from(report.quota_bytes).ok().filter(|quota| *quota > 0)
         }),
+        of_missing_quota(seen, QUOTA),
         of_digest(seen, "--backup-to", of_location, LOCATION, |report| report.settings.backup_to.clone()),
         of_digest(seen, "--backup-encrypt-to", Weight::Fail, KEYS, |report| {
             report.settings.backup_encrypt_to.clone()

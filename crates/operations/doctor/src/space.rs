@@ -2,7 +2,10 @@
 
 use cmdline::text::size;
 
-use crate::{Action, AlarmKind, Finding, Kind, Report, Seen, Step, Weight, alarms, label_of, states};
+use crate::{
+    Action, AlarmKind, Finding, Kind, Report, Seen, Step, Weight, alarms, label_of, settings::ELSEWHERE,
+    states,
+};
 
 const COMPACT: &str = "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm. If the keys \
     themselves fill the database, delete some first, or raise `--quota-backend-bytes`";
@@ -38,7 +41,7 @@ fn without_compaction(seen: &[Seen], has_alarm: bool) -> (String, Vec<Step>) {
     let largest = states(seen).map(|(_, report)| report.quota_bytes.max(report.db_bytes)).max().unwrap_or(0);
     let flag = format!("--quota-backend-bytes={}", largest.saturating_mul(2));
     let mut next = format!(
-        "the keys themselves fill it, not their history: delete keys, then run `mainstay compact`. Or restart one member after the other with `{flag}`"
+        "the keys themselves fill it, not their history: delete keys, then run `mainstay compact`. Or restart one member after the other with `{flag}`{ELSEWHERE}"
     );
     let mut cure: Vec<Step> =
         seen.iter().map(|one| Step::at(Action::Restart, one.label()).with(&flag)).collect();

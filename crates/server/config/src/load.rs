@@ -104,6 +104,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
             Refusal::Problem(problem) => rejected(problem.into(), std::mem::take(&mut notices), &running),
         })?;
     let mut settings = finish(values, from_file.then_some(path), sources, notices, running)?;
+    settings.config_file = from_file.then(|| path.into());
     settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);
     Ok(Command::Start(Box::new(settings)))
 }

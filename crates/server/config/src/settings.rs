@@ -74,6 +74,8 @@ pub struct Settings {
     pub notices: Vec<Notice>,
     /// Settings for encryption, TLS and backups that have no effect.
     pub ignored: Vec<Ignored>,
+    /// The file that the settings are from.
+    pub config_file: Option<PathBuf>,
     /// The values of all flags.
     pub(crate) values: Values,
 }

@@ -171,6 +171,10 @@ func (c *cluster) join(part func(*member) string) string {
 	return strings.Join(parts, ",")
 }
 
+func (c *cluster) initialCluster() string {
+	return "--initial-cluster=" + c.join(func(m *member) string { return m.name + "=" + c.scheme + m.front })
+}
+
 func (c *cluster) launch(m *member) {
 	// On a busy machine, a round trip through the links can take longer than one between cities.
 	line := []string{harness.MustTarget(c.T).Path, "server", "--warning-quorum-round-trip=10s"}
@@ -183,8 +187,7 @@ func (c *cluster) launch(m *member) {
 	case etcd35, etcd37:
 		line = []string{harness.MustEtcd(c.T, "3."+string(m.program)).Path}
 	}
-	initial := c.join(func(m *member) string { return m.name + "=" + c.scheme + m.front })
-	cmd := exec.Command(line[0], slices.Concat(line[1:], m.flags, []string{"--initial-cluster=" + initial})...)
+	cmd := exec.Command(line[0], slices.Concat(line[1:], m.flags, []string{c.initialCluster()})...)
 	cmd.Dir, cmd.Env = m.dir, slices.Concat(os.Environ(), m.env, []string{"MAINSTAY_TEST_CHECK_MILLIS=300", "LD_PRELOAD=" + faults})
 	m.Process = starter.Run(c.T, cmd)
 }

@@ -5,10 +5,13 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
-	"strings"
+	"strconv"
 	"sync"
+	"syscall"
 )
+
+// The numbers of two system calls of Linux.
+const pidfdOpen, pidfdGetfd = 434, 438
 
 // links passes on the connections between members, and can cut one member off while its clients still reach it.
 type links struct {
@@ -76,19 +79,22 @@ func (l *links) closeIfCut(ends [2]net.Conn) {
 }
 
 // hasDialed tells whether the other end of an accepted connection belongs to a process. On loopback, its address does not.
-// The kernel's table can miss a line while it changes; such a connection counts as the process's, and is made again.
 func hasDialed(pid int, accepted net.Conn) bool {
-	table, _ := os.ReadFile("/proc/net/tcp")
-	ends := fmt.Sprintf(":%04X 0100007F:%04X ", accepted.RemoteAddr().(*net.TCPAddr).Port, accepted.LocalAddr().(*net.TCPAddr).Port)
-	_, rest, isListed := strings.Cut(string(table), ends)
-	if !isListed {
-		return true
+	process, _, errno := syscall.Syscall(pidfdOpen, uintptr(pid), 0, 0)
+	if errno != 0 {
+		return false
 	}
-	line, _, _ := strings.Cut(rest, "\n")
-	socket := "socket:[" + strings.Fields(line)[6] + "]"
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	defer syscall.Close(int(process))
+	files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	for _, file := range files {
-		if target, _ := os.Readlink(file); target == socket {
+		number, _ := strconv.Atoi(file.Name())
+		copied, _, errno := syscall.Syscall(pidfdGetfd, process, uintptr(number), 0)
+		if errno != 0 {
+			continue
+		}
+		address, _ := syscall.Getsockname(int(copied))
+		syscall.Close(int(copied))
+		if own, isTCP := address.(*syscall.SockaddrInet4); isTCP && own.Port == accepted.RemoteAddr().(*net.TCPAddr).Port {
 			return true
 		}
 	}

@@ -44,7 +44,7 @@ var mishaps = []mishap{
 	{name: "hung-directory", finding: "checks-stalled", fits: shape.hasOurs, act: fault("hung")},
 	{name: "full-of-history", finding: "database-full", fits: func(s shape) bool { return !s.hasLearner }, act: fill(1)},
 	{name: "full-of-keys", finding: "database-full", fits: always, act: fill(1000)},
-	{name: "corruption", finding: "corrupt", fits: func(s shape) bool { return threeOfOurs(s) && !s.hasTLS }, act: accuse},
+	{name: "stale-alarm", finding: "corrupt", fits: func(s shape) bool { return threeOfOurs(s) && !s.hasTLS }, act: accuse},
 	{name: "other-quota", finding: "settings-differ", fits: shape.hasThree, act: restartWith("--quota-backend-bytes=9000000")},
 	{name: "other-limit", finding: "settings-differ", fits: threeOfOurs, act: restartWith("--max-txn-ops=1000")},
 	{name: "other-retention", finding: "settings-differ", fits: protected, act: restartWith("--backup-keep=last=1")},
@@ -62,6 +62,9 @@ var mishaps = []mishap{
 		c.check(os.Truncate(m.path("server.crt"), 300))
 		// Even before the member's next check.
 		c.expect(c.root, 3, "member ok-to-stop "+m.name)
+	}},
+	{name: "other-authority", finding: "certificate-usage", fits: secured, act: func(c *cluster, m *member) {
+		authority{}.issue(c, c.path("other"), "etcd-ca", nil).issue(c, m.path("peer"), "peer", bothUses)
 	}},
 	{name: "server-only", finding: "certificate-usage", fits: secured, act: func(c *cluster, m *member) {
 		c.authority.issue(c, m.path("peer"), "peer", serverOnly)

@@ -52,11 +52,14 @@ func TestTruth(t *testing.T) {
 	}
 }
 
-// writable returns the number of voters at which a put works.
+// writable returns the number of voters at which a put works. One whose disk is stalled only passes it on.
 func (c *cluster) writable() int {
 	done := make(chan bool, len(c.voters))
 	var all sync.WaitGroup
 	for _, m := range c.members[:len(c.voters)] {
+		if _, err := os.Stat(m.path("stalled")); err == nil {
+			continue
+		}
 		all.Go(func() {
 			if _, code := c.run(c.viewer, "put shop/probe 1 --timeout 2s --endpoints "+m.client); code == 0 {
 				done <- true
@@ -153,4 +156,29 @@ func (c *cluster) tryGate(m *member, happened mishap) {
 	})
 	c.launch(m)
 	c.check(c.await(m))
+}
+
+// TestDivergedLeader restores the leader from an older snapshot than the others, and raises the alarm as it would: for a good member.
+func TestDivergedLeader(t *testing.T) {
+	t.Parallel()
+	source := start(t, shape{voters: "m"})
+	for _, value := range []string{"old", "new"} {
+		source.expect(source.root, 0, "put shop/a "+value)
+		source.expect(source.root, 0, "etcdctl snapshot save "+value)
+	}
+	c := prepare(t, shape{voters: "mmm"})
+	for i, value := range []string{"old", "new", "new"} {
+		m := c.members[i]
+		c.expect(nil, 0, fmt.Sprintf("etcdutl snapshot restore %s --name %s --data-dir %s --initial-advertise-peer-urls http://%s %s",
+			source.path(value), m.name, m.path("data"), m.front, c.initialCluster()))
+		c.launch(m)
+	}
+	c.eventually(func() error { return c.says(c.root, "member lead m1", "is the leader") })
+	c.eventually(func() error { return c.says(c.root, "put shop/b 1", "at revision") })
+	c.eventually(func() error { return c.says(c.root, "status", "degraded", "corrupt:", "(m1)") })
+	accuse(c, c.last())
+	c.cure()
+	for _, m := range c.members {
+		c.expect(c.root, 0, "get shop/a --endpoints "+m.client, "new")
+	}
 }

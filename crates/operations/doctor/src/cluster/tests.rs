@@ -107,7 +107,8 @@ fn members_that_differ() {
     fn third(id: u64, usual: &str, own: &str) -> Option<String> {
         Some(if id == 3 { own } else { usual }.to_owned())
     }
-    let rows: [(Change, &str); 11] = [
+    let rows: [(Change, &str); 12] = [
+        (|id, one| one.quota_bytes = i64::from(id != 3), "settings-differ(m3):"),
         (
             |id, one| (one.committed, one.applied) = (9000, 9000 - id * 2000),
             "member-behind(): FixDisk m3 FixNetwork m3",
@@ -127,7 +128,7 @@ fn members_that_differ() {
             "settings-differ(m1): Restart m1 --max-request-bytes=2",
         ),
         (
-            |id, one| one.quota_bytes = id as i64 * 100 - 100,
+            |id, one| one.quota_bytes = 200 - i64::from(id == 2),
             "settings-differ(m2): Restart m2 --quota-backend-bytes=200",
         ),
         (
@@ -180,31 +181,31 @@ fn an_alarm_that_only_a_member_without_a_leader_knows_is_over() {
 #[test]
 fn the_only_copy_of_some_data_is_never_replaced() {
     let replace = "corrupt(m3): Replace m3 --replace-lost-member";
-    for (shape, suspect, its_revision, expected) in [
-        ("uuu", 3, 10, replace),
-        ("uuu", 3, 500, "corrupt(m3):"),
-        ("uuu", 0, 10, "corrupt():"),
-        ("udu", 3, 10, "corrupt(m3):"),
-        ("uUU", 1, 10, "corrupt(m1):"),
-        ("u", 1, 10, "corrupt(m1):"),
+    let equal = [(0, 1); 3];
+    let third = [(0, 1), (0, 1), (0, 2)];
+    for (shape, hashes, revision_of_third, has_alarm, expected) in [
+        ("uuu", &equal[..], 10, false, ""),
+        ("uuu", &[(0, 1), (0, 1), (5, 2)], 10, false, ""),
+        ("uuu", &third, 10, false, replace),
+        ("uuu", &third, 9, true, replace),
+        ("uuu", &third, 500, false, "corrupt(m3):"),
+        ("uuudd", &third, 10, false, "corrupt(m3):"),
+        ("uuu", &[(0, 1), (0, 2), (0, 3)], 10, false, "corrupt():"),
+        ("uuu", &[(5, 1), (0, 1), (0, 2)], 10, false, "corrupt():"),
+        ("uuu", &equal, 10, true, "corrupt(): Run mainstay etcdctl alarm disarm"),
+        ("uuu", &equal, 11, true, "corrupt():"),
+        ("uud", &equal[..2], 10, true, "corrupt():"),
+        ("u", &equal[..1], 10, true, "corrupt():"),
     ] {
         let seen = changed(shape, |id, one| {
-            one.alarms.push(Alarm { member: Id(suspect), kind: AlarmKind::Corrupt });
-            one.revision = if id == suspect { its_revision } else { 10 };
+            one.alarms.extend(has_alarm.then_some(Alarm { member: Id(1), kind: AlarmKind::Corrupt }));
+            one.revision = if id == 3 { revision_of_third } else { 10 };
         });
-        assert_eq!(brief(Vec::from_iter(of_corruption_alarms(&seen))), expected, "{shape}");
-    }
-    for (hashes, expected) in [
-        ([(0, 1), (0, 1), (0, 1)], ""),
-        ([(0, 1), (0, 1), (5, 2)], ""),
-        ([(0, 1), (0, 1), (0, 2)], replace),
-        ([(0, 1), (0, 2), (0, 3)], "corrupt():"),
-        ([(5, 1), (0, 1), (0, 2)], "corrupt():"),
-    ] {
         let hashes: Vec<_> = (1..)
             .zip(hashes)
-            .map(|(member, (compacted, hash))| DataHash { member, compacted, hash })
+            .map(|(member, &(compacted, hash))| DataHash { member, compacted, hash })
             .collect();
-        assert_eq!(brief(Vec::from_iter(of_hashes(9, &hashes, &members("uuu")))), expected, "{hashes:?}");
+        assert_eq!(brief(Vec::from_iter(of_hashes(9, &hashes, &seen))), expected, "{shape} {hashes:?}");
+        assert!(!brief(of_cluster(&seen)).contains("Replace"));
     }
 }

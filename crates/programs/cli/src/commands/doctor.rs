@@ -4,15 +4,15 @@ mod certificates;
 mod peer_ports;
 
 use backup::Verdict;
-use client::{Client, Reason, Settings};
-use doctor::{DataHash, Finding, Kind, Seen, Weight, states};
+use client::{Client, Reason};
+use doctor::{Finding, Kind, Seen, Weight};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
 use super::{
     encryption::members as encrypted,
     space_pages::logged_in,
-    survey::{Survey, quotas},
+    survey::{Survey, hashes, quotas},
 };
 use crate::{
     context::Context,
@@ -43,10 +43,8 @@ pub(super) async fn examine(context: &Context, survey: &Survey) -> Vec<Finding> 
     let mut found = [&survey.found[..], &survey.fleeting].concat();
     let Some(client) = &survey.client else { return found };
     let settings = logged_in(client);
-    if let Some(differing) = hashes(&settings, seen).await {
-        // The hashes of now say better than an alarm which member differs.
-        found.retain(|finding| finding.kind != differing.kind || finding.kind != Kind::Corrupt);
-        found.push(differing);
+    if !survey.has(Kind::Corrupt) {
+        hashes::compare(&settings, seen, &mut found).await;
     }
     let has_users = has_users(client).await;
     access(context, has_users, seen, &mut found);
@@ -56,36 +54,6 @@ pub(super) async fn examine(context: &Context, survey: &Survey) -> Vec<Finding> 
     found.extend(quotas::of_holders(&settings, seen).await);
     found.extend(settings.tls.cert.as_deref().and_then(certificates::of_own));
     found
-}
-
-/// Compares the data of the members at one revision.
-async fn hashes(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
-    let revision = states(seen).map(|(_, report)| report.revision).min().filter(|revision| *revision > 1)?;
-    let mut hashes = Vec::new();
-    let mut unchecked = None;
-    // Learners refuse the call.
-    for (one, _) in states(seen).filter(|(one, _)| !one.learner && seen.len() > 1) {
-        let asked = async {
-            Client::open(&settings.only(&one.endpoint)).await?.hash_kv(pb::HashKvRequest { revision }).await
-        };
-        match asked.await {
-            Ok(reply) => {
-                hashes.push(DataHash { member: one.id, compacted: reply.compact_revision, hash: reply.hash });
-            }
-            // Right after a compaction there is nothing to hash.
-            Err(error) if error.reason() == Some(Reason::Compacted) => {}
-            Err(error) => {
-                let what = format!("the data was not compared: {}", Failed::from(error).what);
-                let finding = Finding::unchecked(
-                    what,
-                    one.label(),
-                    "run the command as root, with a longer `--timeout`",
-                );
-                unchecked = Some(Finding { weight: Weight::Note, ..finding });
-            }
-        }
-    }
-    doctor::of_hashes(revision, &hashes, seen).or(unchecked)
 }
 
 /// Whether authentication is enabled; `None` if the cluster does not answer, which is reported elsewhere.

@@ -67,6 +67,8 @@ async fn alarms(settings: &Settings) -> Option<String> {
         Err(error) if error.reason() == Some(Reason::PermissionDenied) => return None,
         Err(error) => return Some(format!("the alarms cannot be read: {}", Failed::from(error).what)),
     };
-    let names: Vec<_> = raised.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
+    let mut names: Vec<_> = raised.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
+    names.sort_unstable();
+    names.dedup();
     (!names.is_empty()).then(|| format!("alarm {}: `mainstay doctor` says what to do", names.join(", ")))
 }

@@ -74,7 +74,9 @@ pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
 }
 
 fn state_of(survey: &Survey) -> State {
-    if survey.is_blind() || survey.has(Kind::NoQuorum) || survey.has(Kind::Corrupt) {
+    let is_refusing =
+        doctor::alarms(&survey.seen).iter().any(|alarm| alarm.kind == doctor::AlarmKind::Corrupt);
+    if survey.is_blind() || survey.has(Kind::NoQuorum) || is_refusing {
         return State::Unavailable;
     }
     let state = |finding: &Finding| match finding.kind {

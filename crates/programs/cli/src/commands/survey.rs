@@ -2,6 +2,7 @@
 
 pub(super) mod certificate;
 mod endpoints;
+pub(super) mod hashes;
 pub(super) mod http_ports;
 pub(super) mod quotas;
 pub(super) mod report;
@@ -84,6 +85,11 @@ impl Survey {
             .into_iter()
             .partition(|one| matches!(one.kind, Kind::MemberBehind | Kind::LeaderFar));
         let mut found = [Vec::from_iter(separate), lasting, found, certificates].concat();
+        if let Some(client) = &client
+            && hashes::is_suspect(client, &seen, &found).await
+        {
+            hashes::compare(&settings, &seen, &mut found).await;
+        }
         views::add(&mut found, views, &seen);
         fleeting.retain(|one| found.iter().all(|other| other.kind != one.kind));
         let found = doctor::ranked(found.into_iter().map(|finding| views::named(finding, &seen)).collect());

@@ -114,6 +114,7 @@ pub(crate) fn build(
         compaction,
         notices: Vec::new(),
         ignored: Vec::new(),
+        config_file: None,
         values,
     })
 }

@@ -71,7 +71,6 @@ impl Trouble {
         let health = if finding.weight == Weight::Fail && !is_of_one { Health::Red } else { Health::Amber };
         let what = match finding.kind {
             Kind::DatabaseFull => "the database is full: writes are refused".to_owned(),
-            Kind::Corrupt => "the members have different data".to_owned(),
             _ => finding.title(),
         };
         Trouble { health, ..Trouble::red(finding.kind, what, &finding.next) }
