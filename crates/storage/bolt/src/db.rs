@@ -137,6 +137,12 @@ impl Db {
         self.current.size()
     }
 
+    /// The bytes that the last commit could not reuse because of old snapshots, by [`Snapshot::txid`]. A page that
+    /// several of them share counts for the newest.
+    pub fn held_by_readers(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.space.blocked_pages().map(|(reader, pages)| (reader, pages * self.store.page_size as u64))
+    }
+
     /// [`Db::size`] minus free pages and pages that will be free once a reader or a commit finishes.
     pub fn size_in_use(&self) -> u64 {
         let used = self.space.end() - self.space.unused_pages();

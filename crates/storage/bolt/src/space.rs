@@ -173,6 +173,11 @@ impl Space {
         self.waiting_pages
     }
 
+    /// For each snapshot, the number of freed pages to which it is the newest one to refer.
+    pub(crate) fn blocked_pages(&self) -> impl Iterator<Item = (Txid, u64)> {
+        self.blocked.iter().map(|(reader, runs)| (*reader, runs.iter().map(|freed| freed.run.len).sum()))
+    }
+
     /// Number of pages freed by the current commit, or by the newest one.
     pub(crate) fn fresh_pages(&self) -> u64 {
         self.fresh.iter().map(|freed| freed.run.len).sum()
