@@ -1,8 +1,8 @@
 //! Derives raft's initial state from the records (contract/semantics.md 14.14 and 14.16).
 
-use std::{collections::VecDeque, path::Path};
+use std::{collections::VecDeque, ops::RangeBounds, path::Path};
 
-use types::raft::{Entry, HardState};
+use types::raft::{Entry, EntryKind, HardState, data_len};
 
 use crate::{
     error::WalError,
@@ -21,7 +21,7 @@ pub struct Recovered {
     /// The last hard state; zeros when there is none. Its commit index lies between `start` and the last
     /// entry.
     pub hard_state: HardState,
-    /// All entries after `start`, without a gap.
+    /// All entries after `start`, without a gap. See [`Report::dropped_up_to`].
     pub entries: Vec<Entry>,
     /// Findings and repairs from reading the log.
     pub report: Report,
@@ -42,6 +42,24 @@ pub struct Report {
     pub side_files_foreign: u64,
     /// The incomplete write at the end of the log, if there was one. It was removed.
     pub torn: Option<TornTail>,
+    /// Normal entries up to this index were returned without their payload, as [`Payloads`] allows; 0 if none was.
+    pub dropped_up_to: u64,
+    /// Approximate size of those payloads.
+    pub dropped_bytes: u64,
+}
+
+/// Which payloads of normal entries a reader needs. All are verified. By default, all are kept.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Payloads {
+    /// Those after this index are always kept.
+    pub applied: u64,
+    /// Of the others, the newest are kept while all payloads together have at most this size.
+    pub bytes_max: u64,
+}
+
+impl Payloads {
+    /// For readers that need only indexes, terms and changes of membership.
+    pub const NONE: Payloads = Payloads { applied: u64::MAX, bytes_max: 0 };
 }
 
 /// A write that a power loss interrupted. It was never synced, so it was never acknowledged.
@@ -77,9 +95,18 @@ struct Log {
     /// The index before the first of `entries`.
     base: u64,
     entries: VecDeque<Entry>,
+    wanted: Payloads,
+    /// Size of the payloads in `entries`.
+    bytes: u64,
+    dropped_up_to: u64,
+    dropped_bytes: u64,
 }
 
 impl Collector {
+    pub(crate) fn keeping(wanted: Payloads) -> Collector {
+        Collector { log: Log { wanted, ..Log::default() }, ..Collector::default() }
+    }
+
     pub(crate) fn take(&mut self, record: Record) {
         match record {
             Record::Metadata(metadata, _) => self.metadata = Some(metadata),
@@ -154,6 +181,8 @@ impl Collector {
                 start.index
             )));
         }
+        let Log { dropped_up_to, dropped_bytes, .. } = self.log;
+        let dropped = Report { dropped_up_to, dropped_bytes, ..Report::default() };
         let entries = self.log.above(start.index).map_err(|first| {
             unusable(format!(
                 "wal: slice bounds out of range: entries are missing above the start point {}, the log resumes at \
@@ -170,7 +199,7 @@ impl Collector {
             snapshots: self.snapshots,
             hard_state: self.hard_state.unwrap_or_default(),
             entries,
-            report: Report::default(),
+            report: if dropped_up_to > wanted { dropped } else { Report::default() },
         })
     }
 }
@@ -181,12 +210,36 @@ impl Log {
         let end = self.base + self.entries.len() as u64;
         if entry.index <= self.base || entry.index > end + 1 {
             // The entry is below the stored ones, or after a gap that only a snapshot can explain.
-            self.entries.clear();
+            self.remove(..);
             self.base = entry.index.saturating_sub(1);
         } else {
-            self.entries.truncate((entry.index - self.base - 1) as usize);
+            self.remove((entry.index - self.base - 1) as usize..);
         }
+        self.dropped_up_to = self.dropped_up_to.min(entry.index.saturating_sub(1));
+        self.bytes += entry.data.len() as u64;
         self.entries.push_back(entry);
+        self.drop_payloads();
+    }
+
+    fn remove(&mut self, positions: impl RangeBounds<usize> + Clone) {
+        self.bytes -= data_len(self.entries.range(positions.clone()));
+        self.entries.drain(positions);
+    }
+
+    /// Drops the oldest payloads that are not wanted.
+    fn drop_payloads(&mut self) {
+        let first = self.dropped_up_to.saturating_sub(self.base) as usize;
+        for entry in self.entries.iter_mut().skip(first) {
+            if self.bytes <= self.wanted.bytes_max || entry.index > self.wanted.applied {
+                break;
+            }
+            self.dropped_up_to = entry.index;
+            if entry.kind == EntryKind::Normal {
+                let bytes = std::mem::take(&mut entry.data).len() as u64;
+                self.bytes -= bytes;
+                self.dropped_bytes += bytes;
+            }
+        }
     }
 
     /// Drops the entries that a valid snapshot covers. If the log does not contain the snapshot's last entry,
@@ -198,11 +251,13 @@ impl Log {
         let covered = snapshot.index - self.base;
         let last_covered = self.entries.get(covered as usize - 1);
         if last_covered.is_some_and(|entry| entry.term == snapshot.term) {
-            self.entries.drain(..covered as usize);
+            self.remove(..covered as usize);
         } else {
-            self.entries.clear();
+            self.remove(..);
         }
         self.base = snapshot.index;
+        self.dropped_bytes = 0;
+        self.dropped_up_to = self.dropped_up_to.min(self.base + self.entries.len() as u64);
     }
 
     /// The entries after `start`. If there is a gap, returns the first index after it.

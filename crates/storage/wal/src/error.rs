@@ -148,11 +148,17 @@ fn describe_damage(
         0 => String::new(),
         n => format!(" The side file lists {n} lost records."),
     };
+    let copy = if matches!(cause, DamageCause::SideFile(_)) {
+        " If this is a copy that was made while the member ran, its side files may only be newer than its log: without \
+         member/mainstay/wal, it starts with what the log had when it was copied."
+    } else {
+        ""
+    };
     format!(
         "WAL damaged: {} at byte {offset}: {cause}. Entries from index {first_lost_index} on are lost or in doubt, \
          and some of them may have been acknowledged, so nothing was truncated.{named} If other members are \
          healthy, remove this member from the cluster and add it again with an empty data directory. Do not delete \
-         the damaged files before that.",
+         the damaged files before that.{copy}",
         segment.display()
     )
 }

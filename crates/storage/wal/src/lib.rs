@@ -57,13 +57,13 @@ mod wal;
 mod walk;
 mod window;
 
-pub use collect::{Recovered, Report, TornTail};
+pub use collect::{Payloads, Recovered, Report, TornTail};
 pub use error::{DamageCause, LostRecord, WalError};
 pub use frame::RecordKind;
 pub use guard::set_guard;
 pub use mend::{Spare, mend};
 pub use name::SegmentName;
-pub use open::{read, scan};
+pub use open::{read, read_keeping, scan};
 pub use options::WalOptions;
 pub use prepare::SegmentPreparer;
 pub use purge::Retired;

@@ -6,7 +6,7 @@ use vfs::{Disk, File, OpenMode, ZEROS, sync_dir_above};
 
 use crate::{
     ahead::Ahead,
-    collect::{Collector, Recovered, Report, TornTail},
+    collect::{Collector, Payloads, Recovered, Report, TornTail},
     error::{Context, WalError},
     frame::Encoder,
     guard::set_guard,
@@ -32,10 +32,10 @@ impl Wal {
     /// # Errors
     /// `NotFound`, `Locked`, `Damaged`, `Unusable`, `Keys`, `Io`.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
-        Wal::open_from(disk, dir, options, 0)
+        Wal::open_from(disk, dir, options, 0, Payloads::default())
     }
 
-    /// Like [`Wal::open`], with the same result, but faster if the start point is at or after `start`, the
+    /// Like [`Wal::open`], with only these `payloads`. Faster if the start point is at or after `start`, the
     /// index that the caller expects. The payload of earlier entries is verified but not kept.
     ///
     /// # Errors
@@ -45,6 +45,7 @@ impl Wal {
         dir: &Path,
         options: WalOptions,
         start: u64,
+        payloads: Payloads,
     ) -> Result<(Wal, Recovered), WalError> {
         let side_dir = options.side_dir.as_deref();
         let all = open_segments(&*disk, dir, OpenMode::ReadWrite)?;
@@ -52,7 +53,7 @@ impl Wal {
         for segment in &segments {
             lock(&*segment.file, &segment.path)?;
         }
-        let (walked, mut recovered, snapshots) = recover(&*disk, dir, &segments, side_dir, start)?;
+        let (walked, mut recovered, snapshots) = recover(&*disk, dir, &segments, side_dir, start, payloads)?;
         let last = segments.last().expect("open_segments gives at least one");
         recovered.report.torn = repair(&*disk, last, &walked)?;
         // If a process was killed, or stopped because a sync failed, some readable records may not be
@@ -142,9 +143,22 @@ impl Wal {
 /// # Errors
 /// `NotFound`, `Damaged`, `Unusable`, `Keys`, `Io`.
 pub fn read(disk: &dyn Disk, dir: &Path, side_dir: Option<&Path>) -> Result<Recovered, WalError> {
+    read_keeping(disk, dir, side_dir, Payloads::default())
+}
+
+/// Like [`read`], with only these `payloads`.
+///
+/// # Errors
+/// Like [`read`].
+pub fn read_keeping(
+    disk: &dyn Disk,
+    dir: &Path,
+    side_dir: Option<&Path>,
+    payloads: Payloads,
+) -> Result<Recovered, WalError> {
     let all = open_segments(disk, dir, OpenMode::Read)?;
     let (_, segments) = part_leftovers(disk, dir, all, side_dir);
-    let (walked, mut recovered, _) = recover(disk, dir, &segments, side_dir, 0)?;
+    let (walked, mut recovered, _) = recover(disk, dir, &segments, side_dir, 0, payloads)?;
     recovered.report.torn = torn_tail(&segments, &walked);
     Ok(recovered)
 }
@@ -205,7 +219,7 @@ fn part_leftovers(
     let ends_leftovers = |pair: &[Segment]| is_hole(pair) || has_retired_key(disk, &pair[0]);
     let Some(hole) = segments.windows(2).rposition(ends_leftovers) else { return (Vec::new(), segments) };
     let rest = segments.split_off(hole + 1);
-    if recover(disk, dir, &rest, side_dir, 0).is_ok() {
+    if recover(disk, dir, &rest, side_dir, 0, Payloads::NONE).is_ok() {
         return (segments, rest);
     }
     segments.extend(rest);
@@ -224,12 +238,13 @@ fn recover(
     segments: &[Segment],
     side_dir: Option<&Path>,
     known: u64,
+    payloads: Payloads,
 ) -> Result<(Walked, Recovered, Snapshots), WalError> {
-    let mut reading = Reading::new(segments);
+    let mut reading = Reading::new(segments, payloads);
     let walked = walk(disk, segments, side_dir, known, &mut |located| reading.take(located))?;
     let (recovered, snapshots) = reading.finish(dir, segments, &walked)?;
     if recovered.entries.first().is_some_and(|entry| entry.index <= known) {
-        return recover(disk, dir, segments, side_dir, 0);
+        return recover(disk, dir, segments, side_dir, 0, payloads);
     }
     Ok((walked, recovered, snapshots))
 }
@@ -242,9 +257,9 @@ struct Reading {
 }
 
 impl Reading {
-    fn new(segments: &[Segment]) -> Reading {
+    fn new(segments: &[Segment], payloads: Payloads) -> Reading {
         let first_index = segments.first().map_or(0, |segment| segment.name.index);
-        Reading { collector: Collector::default(), snapshots: Vec::new(), first_index }
+        Reading { collector: Collector::keeping(payloads), snapshots: Vec::new(), first_index }
     }
 
     fn take(&mut self, located: Located) {
@@ -261,7 +276,9 @@ impl Reading {
         walked: &Walked,
     ) -> Result<(Recovered, Snapshots), WalError> {
         let mut recovered = self.collector.finish(dir, self.first_index)?;
-        recovered.report = Report { torn: torn_tail(segments, walked), ..report(walked) };
+        let Report { dropped_up_to, dropped_bytes, .. } = recovered.report;
+        recovered.report =
+            Report { dropped_up_to, dropped_bytes, torn: torn_tail(segments, walked), ..report(walked) };
         let commit = recovered.hard_state.commit;
         let valid = self.snapshots.into_iter().filter(|(index, _)| *index <= commit).collect();
         Ok((recovered, valid))
@@ -274,7 +291,7 @@ fn report(walked: &Walked) -> Report {
         unprotected: walked.unnamed.iter().map(|(_, rows)| rows.len() as u64).sum(),
         side_bytes_unreadable: walked.side_bytes_unreadable,
         side_files_foreign: walked.side_files_foreign,
-        torn: None,
+        ..Report::default()
     }
 }
 

@@ -484,8 +484,26 @@ fn a_wrong_expected_start_point_changes_nothing() {
     wal.close().unwrap();
     for start in [0, 10, 30, 31, 50, 99] {
         let log: Arc<dyn Disk> = Arc::new(disk.clone());
-        let (_, recovered) = Wal::open_from(log, &wal_dir(), options.clone(), start).unwrap();
+        let (_, recovered) =
+            Wal::open_from(log, &wal_dir(), options.clone(), start, wal::Payloads::default()).unwrap();
         assert_eq!(recovered.entries, entries(31..=50, 1, 100), "expected {start}");
+    }
+}
+
+#[test]
+fn only_applied_entries_lose_their_payloads() {
+    let disk = disk();
+    let mut wal = create(&disk, &options(5000, true));
+    wal.append(&entries(1..=50, 1, 100), state(1, 20)).unwrap();
+    wal.save_snapshot(snapshot(10, 1)).unwrap();
+    wal.append(&entries(31..=40, 2, 100), state(2, 38)).unwrap();
+    wal.close().unwrap();
+    let whole = wal::read(&disk, &wal_dir(), None).unwrap().entries;
+    for (applied, bytes_max, dropped_up_to) in [(0, 0, 0), (35, 0, 35), (38, 500, 35), (38, 9000, 0)] {
+        let log = wal::read_keeping(&disk, &wal_dir(), None, wal::Payloads { applied, bytes_max }).unwrap();
+        let mut expected = whole.clone();
+        expected.iter_mut().filter(|entry| entry.index <= dropped_up_to).for_each(|entry| entry.data.clear());
+        assert_eq!((log.report.dropped_up_to, log.entries), (dropped_up_to, expected));
     }
 }
 
