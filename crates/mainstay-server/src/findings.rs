@@ -7,6 +7,7 @@
 //! Files are examined apart, on a thread of their own, so that a directory that hangs stops no other check.
 
 mod announced;
+mod belonging;
 mod certificates;
 mod own;
 mod restart;
@@ -81,6 +82,7 @@ pub(crate) struct Findings {
     /// Whether the member still waits for its first quorum, after the usual time of a start.
     is_waiting: AtomicBool,
     announced: Mutex<Announced>,
+    pub(crate) belonging: belonging::Belonging,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -112,6 +114,7 @@ impl Findings {
             examine_now: Notify::new(),
             checks_since: AtomicU32::new(0),
             vitals: Mutex::default(),
+            belonging: belonging::Belonging::default(),
         })
     }
 
@@ -174,6 +177,7 @@ impl Findings {
     pub(crate) fn own(&self) -> Vec<Finding> {
         let mut found = Vec::from_iter(self.is_waiting.load(Relaxed).then(|| Awaited::Quorum.finding()));
         found.extend((self.checks_since.load(Relaxed) > STALLED_CHECKS).then(stalled));
+        found.extend(self.belonging.examine(self.summary.member_id));
         found.extend(vitals::of_log());
         found.extend(lock(&self.vitals).findings());
         found.extend(lock(&self.own).iter().cloned());
@@ -234,6 +238,7 @@ impl Findings {
     /// All findings about these members, which are named by their ids.
     pub(crate) fn of_cluster(&self, seen: &[Seen]) -> Vec<Finding> {
         let mut found = doctor::as_seen_by(self.summary.member_id.0, seen);
+        self.belonging.drop_guesses(&mut found);
         let quotas = self.summary.quotas();
         found.extend(doctor::of_quotas_in_public(&quotas));
         if !quotas.rules.is_empty() {

@@ -5,6 +5,7 @@
 //! recognizes itself as the unstarted member with those URLs.
 
 mod address;
+pub(crate) mod ignored;
 
 use std::{
     io::ErrorKind,

@@ -165,6 +165,9 @@ impl Helpers {
         } else {
             None
         };
+        if joins && promotion.is_none() {
+            join::ignored::check(node, settings, summary.member_id, &running.ignored_join)?;
+        }
         let backup = backup.map(Backup::start).transpose()?;
         maintenance::start(running, settings)?;
         Ok(Helpers { promotion, backup })

@@ -131,6 +131,8 @@ fn node(settings: &Settings) -> node::Config {
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
         work_limits: work_limits(memory),
+        memory: node::MemoryShares::of(memory),
+        backend_cache_bytes: size(queue_bytes_max(defaults.backend_cache_bytes as u64, memory, 8)),
         log_queue_bytes_max: queue_bytes_max(defaults.log_queue_bytes_max, memory, 8),
         unflushed_bytes_max: queue_bytes_max(defaults.unflushed_bytes_max, memory, 4),
         watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),

@@ -52,6 +52,7 @@ pub struct Running {
     grace: Duration,
     pub(crate) housekeeping: Housekeeping,
     lookout: Option<Lookout>,
+    pub(crate) ignored_join: Arc<OnceLock<doctor::Finding>>,
     audit: Option<Arc<rpc::AuditLog>>,
     #[cfg(feature = "traces")]
     traces: Option<traces::Exporter>,
@@ -191,6 +192,7 @@ impl Running {
         let counters = Arc::new(OnceLock::new());
         let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
         let findings = Findings::new(handle.summary(), Certificates::new(&network.listen));
+        let _ = questions.clone().map(|questions| findings.belonging.questions.set(questions));
         let server_config =
             || rpc_config(&network, &setup.command_line, election_timeout, &findings, Arc::clone(&counters));
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
@@ -342,6 +344,7 @@ impl Running {
             grace,
             housekeeping,
             lookout,
+            ignored_join: Arc::clone(&findings.belonging.ignored_join),
             audit,
             #[cfg(feature = "traces")]
             traces,

@@ -107,11 +107,27 @@ pub enum Mutant {
     OverloadedButProposed,
     /// An applied write is refused because the rows of its reply are no longer available.
     AppliedButRefused,
+    /// A list that is not read keeps compactions from freeing space.
+    ReaderHoldsCompaction,
+    /// Replies that are not read keep their pages until the database is full.
+    ReaderHoldsPages,
+    /// A start keeps all entries since the last snapshot record in memory.
+    WholeLogAtStart,
+    /// A leader hands over again and again to a member that reaches no quorum.
+    HandOverToCutOff,
+    /// A member that catches up counts the missed writes as a burst, and refuses further ones.
+    BacklogCountsAsRate,
+    /// A member without a leader refuses writes although no other member can be serving.
+    RefusedWithoutAlternative,
+    /// Leases expire only while the leader reaches all members.
+    ExpiryAwaitsAll,
+    /// A member that has no identity of its founding makes one up without asking the others.
+    FoundingOfOwn,
 }
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 47] = [
+    pub const ALL: [Mutant; 55] = [
         Mutant::AckBeforeSync,
         Mutant::IndexApart,
         Mutant::RevisionFromRows,
@@ -159,6 +175,14 @@ impl Mutant {
         Mutant::ProposalIdsAgain,
         Mutant::OverloadedButProposed,
         Mutant::AppliedButRefused,
+        Mutant::ReaderHoldsCompaction,
+        Mutant::ReaderHoldsPages,
+        Mutant::WholeLogAtStart,
+        Mutant::HandOverToCutOff,
+        Mutant::BacklogCountsAsRate,
+        Mutant::RefusedWithoutAlternative,
+        Mutant::ExpiryAwaitsAll,
+        Mutant::FoundingOfOwn,
     ];
 }
 

@@ -276,7 +276,7 @@ impl Engine {
             let url = url.map_err(|error| Failure::Refused { code: INTERNAL, message: error.to_string() })?;
             Ok(Head {
                 url,
-                headers: headers(method, token),
+                headers: headers(method, token, self.retry_limits),
                 bytes_max: method.bytes_max,
                 shape: method.shape,
             })
@@ -337,7 +337,7 @@ impl Engine {
             let mut parts = url.into_parts();
             parts.path_and_query = Some(PathAndQuery::from_static(path));
             let url = Uri::from_parts(parts).map_err(|error| Failure::NotSent(error.to_string()))?;
-            let headers = headers(method, &self.identity.token());
+            let headers = headers(method, &self.identity.token(), self.retry_limits);
             let head = Head { url, headers, bytes_max: method.bytes_max, shape: method.shape };
             let mut exchange = Exchange::open(connection, head, request).await?;
             Ok(first_reply(&mut exchange, method.shape).await?.unwrap_or_default())
@@ -395,7 +395,7 @@ impl Failed {
 }
 
 /// The headers of a call, including the caller's token.
-fn headers(method: Method<'_>, token: &Token) -> HeaderMap {
+fn headers(method: Method<'_>, token: &Token, retry_limits: RetryLimits) -> HeaderMap {
     let mut headers = method.foreign.cloned().unwrap_or_default();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(header::TE, HeaderValue::from_static("trailers"));
@@ -407,6 +407,9 @@ fn headers(method: Method<'_>, token: &Token) -> HeaderMap {
     headers.insert("client-api-version", API_VERSION);
     if method.needs_leader {
         headers.insert("hasleader", HeaderValue::from_static("true"));
+    } else if retry_limits.refusals == 0 {
+        // A client that does not wait sits out an election, but not a lost quorum. etcd ignores this value.
+        headers.insert("hasleader", HeaderValue::from_static("recent"));
     }
     if let Some(gather) = method.gather {
         let millis = u64::try_from(gather.as_millis()).unwrap_or(u64::MAX);

@@ -22,6 +22,9 @@ pub enum MvccError {
     /// A request that needs another pin must be refused.
     #[error("too many revisions are pinned by running reads")]
     TooManyPins,
+    /// The snapshot of lent rows was recalled ([`crate::Rows::lend`]). The read must be repeated.
+    #[error("the rows were read too slowly, and their space was needed")]
+    Recalled,
     /// The content of the file is invalid. It must not be used any longer.
     #[error("key bucket: {0}")]
     Corrupt(#[from] Corruption),

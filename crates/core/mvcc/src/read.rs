@@ -60,6 +60,11 @@ impl Walk {
         self.at.whole
     }
 
+    /// The revision of its pin.
+    pub fn pinned(&self) -> i64 {
+        self.pin.revision()
+    }
+
     /// Whether the whole range was read.
     pub fn is_done(&self) -> bool {
         self.rest.is_none()

@@ -1,6 +1,6 @@
 //! Rows that can be read on another thread.
 
-use std::{ops::Range, sync::Arc};
+use std::{borrow::Cow, ops::Range, sync::Arc};
 
 use bolt::{Cursor, GROUP_KEYS_MAX, Group, Snapshot};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use types::{Revision, bucket};
 
 use crate::{
-    MvccError, RowRef, Store, Walk,
+    Lender, Loan, MvccError, RowRef, Store, Walk,
     error::Corruption,
     row::framed_len,
     stored::{check_len, fetch_stored, stored_at_hand},
@@ -16,13 +16,28 @@ use crate::{
 
 /// A list of rows that can be read without the store, on any thread.
 pub struct Rows {
-    snapshot: Arc<Snapshot>,
+    view: View,
     /// Stored inline for a single row, because most reads are of one key.
     sources: SmallVec<[Source; 1]>,
     /// See [`Rows::framed_bytes`].
     framed_bytes: u64,
     /// The position after the row that [`Rows::fetch_next_to`] read last, and the revision of that row.
     cursor: Option<Box<(Cursor, Revision)>>,
+}
+
+enum View {
+    Own(Arc<Snapshot>),
+    Lent(Loan<Snapshot>),
+}
+
+impl View {
+    #[inline]
+    fn snapshot(&self) -> Result<Cow<'_, Arc<Snapshot>>, MvccError> {
+        match self {
+            View::Own(snapshot) => Ok(Cow::Borrowed(snapshot)),
+            View::Lent(loan) => loan.get().map(Cow::Owned).ok_or(MvccError::Recalled),
+        }
+    }
 }
 
 enum Source {
@@ -44,9 +59,36 @@ impl Source {
 }
 
 impl Rows {
+    /// Lets the caller recall the snapshot of these rows, after which reads fail with `Recalled`. Also returns its
+    /// [`Snapshot::txid`]. `None` if it is lent already.
+    pub fn lend(&mut self) -> Option<(Lender, u64)> {
+        let View::Own(snapshot) = &self.view else { return None };
+        let loan = Loan::new(Arc::clone(snapshot));
+        let lent = (loan.lender(), snapshot.txid());
+        self.view = View::Lent(loan);
+        self.cursor = None;
+        Some(lent)
+    }
+
+    /// A cursor would keep a recalled snapshot.
+    #[inline]
+    fn end_read(&mut self) {
+        if let View::Lent(loan) = &self.view {
+            self.cursor = None;
+            // Counts as a use even if all rows were in memory.
+            loan.get();
+        }
+    }
+
     /// The number of rows.
     pub fn len(&self) -> usize {
         self.sources.len()
+    }
+
+    /// The memory of the list, and of the rows that the snapshot lacks.
+    pub fn memory(&self) -> usize {
+        let pending = |source: &Source| if let Source::Pending(row) = source { row.len() } else { 0 };
+        self.sources.capacity() * size_of::<Source>() + self.sources.iter().map(pending).sum::<usize>()
     }
 
     /// Whether there are none.
@@ -83,7 +125,7 @@ impl Rows {
     pub fn fetch(&self, i: usize) -> Result<Bytes, MvccError> {
         match &self.sources[i] {
             Source::Pending(bytes) => Ok(bytes.clone()),
-            Source::Stored(rev, len) => fetch_stored(&self.snapshot, *rev, *len),
+            Source::Stored(rev, len) => fetch_stored(&*self.view.snapshot()?, *rev, *len),
         }
     }
 }
@@ -98,7 +140,7 @@ impl Rows {
         let mut all = true;
         for source in &mut self.sources {
             if let Source::Stored(rev, row_len) = *source {
-                match stored_at_hand(&self.snapshot, rev, row_len)? {
+                match stored_at_hand(&*self.view.snapshot()?, rev, row_len)? {
                     Some(row) => *source = Source::Pending(row),
                     None => all = false,
                 }
@@ -132,6 +174,7 @@ impl Rows {
         }
         let mut row = Vec::with_capacity(self.row_len(i) as usize);
         self.append_next_to(i, &mut row)?;
+        self.end_read();
         Ok(row.into())
     }
 
@@ -164,6 +207,7 @@ impl Rows {
                 }
             }
         }
+        self.end_read();
         Ok(())
     }
 
@@ -180,7 +224,7 @@ impl Rows {
             return Ok(None);
         }
         let keys = revisions.map(|rev| rev.map(|rev| rev.encode()));
-        Ok(Some(Box::new(self.snapshot.group(bucket::KEY, keys)?)))
+        Ok(Some(Box::new(self.view.snapshot()?.group(bucket::KEY, keys)?)))
     }
 
     /// Appends row `i` to `out`; see [`fetch_next_to`](Rows::fetch_next_to).
@@ -195,7 +239,10 @@ impl Rows {
         if self.sources.len() == 1 {
             // A cursor is not worth its cost for a single row.
             let append = |row: &[u8]| check_len(rev, row_len, row).map(|row| out.extend_from_slice(row));
-            self.snapshot.read(bucket::KEY, &rev.encode(), append)?.ok_or(Corruption::Missing(rev))??;
+            self.view
+                .snapshot()?
+                .read(bucket::KEY, &rev.encode(), append)?
+                .ok_or(Corruption::Missing(rev))??;
         } else if !self.append_near(rev, row_len, out)?
             && !self.append_ahead(rev, row_len, out)?
             && !self.append_sought(rev, row_len, out)?
@@ -245,7 +292,7 @@ impl Rows {
     fn append_sought(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         let mut position = match self.cursor.take() {
             Some(position) => position,
-            None => Box::new((self.snapshot.cursor(bucket::KEY)?, rev)),
+            None => Box::new((self.view.snapshot()?.cursor(bucket::KEY)?, rev)),
         };
         let (cursor, last) = &mut *position;
         let wanted = rev.encode();
@@ -281,7 +328,7 @@ impl Store {
             let source = self.source(row.rev, row.row_len);
             let framed_bytes = source.framed_len();
             let sources = SmallVec::from_buf([source]);
-            return Rows { snapshot: self.lend(), sources, framed_bytes, cursor: None };
+            return Rows { view: View::Own(self.lend()), sources, framed_bytes, cursor: None };
         }
         let mut detached = self.no_rows();
         self.add_rows(&mut detached, rows);
@@ -289,7 +336,7 @@ impl Store {
     }
 
     fn no_rows(&self) -> Rows {
-        Rows { snapshot: self.lend(), sources: SmallVec::new(), framed_bytes: 0, cursor: None }
+        Rows { view: View::Own(self.lend()), sources: SmallVec::new(), framed_bytes: 0, cursor: None }
     }
 
     /// The next rows of a walk, like [`Store::walk_on`] followed by [`Store::detach`], but cheaper.

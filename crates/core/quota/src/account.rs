@@ -241,9 +241,10 @@ impl Account {
         self.reserved_bytes > 0
     }
 
-    /// Counts an applied change, whichever member has proposed it.
+    /// Counts an applied change, whichever member has proposed it. `written_at` is `None` if that was some time ago: it
+    /// says nothing about the current rate then.
     #[inline]
-    pub(crate) fn add(&mut self, change: &Change, now: Moment) {
+    pub(crate) fn add(&mut self, change: &Change, written_at: Option<Moment>) {
         let bytes = stored_len(change.row.len() as u32);
         self.bytes += bytes;
         if change.kind == ChangeKind::Delete {
@@ -251,8 +252,10 @@ impl Account {
             return;
         }
         self.keys += u64::from(change.create);
-        if self.rule.rate_max.is_some() {
-            // A member that catches up applies the writes of a long time at once. That must not block new writes.
+        if let Some(now) = written_at
+            && self.rule.rate_max.is_some()
+        {
+            // Members that enforce no limits may write much more. That must not block new writes for long.
             let latest = seconds(now) + BURST_SECONDS as f64 * (1.0 + 1.0 / MARGIN_PART as f64);
             self.paid_until = self.paid_until.max(seconds(now)).min(latest) + self.rule.seconds_for(bytes);
             self.meter.bytes += bytes;

@@ -137,6 +137,8 @@ pub struct Quotas {
     released_at: Option<Moment>,
     /// Whether an entry is partly applied. A measurement then contains some of its changes.
     is_mid_entry: bool,
+    /// Whether the entries of other members are applied long after they were written, and so count for no write rate.
+    pub is_catching_up: bool,
 }
 
 impl Quotas {
@@ -153,6 +155,7 @@ impl Quotas {
             reservations: VecDeque::new(),
             released_at: None,
             is_mid_entry: false,
+            is_catching_up: false,
         }
     }
 
@@ -363,7 +366,8 @@ impl Quotas {
     }
 
     fn count(&mut self, key: &[u8], change: &Change, now: Moment) {
-        self.accounts.each_of(key, |_, account| account.add(change, now));
+        let written_at = (!self.is_catching_up).then_some(now);
+        self.accounts.each_of(key, |_, account| account.add(change, written_at));
     }
 
     /// Returns whether that has also counted the changes. They are then not those of a limit, which reserve nothing.
@@ -377,7 +381,7 @@ impl Quotas {
                 && reservation.is_sole_put
                 && change.kind == ChangeKind::Put
             {
-                account.add(change, now);
+                account.add(change, Some(now));
                 is_counted = true;
             }
         }
@@ -392,6 +396,11 @@ impl Quotas {
     /// A grant of `user` was applied.
     pub fn lease_granted(&mut self, id: LeaseId, user: &str) {
         self.leases.granted(id, user);
+    }
+
+    /// The leases whose users are known.
+    pub fn lease_owners(&self) -> impl ExactSizeIterator<Item = (LeaseId, &str)> {
+        self.leases.owners()
     }
 
     /// A lease was revoked, or has expired.

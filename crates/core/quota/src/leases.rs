@@ -1,5 +1,5 @@
 //! Counts the leases of users. A lease is stored without its user, so a member knows only the users of the grants that
-//! it has applied since it started.
+//! it has applied. It keeps them in a file of its own.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -42,6 +42,10 @@ impl LeaseCounts {
     pub(crate) fn retain(&mut self, exists: impl Fn(LeaseId) -> bool) {
         let gone: Vec<LeaseId> = self.owners.keys().copied().filter(|id| !exists(*id)).collect();
         gone.into_iter().for_each(|id| self.revoked(id));
+    }
+
+    pub(crate) fn owners(&self) -> impl ExactSizeIterator<Item = (LeaseId, &str)> {
+        self.owners.iter().map(|(id, user)| (*id, &**user))
     }
 
     pub(crate) fn is_empty(&self) -> bool {

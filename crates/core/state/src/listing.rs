@@ -14,7 +14,7 @@ use crate::{
     sort::{Sorted, Sorter},
 };
 
-/// Approximate size of a slice in bytes. Small enough that even a slow client requests the next slice regularly.
+/// Approximate size of a slice in bytes.
 const SLICE_BYTES: u64 = 4 << 20;
 
 /// The result of starting a range request.
@@ -73,6 +73,13 @@ pub struct RangeRest {
     slice_rows: usize,
     /// Size of the remaining rows, each with its tag and length in `RangeResponse`; 0 at the end.
     pub framed_bytes: u64,
+}
+
+impl RangeRest {
+    /// Compactions beyond this revision wait for it.
+    pub fn pinned(&self) -> i64 {
+        self.walk.pinned()
+    }
 }
 
 impl Listing {

@@ -73,6 +73,22 @@ impl RangeRows {
         RangeRows::encoded(Vec::new())
     }
 
+    /// See [`Rows::lend`]. `None` for rows that need no snapshot.
+    pub fn lend(&mut self) -> Option<(mvcc::Lender, u64)> {
+        match &mut self.0 {
+            Source::Stored(rows) => rows.lend(),
+            Source::Encoded(_) => None,
+        }
+    }
+
+    /// The memory of these rows while they wait to be sent.
+    pub fn waiting_memory(&self) -> usize {
+        match &self.0 {
+            Source::Stored(rows) => rows.memory(),
+            Source::Encoded(_) => self.memory(),
+        }
+    }
+
     /// Loads the rows that are available in memory. Returns whether that covers all rows.
     pub(crate) fn take_at_hand(&mut self) -> Result<bool, MvccError> {
         match &mut self.0 {

@@ -60,6 +60,9 @@ table! {
     LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
     MemberBehind "member-behind" AlertsIfLasting "a member is more than 5,000 entries behind";
     WrongPeerUrl "wrong-peer-url" Alerts "the cluster lists a member at other peer URLs than it advertises";
+    MemberRefused "member-refused" AlertsIfLasting "the others send a member no messages, because they do not reach it at its peer URL";
+    OtherFounding "other-founding" Alerts "members have [created the cluster again](recover.md#two-clusters), and others still have the earlier one";
+    JoinIgnored "join-ignored" Alerts "`--join` names another cluster than the data directory belongs to";
     Corrupt "corrupt" Alerts "members hold different data";
     DatabaseFull "database-full" Alerts "a database has reached its quota, and writes are refused";
     DatabaseFilling "database-filling" Alerts "a database is at 80 % of its quota";

@@ -18,6 +18,7 @@ use crate::{
     clock::Clock,
     file_size::FileSize,
     inbox::Inbox,
+    lease_owners::{OwnersFile, Records},
     worker::JobHandler,
 };
 
@@ -48,6 +49,8 @@ const OPS_AHEAD: usize = 8;
 pub(crate) enum BackendJob {
     /// Apply `ops` and commit them as one transaction.
     Commit { ops: Vec<Write>, batch: u64 },
+    /// Record the users of leases. There is no report.
+    LeaseOwners(Records),
     /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests these
     /// steps one at a time, so that commits can run in between and the core's own snapshot does not pin old pages.
     Defragment,
@@ -69,6 +72,7 @@ pub(crate) struct BackendThread {
     db: Db,
     install: Install,
     reencryptor: Reencryptor,
+    lease_owners: OwnersFile,
     clock: Clock,
     core: Arc<Inbox<Input>>,
 }
@@ -80,6 +84,10 @@ impl JobHandler for BackendThread {
         for job in batch.drain(..) {
             let done = match job {
                 BackendJob::Commit { ops, batch } => self.commit(ops, batch),
+                BackendJob::LeaseOwners(records) => {
+                    self.lease_owners.write(&records);
+                    continue;
+                }
                 BackendJob::Defragment => self.defragment(),
                 BackendJob::Reencrypt => self.reencrypt(),
                 BackendJob::Install { index } => self.install(index),
@@ -145,10 +153,11 @@ impl BackendThread {
         db: Db,
         install: Install,
         reencryptor: Reencryptor,
+        lease_owners: OwnersFile,
         clock: Clock,
         core: Arc<Inbox<Input>>,
     ) -> BackendThread {
-        BackendThread { db, install, reencryptor, clock, core }
+        BackendThread { db, install, reencryptor, lease_owners, clock, core }
     }
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {

@@ -5,9 +5,11 @@
 //! never removed: an inconsistent directory is refused, with the reason and a remedy.
 
 mod checksums;
+mod claim;
 mod convert;
 mod defragment;
 mod directories;
+mod first_flags;
 mod forced;
 mod founding;
 mod judge;
@@ -35,10 +37,11 @@ use state::State;
 use telemetry::log;
 use types::{
     ClusterId, MemberId, bucket,
+    mutant::{self, Mutant},
     raft::{Entry, HardState, Snapshot, SnapshotMeta},
 };
 use vfs::Disk;
-use wal::{Metadata, Recovered, SnapshotRecord, Wal, WalError, WalOptions, snap};
+use wal::{Metadata, Payloads, Recovered, SnapshotRecord, Wal, WalError, WalOptions, snap};
 
 use crate::{
     api::{
@@ -54,6 +57,7 @@ use crate::{
     database_facts::DbFacts,
     file_size::FileSize,
     inbox::Inbox,
+    lease_owners::OwnersFile,
     log_thread::LogThread,
     reader_thread::Reader,
     received,
@@ -204,6 +208,8 @@ struct Opened {
     start: SnapshotRecord,
     hard_state: HardState,
     entries: Vec<Entry>,
+    /// Tells which of the entries have no payload.
+    report: wal::Report,
     /// The members of the running cluster that this member joins.
     joined: Vec<PeerAddress>,
 }
@@ -244,7 +250,10 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
         // record.
         let newest = snap::list(&**disk, &config.snap_dir()).map_err(unlisted)?.first().copied();
         let start = newest.map_or(0, |name| name.index);
-        let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start);
+        let bytes_max =
+            if mutant::is_on(Mutant::WholeLogAtStart) { u64::MAX } else { config.memory.spare_log() };
+        let payloads = Payloads { applied: state.applied(), bytes_max };
+        let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start, payloads);
         let (wal, recovered) =
             lock::open_when_free(config, &config.wal_dir(), lock::LOG_TIMEOUT, is_locked, open)?;
         return resume(config, disk, has_peers, wal, recovered, db, state);
@@ -369,7 +378,17 @@ fn begin(mut wal: Wal, db: Db, state: State, founding: Founding) -> Result<Opene
     wal.sync()?;
     wal.sync_side();
     log!(Info, "starting local member", "local-member-id" => metadata.node_id.to_string(), "cluster-id" => metadata.cluster_id.to_string());
-    Ok(Opened { wal, db, state, metadata, start: SnapshotRecord::default(), hard_state, entries, joined })
+    Ok(Opened {
+        wal,
+        db,
+        state,
+        metadata,
+        start: SnapshotRecord::default(),
+        hard_state,
+        entries,
+        report: wal::Report::default(),
+        joined,
+    })
 }
 
 /// Checks an existing log and database.
@@ -413,7 +432,8 @@ fn resume(
     // lost when the last run ended.
     received::remove_below(&config.snap_dir(), &**disk, u64::MAX)?;
     membership::warn_of_v2_keys(config, &**disk, state.storage_version(), &recovered);
-    let Recovered { metadata, start, hard_state, mut entries, .. } = recovered;
+    first_flags::warn(config, state.cluster(), recovered.metadata);
+    let Recovered { metadata, start, hard_state, mut entries, report, .. } = recovered;
     // etcd does not sync a hard state that only moves the commit index, but everything in the database is
     // committed.
     let mut hard_state = HardState { commit: hard_state.commit.max(applied), ..hard_state };
@@ -424,7 +444,7 @@ fn resume(
             "cluster-id" => metadata.cluster_id.to_string(), "local-member-id" => metadata.node_id.to_string(),
             "commit-index" => hard_state.commit, "applied-index" => applied);
     }
-    Ok(Opened { wal, db, state, metadata, start, hard_state, entries, joined: Vec::new() })
+    Ok(Opened { wal, db, state, metadata, start, hard_state, entries, report, joined: Vec::new() })
 }
 
 fn report_starting(state: &State, release: Release, member_id: MemberId, cluster_id: ClusterId) {
@@ -450,14 +470,22 @@ fn assemble(
     clock: Clock,
     connect: impl FnOnce(NodeHandle) -> io::Result<Box<dyn Peers>>,
 ) -> Result<Ready, BootError> {
-    let Opened { wal, mut db, mut state, metadata, start, hard_state, entries, joined } = opened;
+    let Opened { wal, mut db, mut state, metadata, start, hard_state, mut entries, report, joined } = opened;
+    let committed = &entries[..entries.partition_point(|entry| entry.index <= hard_state.commit)];
+    let founding = claim::at_start(&config, &*disk, metadata, &state, committed)?;
+    let owners_file = OwnersFile::new(&config, Arc::clone(&disk));
+    let lease_owners = owners_file.load(&state);
     checksums::store(&config, &*disk, &mut db, &mut state)?;
     defragment::defragment_if_due(&config, &mut db, &mut state)
         .map_err(|source| BootError::Backend { path: config.db_path(), source })?;
     let (member_id, cluster_id): (MemberId, ClusterId) = (metadata.node_id, metadata.cluster_id);
     let last_snapshot = start.index;
-    let meta =
-        SnapshotMeta { index: start.index, term: start.term, conf_state: state.cluster().conf_state() };
+    // Raft must never send an entry without its payload. A member that lacks one of them gets the database.
+    let hollow = entries.partition_point(|entry| entry.index <= report.dropped_up_to);
+    let (index, term) =
+        entries.drain(..hollow).next_back().map_or((start.index, start.term), |last| (last.index, last.term));
+    let log_bytes = report.dropped_bytes + types::raft::data_len(&entries);
+    let meta = SnapshotMeta { index, term, conf_state: state.cluster().conf_state() };
     let data = state.membership();
     let log = MemLog::restore(hard_state, Snapshot { meta, data }, entries)
         .map_err(|e| BootError::Raft(e.to_string()))?;
@@ -507,6 +535,7 @@ fn assemble(
     let summary = Arc::new(Summary::new(member_id, cluster_id, config.name.clone(), config.release));
     let handle = NodeHandle::new(Arc::clone(&inbox), Arc::clone(&summary));
     let peers = connect(handle.clone()).map_err(BootError::Peers)?;
+    peers.claim_founding(founding);
     let (published, published_receiver) = sync_channel(1);
     let snap_dir = config.snap_dir();
     let keys = cipher::keys_of(&*disk);
@@ -522,6 +551,9 @@ fn assemble(
         committed: (db.snapshot(), FileSize::of(&db)),
         base,
         last_snapshot,
+        log_bytes,
+        founding,
+        lease_owners,
         log: Worker::default(),
         backend: Worker::default(),
         reader: Worker::default(),
@@ -536,7 +568,7 @@ fn assemble(
         repairs,
         parts,
         log: LogThread::new(wal, disk, snap_dir, Arc::clone(&inbox)),
-        backend: BackendThread::new(db, install, reencryptor, clock, Arc::clone(&inbox)),
+        backend: BackendThread::new(db, install, reencryptor, owners_file, clock, Arc::clone(&inbox)),
         reader: Reader::new(inbox),
         space,
         handle,

@@ -8,7 +8,7 @@ use std::{
 
 use types::{ClusterId, MemberId, defaults};
 
-use crate::{api::peers::PeerAddress, donors::Donors, release::Release};
+use crate::{api::peers::PeerAddress, donors::Donors, memory_shares::MemoryShares, release::Release};
 
 /// Settings of a member. [`Config::new`] has etcd's defaults (contract/flags.tsv).
 #[derive(Clone, Debug)]
@@ -97,6 +97,8 @@ pub struct Config {
     pub unflushed_bytes_max: u64,
     /// Bytes of events that may wait for all watch streams together.
     pub watch_queue_bytes_max: usize,
+    /// The other parts of the memory limit.
+    pub memory: MemoryShares,
     /// How much work the core does at a time for large requests, and the memory limit for sorted lists.
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
@@ -242,6 +244,7 @@ impl Config {
             log_queue_bytes_max: 256 << 20,
             unflushed_bytes_max: 512 << 20,
             watch_queue_bytes_max: watch::Limits::default().queued_bytes_max,
+            memory: MemoryShares::of(None),
             work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
             compaction_hash_bytes_max: Config::COMPACTION_HASH_BYTES_MAX,

@@ -12,6 +12,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod after_flush;
+mod alternatives;
 mod apply;
 mod apply_log;
 mod apply_queue;
@@ -19,13 +20,16 @@ mod auto_compaction;
 mod barrier;
 mod build;
 mod calls;
+mod catching_up;
 mod change_queue;
 mod compaction;
 mod contact;
 mod defragment;
+mod deletions;
 mod figures;
 mod first_election;
 mod forwarded;
+mod founding;
 mod housekeeping;
 mod identity;
 mod install;
@@ -34,6 +38,7 @@ mod large_reads;
 mod leadership;
 mod leases;
 mod limits;
+mod loans;
 mod local;
 mod maintenance;
 mod member_changes;
@@ -130,6 +135,7 @@ pub(crate) struct Core {
     membership: Membership,
     meters: Meters,
     rotation: rotation::Rotation,
+    founding: founding::Founding,
     /// Why the core is stopping; `None` while it runs.
     stopping: Option<Stop>,
 }
@@ -278,6 +284,7 @@ impl Core {
     /// Proposes a write on behalf of a client.
     fn write(&mut self, reply_to: ReplyTo, caller: MaybeCaller, draft: Draft) {
         match self.identify(&caller) {
+            Ok(_) if self.fails_fast(&caller) => self.outbox.reply(reply_to, Err(Error::NoLeader)),
             Ok(Identity::Known(subject)) => self.propose(reply_to, draft, subject),
             Ok(Identity::Later(index)) => {
                 let write = Unidentified::Write(Box::new((reply_to, caller, draft)));
@@ -290,8 +297,10 @@ impl Core {
     /// Proposes an operation for a client, which gets its answer when the entry is applied.
     fn propose(&mut self, reply_to: ReplyTo, draft: Draft, subject: Subject) {
         let Core { raft, state, persist, journal, local, proposals, limits, .. } = self;
-        if let Some(keys) = &draft.kept_keys
-            && let Err(error) = kept_values::check(keys, &subject, state, local.config.request_bytes_max)
+        if let Some(risks) = &draft.risks
+            && let Err(error) =
+                kept_values::check(&risks.kept_keys, &subject, state, local.config.request_bytes_max)
+                    .and_then(|()| deletions::check(risks, &subject, state, local.config.memory.deletions))
         {
             return self.outbox.reply(reply_to, Err(error));
         }
@@ -364,6 +373,12 @@ impl Core {
                 &self.local,
             );
             self.check(compacted);
+            if self.compaction.is_held() {
+                self.large_reads.ranges.detach_below(self.state.store().compacted());
+            }
+        }
+        if self.apply_queue.awaits_backend {
+            self.persist.want_commit();
         }
         self.persist.seal_if_due(&mut self.state, &mut self.journal, &self.local);
         self.journal.write_commit_if_due(self.local.now);
@@ -395,7 +410,7 @@ impl Core {
 
     /// Runs the reads whose index is applied, then begins the next round if more are waiting.
     fn serve_reads(&mut self) {
-        if self.can_apply_on() {
+        if self.can_apply_on() || self.apply_queue.awaits_backend {
             // Renewals are served first, because the partly applied entry may take longer than the leases' TTL.
             for PendingRead { reply_to, caller, read, .. } in self.barrier.take_renewals() {
                 if matches!(&read, Read::LeaseKeepAlive(renew) if leases::needs_entries(renew, &self.state, &self.local))

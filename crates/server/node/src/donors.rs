@@ -32,6 +32,8 @@ pub struct RepairRequest {
     pub cluster: ClusterId,
     /// The member that asks.
     pub member: MemberId,
+    /// Its founding. Members of another one give it no data.
+    pub founding: Option<crate::founding_id::FoundingId>,
     /// Peer URLs of other members, from the readable part of this member's files. Some may be outdated.
     pub urls: Vec<String>,
 }

@@ -11,11 +11,18 @@ pub(crate) struct FileSize {
     pub(crate) total: u64,
     /// The size without free pages.
     pub(crate) in_use: u64,
+    /// The part of the free pages that old snapshots keep from being reused.
+    pub(crate) held: u64,
+    /// The commit whose snapshots hold most of that.
+    pub(crate) most_held_by: u64,
 }
 
 impl FileSize {
     pub(crate) fn of(db: &Db) -> FileSize {
-        FileSize { total: db.size(), in_use: db.size_in_use() }
+        let readers: Vec<(u64, u64)> = db.held_by_readers().collect();
+        let held = readers.iter().map(|(_, bytes)| bytes).sum();
+        let most_held_by = readers.iter().max_by_key(|(_, bytes)| *bytes).map_or(0, |(commit, _)| *commit);
+        FileSize { total: db.size(), in_use: db.size_in_use(), held, most_held_by }
     }
 
     /// Logs the beginning of a defragmentation.

@@ -55,7 +55,11 @@
 //!   the leader's HTTP endpoints for peers. An expired lease is revoked by a proposal of the leader.
 //! - **a lost leader**: `peer` reports refused connections, `core/silence.rs` measures how long the leader has been
 //!   silent → `core/succession.rs` lets the followers campaign one after another → `core/proposals/fate.rs`
-//!   proposes lost writes again. `core/outage.rs` refuses calls if no leader is elected (`docs/failover.md`).
+//!   proposes lost writes again. `core/outage.rs` refuses calls if no leader is elected, and `core/alternatives.rs`
+//!   finds that other members may be serving (`docs/failover.md`).
+//! - **a slow reader**: `core/ranges.rs` detaches its rows from the key index when a compaction waits for it →
+//!   `core/loans.rs` recalls its snapshot if writes need the pages.
+//! - **the identity of a founding**: `boot/claim.rs` → `core/founding.rs` → `peer`, which refuses other foundings.
 //! - **the choice of the leader**: `peer` measures round trips and exchanges each member's [`Standing`] →
 //!   `core/ranking.rs` orders the successors → `core/preference.rs` hands over to a better member (`docs/sites.md`).
 //! - **a start on damaged files**: `node::boot::repair` determines which data is lost and requests it through
@@ -79,8 +83,12 @@ mod database_facts;
 mod donation;
 mod donors;
 mod file_size;
+mod fingerprint;
+mod founding_id;
 mod inbox;
+mod lease_owners;
 mod log_thread;
+mod memory_shares;
 mod reader_thread;
 mod received;
 mod release;
@@ -111,7 +119,9 @@ pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, To
 pub use database_facts::DbFacts;
 pub use donation::find_entries;
 pub use donors::{Donors, EntryName, RepairRequest};
+pub use founding_id::{FoundingClaim, FoundingId};
 pub use lease::LeaseError;
+pub use memory_shares::MemoryShares;
 pub use mvcc::{KvHash, Totals};
 pub use quota::{Breakdown, Report as QuotaReport};
 pub use received::check_received;

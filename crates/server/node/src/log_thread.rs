@@ -63,6 +63,8 @@ pub(crate) enum LogJob {
     /// Remove the segments encrypted with a key older than `data_key`, but none that contains entries from `below` on.
     /// If none is left and no other file needs those keys (`may_retire`), remove the keys from the key ring.
     LeaveOldKeys { data_key: u32, below: u64, may_retire: bool },
+    /// Replace a small file that the member can do without, before any later entry is acknowledged.
+    SaveNote(Box<(PathBuf, String)>),
     /// Make the side file durable.
     SyncSide,
     /// Stop after all earlier jobs.

@@ -100,13 +100,18 @@ fn remove_sums(config: &Config, disk: &dyn Disk) -> io::Result<()> {
     Ok(())
 }
 
+/// How to open a file that is read once, beside the member's own database and its cache.
+pub(crate) fn checking_options() -> bolt::Options {
+    bolt::Options { read_only: true, cache_bytes: 4 << 20, ..bolt::Options::default() }
+}
+
 /// Checks a database that was received from a leader before it is used: all its pages, and that it contains
 /// at least the log up to `index`. Reads the whole file.
 ///
 /// # Errors
 /// Why it cannot be used.
 pub fn check_received(disk: Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), String> {
-    let options = bolt::Options { read_only: true, ..bolt::Options::default() };
+    let options = checking_options();
     let db = Db::open(disk, path, options).map_err(|e| e.to_string())?;
     if let Some(problem) = bolt::check(&db.snapshot()).into_iter().next() {
         return Err(format!("page {}: {}", problem.page, problem.what));

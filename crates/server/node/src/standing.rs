@@ -13,7 +13,8 @@ pub struct Standing {
     /// The round trip to the farthest of the nearest voters that form a quorum with it; `None` until it is measured.
     /// Voters that are down count with their last measurement, so a failure does not change the order.
     pub quorum_round_trip: Option<Duration>,
-    /// Whether it could serve as the leader now: its disk works and has room, and it has applied its log.
+    /// Whether it could serve as the leader now: its disk works and has room, it has applied its log, and it
+    /// reaches a quorum.
     pub is_fit: bool,
 }
 

@@ -115,8 +115,10 @@ fn leadership_stays_while_all_disks_stall() {
     let (mut members, disks) = start_stalling_cluster(&network);
     let old = leader(&members);
     let term = members[old].status().raft_term;
-    disks.iter().for_each(|disk| disk.stall(true));
+    // The others may have committed the first entries without the leader's disk. A hash waits for it.
     let port = members[old].port.clone();
+    run(&port, port.hash(Caller::default(), proto::etcdserverpb::HashRequest {})).unwrap();
+    disks.iter().for_each(|disk| disk.stall(true));
     let mut call = pin!(port.put(Caller::default(), write("k")));
     begin(&members[old], call.as_mut());
     stalled_for(&members[old], 3 * ELECTION_TIMEOUT);

@@ -7,11 +7,14 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use routes::Route;
 use tokio::time::{Instant, sleep, timeout};
+use types::ClusterId;
 
 use crate::{
     READ_TIMEOUT,
     announcement::Announcement,
+    compat,
     dial::{Dialer, Link},
+    founding,
     peer::Peer,
     pipeline::body_of,
     urls::Url,
@@ -26,7 +29,7 @@ const ABSENT_INTERVAL: Duration = Duration::from_millis(50);
 const ANSWER_BYTES_MAX: usize = 4 << 10;
 
 /// Asks while the member is connected, and switches to the next URL after a failure.
-pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, peer: Arc<Peer>) {
+pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, peer: Arc<Peer>, cluster: ClusterId) {
     let mut pinned = 0;
     let mut link = None;
     let mut connected_since = None;
@@ -40,7 +43,9 @@ pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, peer: Arc<Peer>) {
             pause = FIRST_INTERVAL;
         }
         let begun = Instant::now();
-        if let Ok(Ok(announcement)) = timeout(READ_TIMEOUT, ask(&dialer, &mut link, &urls[pinned])).await {
+        if let Ok(Ok(announcement)) =
+            timeout(READ_TIMEOUT, ask(&dialer, &mut link, &urls[pinned], &peer, cluster)).await
+        {
             let mut location = peer.status.location();
             location.measured(begun.elapsed());
             location.announcement = announcement;
@@ -54,9 +59,19 @@ pub(crate) async fn run(dialer: Dialer, urls: Vec<Url>, peer: Arc<Peer>) {
     }
 }
 
-async fn ask(dialer: &Dialer, link: &mut Option<Link>, url: &Url) -> io::Result<Option<Announcement>> {
+async fn ask(
+    dialer: &Dialer,
+    link: &mut Option<Link>,
+    url: &Url,
+    peer: &Peer,
+    cluster: ClusterId,
+) -> io::Result<Option<Announcement>> {
     let request = Request::get(Route::Standing.path()).body(body_of("")).map_err(io::Error::other)?;
+    let asked_at = std::time::Instant::now();
     let (head, body) = dialer.request(link, url, request).await?.into_parts();
+    // Another cluster may have taken over the address.
+    let is_ours = compat::parse_id(compat::text(&head.headers, compat::CLUSTER_ID)) == Some(cluster.0);
+    peer.status.set_founding(founding::claim_in(&head.headers).filter(|_| is_ours), asked_at);
     let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
     match head.status {
         StatusCode::OK => Ok(Announcement::decode(&body)),

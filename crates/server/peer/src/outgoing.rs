@@ -197,7 +197,7 @@ async fn post(
     let (sender, pieces) = mpsc::channel(PIECES_AHEAD);
     let (progress, mut moved) = watch::channel(0);
     let body = Pieces { pieces, progress }.boxed_unsync();
-    let mut request = pipeline::request(&shared.config, "/raft/snapshot", "application/octet-stream", body)?;
+    let mut request = pipeline::request(shared, "/raft/snapshot", "application/octet-stream", body)?;
     request.headers_mut().insert(TRAILER, HeaderValue::from_static(FILE_SUM));
     // Stops by itself when the body is dropped.
     tokio::task::spawn_blocking(move || read_pieces(&image, head, &sender));

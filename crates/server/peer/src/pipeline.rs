@@ -16,6 +16,7 @@ use crate::{
     compat::{self, CLUSTER_ID, Mismatch},
     config::Config,
     dial::{Link, refusal},
+    founding,
     peer::Peer,
     shared::Shared,
     wire::{encode_message, message_len},
@@ -74,7 +75,7 @@ async fn post(
 ) -> Result<(), PostError> {
     let mut bytes = BytesMut::with_capacity(len);
     encode_message(message, &mut bytes);
-    let request = request(&shared.config, "/raft", "application/protobuf", body_of(bytes.freeze()))?;
+    let request = request(shared, "/raft", "application/protobuf", body_of(bytes.freeze()))?;
     let url = peer.picker.pick();
     let time_limit = shared.dialer.timeout
         + shared.config.read_timeout
@@ -97,13 +98,15 @@ async fn post(
 
 /// Builds a request that carries messages.
 pub(crate) fn request(
-    config: &Config,
+    shared: &Shared,
     path: &str,
     content: &str,
     body: Body,
 ) -> Result<Request<Body>, io::Error> {
-    let request = Request::post(path).header(CONTENT_TYPE, content);
-    compat::introduce(config, request).body(body).map_err(io::Error::other)
+    let request = Request::post(path)
+        .header(CONTENT_TYPE, content)
+        .header(founding::HEADER, shared.founding.claim().to_string());
+    compat::introduce(&shared.config, request).body(body).map_err(io::Error::other)
 }
 
 /// Checks whether the answer confirms that the message was accepted.

@@ -88,6 +88,12 @@ impl Questions {
         self.shared.peer_ids().into_iter().filter_map(|id| self.shared.peer(id.0)?.stranger()).collect()
     }
 
+    /// The members that currently refuse to send messages to this one, and why.
+    pub fn rejections(&self) -> Vec<(MemberId, crate::rejection::Rejection)> {
+        let rejection = |id: MemberId| Some((id, self.shared.peer(id.0)?.status.rejection()?));
+        self.shared.peer_ids().into_iter().filter_map(rejection).collect()
+    }
+
     /// The URLs of that member; empty when it is not another member of the configuration.
     fn urls_of(&self, id: MemberId) -> Vec<Url> {
         self.shared.peer(id.0).map(|peer| peer.picker.pick_all()).unwrap_or_default()

@@ -10,7 +10,7 @@ use std::{
 };
 
 use http::{Request, StatusCode};
-use node::PeerInput;
+use node::{FoundingClaim, PeerInput};
 use telemetry::log;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -18,8 +18,10 @@ use crate::{
     Stream,
     compat::{self, CLUSTER_ID, Mismatch, RAFT_TO},
     download::Download,
+    founding,
     peer::Peer,
     permits::BatchPermits,
+    rejection::Rejection,
     shared::{Received, Shared},
     stranger::Stranger,
     urls::Url,
@@ -32,8 +34,13 @@ const DIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// connections before its listener, so the first dial is not always refused.
 const REDIAL_INTERVAL: Duration = Duration::from_millis(2);
 
+/// How much of the reason for a refusal is kept.
+const REASON_CHARS_MAX: usize = 300;
 /// Approximate maximum size of a batch of received messages for the core.
 const BATCH_BYTES: usize = 256 << 10;
+
+/// A stream, and what its writer has said about its founding.
+type Opened = (Download, Option<FoundingClaim>);
 
 /// Why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +55,8 @@ enum DialError {
     Unknown { peer: String, local: String },
     #[error(transparent)]
     Mismatch(Mismatch),
+    #[error(transparent)]
+    Rejected(Rejection),
     #[error("unhandled error {0:?} when precondition failed")]
     Precondition(String),
     #[error("unhandled http status {0}")]
@@ -74,6 +83,8 @@ enum Ended {
     Codec(#[from] CodecError),
     #[error("the member is stopping")]
     Stopped,
+    #[error("{}", founding::MISMATCH)]
+    OtherFounding,
 }
 
 /// Keeps one kind of stream open until the peer is removed.
@@ -96,14 +107,15 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
                 (shared.config.deliver)(PeerInput::Refused(peer.id));
             }
         }
+        peer.status.set_down(refusing.len() >= peer.picker.pick_all().len());
         pause = DIAL_INTERVAL.min(2 * pause);
         match dialed {
-            Ok(body) => {
+            Ok(opened) => {
                 peer.status.activate();
                 log!(Info, "established TCP streaming connection with remote peer",
                     "stream-reader-type" => stream.name(), "local-member-id" => shared.config.id.to_string(),
                     "remote-peer-id" => peer.id.to_string());
-                let ended = read(&shared, &peer, stream, body).await;
+                let ended = read(&shared, &peer, stream, opened).await;
                 if begun.elapsed() > DIAL_INTERVAL {
                     pause = REDIAL_INTERVAL;
                 }
@@ -128,7 +140,7 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
     }
 }
 
-async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Download, DialError> {
+async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Opened, DialError> {
     let result =
         match timeout(shared.dialer.timeout + shared.config.read_timeout, ask(shared, peer, stream, url))
             .await
@@ -139,18 +151,43 @@ async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result
     if !matches!(result, Err(DialError::Mismatch(Mismatch::Cluster))) {
         peer.set_stranger(None);
     }
+    peer.status.set_rejection(if let Err(DialError::Rejected(why)) = &result {
+        Some(why.clone())
+    } else {
+        None
+    });
     if result.is_err() {
         peer.picker.unreachable(url);
     }
     result
 }
 
-async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Download, DialError> {
+async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Opened, DialError> {
     let local = shared.config.id;
     let request = Request::get(format!("{}/{local}", stream.path())).header(RAFT_TO, peer.id.to_string());
     let request = request.header(compat::PROOF, shared.config.secret.proof(peer.id));
+    let request = request.header(founding::HEADER, shared.founding.claim().to_string());
+    let asked_at = std::time::Instant::now();
     let request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
     let response = Download::begin(&shared.dialer, url, &request).await?;
+    if response.status() == StatusCode::FORBIDDEN {
+        let why = response
+            .into_body()
+            .refusal()
+            .await
+            .chars()
+            .filter(|c| !c.is_control())
+            .take(REASON_CHARS_MAX)
+            .collect();
+        return Err(DialError::Rejected(Rejection::Unconfirmed(why)));
+    }
+    let claim = founding::claim_in(response.headers());
+    if let Some((own, theirs)) = shared.founding.claim().id().zip(claim.and_then(FoundingClaim::id))
+        && own != theirs
+        && compat::text(response.headers(), CLUSTER_ID) == shared.config.cluster.to_string()
+    {
+        return Err(DialError::Rejected(Rejection::OtherFounding { own, theirs }));
+    }
     if !compat::can_stream(response.headers()) {
         return Err(DialError::Unsupported);
     }
@@ -160,7 +197,8 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
             let is_mainstay = head.headers.contains_key(compat::FAILOVER);
             peer.status.set_legacy_tokens(is_mainstay && !head.headers.contains_key(compat::ETCD_TOKENS));
             peer.status.opened(stream, is_mainstay);
-            Ok(body)
+            peer.status.set_founding(claim, asked_at);
+            Ok((body, claim))
         }
         StatusCode::GONE => Err(DialError::Removed),
         StatusCode::NOT_FOUND => {
@@ -210,7 +248,7 @@ impl Decoder {
     }
 }
 
-async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) -> Ended {
+async fn read(shared: &Shared, peer: &Peer, stream: Stream, (mut body, claim): Opened) -> Ended {
     let mut decoder = match stream {
         Stream::MsgApp => Decoder::MsgApp(MsgAppDecoder::new(shared.config.id.0, peer.id.0)),
         Stream::Message => Decoder::Message(Framed::new(MESSAGE_BYTES_MAX)),
@@ -248,6 +286,9 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) 
             Poll::Ready(None)
         })
         .await;
+        if shared.founding.differs_from(claim) {
+            return Ended::OtherFounding;
+        }
         // A request to an old address can fail long after the streams were opened, and mark the peer inactive. The
         // streams stay open, so no new dial would reactivate it.
         if has_content

@@ -19,6 +19,7 @@ use crate::{
     compat::{self, CLUSTER_ID, RAFT_TO, SERVER_VERSION},
     confirm,
     confirmations::Confirmation,
+    founding,
     peer::Peer,
     permits::BatchPermits,
     pipeline::body_of,
@@ -143,18 +144,25 @@ impl Server {
         if page.status() != StatusCode::METHOD_NOT_ALLOWED {
             let cluster = HeaderValue::from_str(&self.shared.config.cluster.to_string());
             page.headers_mut().insert(CLUSTER_ID, cluster.expect("digits are plain"));
+            founding::add(self.shared.founding.claim(), page.headers_mut());
         }
         page
     }
 
     fn check(&self, head: &Parts) -> Result<(), Refusal> {
         compat::check(&self.shared.config, &head.headers)
-            .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))
+            .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))?;
+        if self.shared.founding.differs_from(founding::claim_in(&head.headers)) {
+            return Err(refuse(StatusCode::PRECONDITION_FAILED, founding::MISMATCH));
+        }
+        Ok(())
     }
 
     fn stream(&self, head: &Parts) -> Response<Body> {
         let page = match self.dialer_of(head) {
-            Ok((peer, stream)) => Response::new(Writing::begin(&self.shared, peer, stream).boxed_unsync()),
+            Ok((peer, stream)) => Response::new(
+                Writing::begin(&self.shared, peer, stream, founding::claim_in(&head.headers)).boxed_unsync(),
+            ),
             Err(refusal) => refusal.page(),
         };
         self.stream_page(head, page)

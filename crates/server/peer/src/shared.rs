@@ -17,6 +17,7 @@ use crate::{
     compat::{self, PEER_URLS, SERVER_FROM},
     config::Config,
     dial::Dialer,
+    founding::OwnFounding,
     lookup::Lookups,
     peer::Peer,
     urls::{Picker, Url},
@@ -38,6 +39,7 @@ const DONATIONS_MAX: usize = 1;
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) dialer: Dialer,
+    pub(crate) founding: OwnFounding,
     pub(crate) runtime: Handle,
     pub(crate) started: Instant,
     /// Permits for bytes of posted messages.
@@ -116,6 +118,7 @@ impl Shared {
             },
             config,
             runtime,
+            founding: OwnFounding::default(),
             started: Instant::now(),
             posted: Arc::new(Semaphore::new(POSTED_BYTES_MAX)),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),

@@ -6,13 +6,17 @@ use std::{
         Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU8, Ordering},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 
+use node::FoundingClaim;
 use os::IgnorePoison;
 use telemetry::{log, metrics};
 
-use crate::{Stream, announcement::Location};
+use crate::{Stream, announcement::Location, rejection::Rejection};
+
+/// See [`node::Peers::founding`].
+const CLAIM_AGE_MAX: Duration = Duration::from_secs(8);
 
 /// Reachability of one member.
 #[derive(Debug)]
@@ -29,6 +33,12 @@ pub(crate) struct Status {
     legacy_tokens: AtomicBool,
     /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
     streams: AtomicU8,
+    /// Whether all its addresses have refused the last dials.
+    is_down: AtomicBool,
+    /// What it has last said about its founding, and when it was asked.
+    founding: Mutex<Option<(FoundingClaim, Instant)>>,
+    /// Why it has refused the last dial.
+    rejection: Mutex<Option<Rejection>>,
 }
 
 impl Status {
@@ -43,6 +53,9 @@ impl Status {
             location: Mutex::default(),
             legacy_tokens: AtomicBool::new(false),
             streams: AtomicU8::new(0),
+            is_down: AtomicBool::new(false),
+            founding: Mutex::default(),
+            rejection: Mutex::default(),
         }
     }
 
@@ -95,6 +108,39 @@ impl Status {
     pub(crate) fn refused(&self, stream: Stream) -> bool {
         let bit = 1 << stream as u8;
         self.streams.fetch_and(!bit, Ordering::Relaxed) == bit
+    }
+
+    /// See [`node::Peers::is_down`].
+    pub(crate) fn is_down(&self) -> bool {
+        self.is_down.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_down(&self, is_down: bool) {
+        self.is_down.store(is_down, Ordering::Relaxed);
+    }
+
+    /// See [`node::Peers::founding`]. An open stream shows that the member knows this one.
+    pub(crate) fn founding(&self) -> Option<FoundingClaim> {
+        let (claim, asked_at) = (*self.founding.lock().ignore_poison())?;
+        (self.streams.load(Ordering::Relaxed) != 0 && asked_at.elapsed() < CLAIM_AGE_MAX).then_some(claim)
+    }
+
+    pub(crate) fn set_founding(&self, claim: Option<FoundingClaim>, asked_at: Instant) {
+        *self.founding.lock().ignore_poison() = claim.map(|claim| (claim, asked_at));
+    }
+
+    pub(crate) fn rejection(&self) -> Option<Rejection> {
+        self.rejection.lock().ignore_poison().clone()
+    }
+
+    /// Logs a rejection when it begins.
+    pub(crate) fn set_rejection(&self, rejection: Option<Rejection>) {
+        let mut last = self.rejection.lock().ignore_poison();
+        if let Some(why) = rejection.as_ref().filter(|_| last.is_none()) {
+            log!(Warn, "another member refuses to send messages to this one", "local-member-id" => self.local.clone(),
+                "remote-peer-id" => self.remote.clone(), "reason" => why.to_string());
+        }
+        *last = rejection;
     }
 
     /// Records that a message was delivered.

@@ -27,7 +27,8 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: &Arc<Peer>, tasks: Tasks) {
         Tasks::Probes => {
             let urls = || peer.picker.pick_all();
             let asking = versions::run(shared.dialer.clone(), urls(), Arc::clone(peer));
-            let locating = locator::run(shared.dialer.clone(), urls(), Arc::clone(peer));
+            let locating =
+                locator::run(shared.dialer.clone(), urls(), Arc::clone(peer), shared.config.cluster);
             let mut probes = vec![
                 shared.runtime.spawn(asking).abort_handle(),
                 shared.runtime.spawn(locating).abort_handle(),

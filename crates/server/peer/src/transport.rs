@@ -8,7 +8,7 @@ use std::{
 };
 
 use consensus::{Message, MessageKind};
-use node::{PeerAddress, PeerInput, Peers, SnapshotImage, Standing};
+use node::{FoundingClaim, PeerAddress, PeerInput, Peers, SnapshotImage, Standing};
 use telemetry::log;
 use tokio::{runtime, sync::oneshot};
 use types::MemberId;
@@ -135,6 +135,18 @@ impl Peers for Transport {
 
     fn active_since(&self, id: MemberId) -> Option<Instant> {
         self.shared.peer(id.0)?.status.active_since()
+    }
+
+    fn is_down(&self, id: MemberId) -> bool {
+        self.shared.peer(id.0).is_some_and(|peer| peer.status.is_down())
+    }
+
+    fn claim_founding(&self, claim: FoundingClaim) {
+        self.shared.founding.set(claim);
+    }
+
+    fn founding(&self, id: MemberId) -> Option<FoundingClaim> {
+        self.shared.peer(id.0)?.status.founding()
     }
 
     fn fails_over(&self, id: MemberId) -> bool {

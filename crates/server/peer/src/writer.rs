@@ -10,6 +10,7 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use consensus::Message;
 use hyper::body::{Body, Frame, SizeHint};
+use node::FoundingClaim;
 use telemetry::{log, metrics};
 use tokio::time::{Interval, MissedTickBehavior, interval_at};
 
@@ -52,6 +53,8 @@ pub(crate) struct Writing {
     shared: Arc<Shared>,
     peer: Arc<Peer>,
     stream: Stream,
+    /// What the receiver said when it dialed.
+    founding: Option<FoundingClaim>,
     holder: u64,
     encoder: Encoder,
     buffer: BytesMut,
@@ -60,7 +63,12 @@ pub(crate) struct Writing {
 }
 
 impl Writing {
-    pub(crate) fn begin(shared: &Arc<Shared>, peer: Arc<Peer>, stream: Stream) -> Writing {
+    pub(crate) fn begin(
+        shared: &Arc<Shared>,
+        peer: Arc<Peer>,
+        stream: Stream,
+        founding: Option<FoundingClaim>,
+    ) -> Writing {
         let (holder, replaced) = peer.queue(stream).attach();
         let local = shared.config.id.to_string();
         let remote = peer.id.to_string();
@@ -88,6 +96,7 @@ impl Writing {
             shared: Arc::clone(shared),
             peer,
             stream,
+            founding,
             holder,
             encoder,
             buffer: BytesMut::new(),
@@ -106,6 +115,9 @@ impl Body for Writing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
+        if this.shared.founding.differs_from(this.founding) {
+            return Poll::Ready(None);
+        }
         let piece = &mut this.buffer;
         piece.reserve(this.peer.queue(this.stream).bytes().min(PIECE_BYTES));
         while piece.len() < PIECE_BYTES {

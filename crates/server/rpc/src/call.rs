@@ -51,7 +51,7 @@ pub(crate) struct Call {
     /// small.
     caller: Option<Box<Caller>>,
     /// The queue of the caller; `None` without credentials.
-    queue: Option<Rc<Queue>>,
+    pub(crate) queue: Option<Rc<Queue>>,
     /// Held by a write from that queue until its reply begins.
     permit: Option<Permit>,
     pub(crate) messages: Messages,

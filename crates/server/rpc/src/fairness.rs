@@ -1,7 +1,7 @@
 //! Keeps a flood of one user from delaying the others (`docs/quota.md`).
 //!
 //! The core and the log serve requests in the order of their arrival. So while several users are active, each has only a
-//! limited amount of work there, and the rest waits here, in the user's own queue. Long replies take turns
+//! limited amount of work there, and the rest waits here, in the user's own queue. Long replies and events take turns
 //! with the other connections of their thread. A member with one user runs without any of this.
 
 use std::{
@@ -32,6 +32,9 @@ const IN_FLIGHT_BYTES_MAX: u32 = 1 << 20;
 const REQUEST_BYTES_MIN: u32 = 4 << 10;
 /// How many bytes of long replies a user gets before the thread looks at its other connections.
 const BYTES_PER_POLL: u32 = 64 << 10;
+/// What a watch response counts besides its bytes, and what the creation of a watcher counts.
+pub(crate) const WATCH_RESPONSE_BYTES: usize = 512;
+pub(crate) const WATCH_CREATION_BYTES: usize = 4 << 10;
 /// A request that has waited for this long is refused.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, future::Future, pin::Pin, sync::Arc, time::Duration};
 
-use node::{Error, Outage};
+use node::Error;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
 use serve::Fate;
 use tokio::time::{sleep, timeout};
@@ -68,7 +68,7 @@ impl Forward {
         let attempts = async {
             loop {
                 match summary.leader() {
-                    None if summary.outages().current() == Some(Outage::NoLeader) => {
+                    None if summary.refuses_early() => {
                         return Err(Reason::NoLeader);
                     }
                     None => {}

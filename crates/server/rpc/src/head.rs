@@ -15,6 +15,8 @@ pub(crate) struct Head {
     pub(crate) token: Option<String>,
     /// `hasleader: true`: the call must fail when there is no leader.
     pub(crate) needs_leader: bool,
+    /// `hasleader: recent`: see [`node::Caller::fails_fast`]. Not in etcd.
+    pub(crate) fails_fast: bool,
     /// `watch-gather-ms`: the interval at which a watch stream receives its events. Not in etcd.
     pub(crate) gather: Option<Duration>,
     /// The client's API version, as received; `None` when absent.
@@ -39,6 +41,7 @@ pub(crate) fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
         match name.as_str() {
             "token" if head.token.is_none() => head.token = Some(token(bytes)),
             "authorization" if authorization.is_none() => authorization = Some(bytes),
+            "hasleader" if bytes == b"recent" => head.fails_fast = true,
             "hasleader" => head.needs_leader |= bytes == b"true",
             "watch-gather-ms" => head.gather = milliseconds(bytes),
             "client-api-version" if head.api_version.is_none() => head.api_version = Some(value.clone()),

@@ -13,7 +13,10 @@ impl From<Error> for Reason {
             Error::SortTooLarge | Error::AppliedButSortTooLarge | Error::KeptValuesTooLarge { .. } => {
                 Reason::OverLimit(error.to_string())
             }
-            Error::QuotaExceeded(_) => Reason::QuotaExceeded(error.to_string()),
+            Error::SnapshotRecalled => Reason::OverLimit(error.to_string()),
+            Error::QuotaExceeded(_) | Error::DeletionTooLarge { .. } | Error::LeaseTooLarge { .. } => {
+                Reason::QuotaExceeded(error.to_string())
+            }
             Error::AppliedButRowsGone => Reason::InDoubt(error.to_string()),
             Error::ProposalDropped => Reason::ProposalDropped,
             Error::NoLeader => Reason::NoLeader,

@@ -33,6 +33,29 @@ pub enum Error {
         /// The limit.
         bytes_max: usize,
     },
+    /// A request would delete more keys at once than fit into the member's memory limit.
+    #[error(
+        "the request would delete {keys} keys, and the member's memory limit allows about {keys_max} at once; delete them in smaller ranges, or raise the limit"
+    )]
+    DeletionTooLarge {
+        /// The keys in its ranges.
+        keys: u64,
+        /// The limit for keys of their length.
+        keys_max: u64,
+    },
+    /// With another key, the end of a lease would be such a deletion.
+    #[error(
+        "the lease has {keys_max} keys, and the member's memory limit allows no more to be deleted at once; use another lease, or raise the limit"
+    )]
+    LeaseTooLarge {
+        /// The limit for keys of this length.
+        keys_max: u64,
+    },
+    /// A snapshot was ended, because it kept pages from being reused in a nearly full database.
+    #[error(
+        "the snapshot was ended, because writes needed the space that it held; request it again, and read it faster"
+    )]
+    SnapshotRecalled,
     /// The request would exceed a limit of a prefix or a user.
     #[error(transparent)]
     QuotaExceeded(Box<quota::Exceeded>),
@@ -112,6 +135,8 @@ impl Error {
             | Error::TooManyRequests
             | Error::SortTooLarge
             | Error::KeptValuesTooLarge { .. }
+            | Error::DeletionTooLarge { .. }
+            | Error::LeaseTooLarge { .. }
             | Error::QuotaExceeded(_)
             | Error::ProposalDropped
             | Error::NoLeader
@@ -128,6 +153,7 @@ impl Error {
             | Error::UnknownMethod => true,
             Error::AppliedButSortTooLarge
             | Error::AppliedButRowsGone
+            | Error::SnapshotRecalled
             | Error::LeaderChanged
             | Error::Timeout
             | Error::TimeoutLeaderFailure

@@ -10,7 +10,7 @@ use std::{
 use consensus::Message;
 use types::MemberId;
 
-use crate::{api::SnapshotImage, standing::Standing};
+use crate::{api::SnapshotImage, founding_id::FoundingClaim, standing::Standing};
 
 /// Another member and its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +42,19 @@ pub trait Peers: Send {
 
     /// The time since which that member has been reachable; `None` while it is not.
     fn active_since(&self, id: MemberId) -> Option<Instant>;
+
+    /// Whether all addresses of that member refuse connections, so that its process is probably not running.
+    fn is_down(&self, _id: MemberId) -> bool {
+        false
+    }
+
+    /// Tells the other members of this one's founding. From now on, nothing is exchanged with those of another.
+    fn claim_founding(&self, _claim: FoundingClaim) {}
+
+    /// What another member has said about its founding within the last eight seconds, while it was connected.
+    fn founding(&self, _id: MemberId) -> Option<FoundingClaim> {
+        None
+    }
 
     /// Whether that member reported, in its last answer, that it follows the rules of fast failover: it accepts
     /// proposals that are bound to a term, and renews leases only while a quorum confirms its leadership.

@@ -88,8 +88,16 @@ impl Port {
         Ok(self.range_reply(self.range_chunk(caller, request).await?))
     }
 
+    /// The error for the client. After `Compacted`, clients list the keys again.
+    pub(super) fn read_failed(&self, error: &mvcc::MvccError) -> Error {
+        match error {
+            mvcc::MvccError::Recalled => state::Rejection::Compacted.into(),
+            _ => self.report_damage(error.to_string()),
+        }
+    }
+
     /// Tells the core that a row cannot be read.
-    pub(super) fn report_damage(&self, reason: String) -> Error {
+    fn report_damage(&self, reason: String) -> Error {
         self.shared.post(Input::ReadFailed(reason.clone()));
         Error::Storage(reason)
     }
@@ -180,7 +188,7 @@ impl RangeReply {
     /// # Errors
     /// `Storage` when it cannot be read.
     pub(crate) fn last_key(&self) -> Result<Bytes, Error> {
-        let key = self.rows.last_key().map_err(|error| self.port.report_damage(error.to_string()))?;
+        let key = self.rows.last_key().map_err(|error| self.port.read_failed(&error))?;
         key.ok_or_else(|| self.port.report_damage("the last row of a range is not a valid KeyValue".into()))
     }
 
@@ -298,7 +306,7 @@ impl RangeReply {
             piece.push(KEY_KVS);
             encoding::encode_varint(row_len as u64, piece);
         });
-        appended.map_err(|error| self.port.report_damage(error.to_string()))?;
+        appended.map_err(|error| self.port.read_failed(&error))?;
         self.next = end;
         Ok(())
     }

@@ -185,7 +185,7 @@ impl StreamedReply {
                     }
                     piece.reserve(filled - piece.len());
                     let appended = rows.append(*next..end, piece, |len, piece| begin_field(*key, len, piece));
-                    appended.map_err(|error| self.port.report_damage(error.to_string()))?;
+                    appended.map_err(|error| self.port.read_failed(&error))?;
                     *next = end;
                     if end < rows.len() {
                         return Ok(());

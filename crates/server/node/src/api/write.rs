@@ -7,6 +7,7 @@ use proto::{
     etcdserverpb::{self as pb, RequestOp, TxnRequest, request_op::Request as Op},
 };
 use state::{Subject, is_read_only};
+use types::KeyRange;
 
 use super::{
     Answered, Caller, Error, Port, StreamedReply,
@@ -36,12 +37,34 @@ pub(crate) struct Draft {
     pub(crate) cost: u64,
     /// Whether it is a compaction, which frees space, or an alarm, which may report the lack of space.
     pub(crate) helps: bool,
-    /// The keys whose values a transaction keeps with `ignore_value`, in any branch.
-    #[allow(
-        clippy::box_collection,
-        reason = "the field is usually empty, and the box keeps drafts cheap to move"
-    )]
-    pub(crate) kept_keys: Option<Box<Vec<Bytes>>>,
+    /// `None` for most writes.
+    pub(crate) risks: Option<Box<Risks>>,
+}
+
+/// The operations of a write, in any branch, that may need far more memory than their request has.
+#[derive(Debug, Default)]
+pub(crate) struct Risks {
+    /// The keys whose values a transaction keeps with `ignore_value`.
+    pub(crate) kept_keys: Vec<Bytes>,
+    /// The deleted ranges, without single keys.
+    pub(crate) deleted: Vec<KeyRange>,
+    /// The puts with a lease: its id, and the key.
+    pub(crate) leased: Vec<(i64, Bytes)>,
+}
+
+fn note_lease(lease: i64, key: &[u8], risks: &mut Option<Box<Risks>>) {
+    if lease != 0 {
+        risks.get_or_insert_default().leased.push((lease, Bytes::copy_from_slice(key)));
+    }
+}
+
+fn note_deletion(delete: &pb::DeleteRangeRequest, risks: &mut Option<Box<Risks>>) {
+    if !delete.range_end.is_empty() {
+        risks
+            .get_or_insert_default()
+            .deleted
+            .push(KeyRange::new(delete.key.clone(), delete.range_end.clone()));
+    }
 }
 
 impl Draft {
@@ -54,11 +77,9 @@ impl Draft {
 
     fn of(operation: &Operation, entry: BytesMut) -> Draft {
         let helps = matches!(operation, Operation::Compaction(_) | Operation::Alarm(_));
-        let mut kept_keys = None;
-        let cost = cost(operation, &mut |key| {
-            kept_keys.get_or_insert_with(Box::<Vec<_>>::default).push(key.clone());
-        });
-        Draft { entry, cost: cost as u64, helps, kept_keys }
+        let mut risks = None;
+        let cost = cost(operation, &mut risks);
+        Draft { entry, cost: cost as u64, helps, risks }
     }
 
     /// The entry without its header.
@@ -115,28 +136,37 @@ fn encode(operation: &Operation, len: usize, entry: &mut BytesMut) {
     operation.encode(&mut &mut entry[begin..]);
 }
 
-/// Estimates how many bytes an operation adds to the file. Calls `keeps` for [`Draft::kept_keys`].
-fn cost(operation: &Operation, keeps: &mut dyn FnMut(&Bytes)) -> usize {
+/// Estimates how many bytes an operation adds to the file. Also collects its risks.
+fn cost(operation: &Operation, risks: &mut Option<Box<Risks>>) -> usize {
     match operation {
         Operation::Put(put) => PAIR_COST + put.key.len() + put.value.len(),
-        Operation::Txn(txn) => txn_cost(txn, keeps),
+        Operation::Txn(txn) => txn_cost(txn, risks),
         Operation::LeaseGrant(_) => LEASE_COST,
+        Operation::DeleteRange(delete) => {
+            note_deletion(delete, risks);
+            0
+        }
         _ => 0,
     }
 }
 
 /// The cost of the more expensive branch, including nested transactions.
-fn txn_cost(txn: &TxnRequest, keeps: &mut dyn FnMut(&Bytes)) -> usize {
+fn txn_cost(txn: &TxnRequest, risks: &mut Option<Box<Risks>>) -> usize {
     let mut branch = |ops: &[RequestOp]| -> usize {
         ops.iter()
             .map(|op| match &op.request {
                 Some(Op::RequestPut(put)) => {
                     if put.ignore_value {
-                        keeps(&put.key);
+                        risks.get_or_insert_default().kept_keys.push(put.key.clone());
                     }
+                    note_lease(put.lease, &put.key, risks);
                     PAIR_COST + put.key.len() + put.value.len()
                 }
-                Some(Op::RequestTxn(inner)) => txn_cost(inner, keeps),
+                Some(Op::RequestDeleteRange(delete)) => {
+                    note_deletion(delete, risks);
+                    0
+                }
+                Some(Op::RequestTxn(inner)) => txn_cost(inner, risks),
                 _ => 0,
             })
             .sum()
@@ -235,7 +265,9 @@ impl Port {
 
     fn write_put(&self, caller: Caller, put: &EncodedPut) -> Call {
         let cost = (PAIR_COST + put.key().len() + put.value().len()) as u64;
-        let draft = |entry| Draft { entry, cost, helps: false, kept_keys: None };
+        let mut risks = None;
+        note_lease(put.lease(), put.key(), &mut risks);
+        let draft = |entry| Draft { entry, cost, helps: false, risks };
         self.propose(caller, put.entry_len(), |entry| put.write_entry(entry), draft)
     }
 
@@ -292,7 +324,7 @@ mod tests {
             let entry = buffers.write(put.entry_len(), HEADER_BYTES, |entry| put.write_entry(entry));
             assert!(entry.capacity() >= entry.len() + HEADER_BYTES, "no room for a header");
             let before = entry.as_ptr();
-            let draft = Draft { entry, cost: 0, helps: false, kept_keys: None };
+            let draft = Draft { entry, cost: 0, helps: false, risks: None };
             let signed = draft.sign(u64::MAX, &Subject { user: String::new(), revision: 0 });
             assert_eq!(signed.as_ptr(), before, "the header is added without a copy");
             let content = proto::EntryContent::decode(&signed).unwrap();

@@ -9,7 +9,7 @@ use std::{
 use bolt::Db;
 use telemetry::log;
 use vfs::Disk;
-use wal::Recovered;
+use wal::{Payloads, Recovered};
 
 use super::{membership, open_state};
 use crate::{boot_error::BootError, config::Config, database_facts::DbFacts, received};
@@ -94,7 +94,8 @@ pub(super) fn check_db_present(config: &Config, disk: &dyn Disk) -> Result<(), B
         return Ok(());
     }
     // Reading without a lock is acceptable, because this only decides whether to refuse the start.
-    let start = wal::read(disk, &config.wal_dir(), Some(&config.wal_side_dir()))?.start.index;
+    let start =
+        wal::read_keeping(disk, &config.wal_dir(), Some(&config.wal_side_dir()), Payloads::NONE)?.start.index;
     if start == 0 {
         return Ok(());
     }
@@ -185,13 +186,13 @@ pub(super) fn check_not_restored(config: &Config, disk: &dyn Disk, applied: u64)
         return Ok(());
     }
     // Without a readable log there is no sign of a restore.
-    let Ok(own) = wal::read(disk, &own_dir, None) else { return Ok(()) };
+    let Ok(own) = wal::read_keeping(disk, &own_dir, None, Payloads::NONE) else { return Ok(()) };
     let position = (own.start.index, own.start.term);
     let is_untouched = own.entries.is_empty() && own.start.index == applied;
     if !is_untouched {
         return Ok(());
     }
-    let log = wal::read(disk, &config.wal_dir(), None)?;
+    let log = wal::read_keeping(disk, &config.wal_dir(), None, Payloads::NONE)?;
     if log.snapshots.iter().any(|record| (record.index, record.term) == position) {
         return Ok(());
     }

@@ -35,7 +35,7 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     if !cluster.voters().map(|member| member.id).eq([own]) {
         return Ok(());
     }
-    let request = RepairRequest { cluster: log.metadata.cluster_id, member: own, urls };
+    let request = RepairRequest { cluster: log.metadata.cluster_id, member: own, founding: None, urls };
     if let Some(url) = donors.successor(&request) {
         return Err(BootError::Outgrown(format!(
             "the member at {url} belongs to a new cluster that was restored or recovered from the cluster in {} and has replaced it. Start with --replace-lost-member if the new cluster lists this member; otherwise move the data directory away, and start with --join {}. If this directory has the right data, stop the other cluster first",

@@ -19,8 +19,18 @@ const ENTRIES_MAX: usize = 10_000;
 /// The directories that a member creates. They may be symbolic links.
 const OWN_DIRS: [&str; 8] = ["member", "snap", "wal", "mainstay", "fixtures", "peer", "client", "lost+found"];
 /// The files of a member that hold no keys, values or passwords.
-const WITHOUT_DATA: [&str; 8] =
-    ["keyring", bolt::SUMS_FILE_NAME, "README", "cert.pem", "key.pem", "joined", "replacing", "converting"];
+const WITHOUT_DATA: [&str; 10] = [
+    "keyring",
+    bolt::SUMS_FILE_NAME,
+    "README",
+    "cert.pem",
+    "key.pem",
+    "joined",
+    "replacing",
+    "converting",
+    crate::founding_id::FILE_NAME,
+    crate::lease_owners::FILE_NAME,
+];
 /// The files in which a member reserves space. They begin with zeros.
 const RESERVED: [&str; 4] = ["reserve", "0.tmp", "1.tmp", "cut.tmp"];
 /// The beginning of a key record, which an encrypted segment has within its first [`HEAD_BYTES`].

@@ -34,6 +34,7 @@ use crate::{
     boot_error::BootError,
     config::Config,
     donors::{Donors, EntryName, RepairRequest},
+    founding_id::FoundingId,
     received,
 };
 
@@ -191,7 +192,8 @@ impl Repair<'_> {
 
     fn replace_database(&mut self) -> Result<(), Unrepaired> {
         let options = wal_options(self.config);
-        let (mut wal, recovered) = Wal::open(Arc::clone(self.disk), &self.config.wal_dir(), options)?;
+        let (mut wal, recovered) =
+            Wal::open_from(Arc::clone(self.disk), &self.config.wal_dir(), options, 0, wal::Payloads::NONE)?;
         let start = recovered.start.index;
         let request = self.request()?;
         let may_be_received = start > 0 && !request.urls.is_empty();
@@ -247,7 +249,7 @@ impl Repair<'_> {
     /// Checks that a database is complete, and that the log can continue from it.
     fn examine(&self, path: &Path, log: &Recovered) -> Result<Snapshot, String> {
         received::check_received(Arc::clone(self.disk), path, log.start.index)?;
-        let options = bolt::Options { read_only: true, ..bolt::Options::default() };
+        let options = received::checking_options();
         let db = Db::open(Arc::clone(self.disk), path, options).map_err(|e| e.to_string())?;
         let state = open_state(self.config, &db).map_err(|e| e.to_string())?;
         let index = state.applied();
@@ -321,6 +323,7 @@ impl Repair<'_> {
             urls.remove(own);
         }
         let urls = urls.into_iter().collect();
-        Ok(RepairRequest { cluster: metadata.cluster_id, member: metadata.node_id, urls })
+        let founding = FoundingId::load(self.config, &**self.disk, metadata);
+        Ok(RepairRequest { founding, cluster: metadata.cluster_id, member: metadata.node_id, urls })
     }
 }

@@ -16,6 +16,7 @@ use super::{
     apply_queue::AfterApply,
     compaction::{self, AfterCompaction},
     contact::Contact,
+    deletions,
     local::Local,
     member_changes,
     meters::nanos,
@@ -34,6 +35,7 @@ impl Core {
     pub(super) fn apply_in_order(&mut self, work: ApplyWork) {
         let needed = needed_commit(&work);
         let first = self.apply_queue.is_empty()
+            && !self.apply_queue.awaits_backend
             && !self.persist.installation.is_running()
             && !self.state.is_mid_entry();
         if first && needed <= self.journal.durable_commit() {
@@ -50,6 +52,7 @@ impl Core {
     /// Applies the entries that can now be applied.
     pub(super) fn apply_waiting(&mut self) {
         while !self.persist.installation.is_running()
+            && !self.apply_queue.awaits_backend
             && !self.state.is_mid_entry()
             && self.stopping.is_none()
             && let Some(work) = self.apply_queue.pop(self.journal.durable_commit())
@@ -84,7 +87,7 @@ impl Core {
         if self.has_failed() {
             return;
         }
-        if self.state.is_mid_entry() {
+        if self.state.is_mid_entry() || self.apply_queue.awaits_backend {
             self.apply_queue.put_back(work);
         } else if let Some(ack) = work.ack {
             self.raft.applied(&ack);
@@ -130,7 +133,20 @@ impl Core {
                     break;
                 }
                 Ok(Some(applied)) => {
-                    self.limits.applied(&applied, entry, &self.state, self.local.now);
+                    let is_large = applied.changes.len() > deletions::FEW_KEYS as usize;
+                    self.limits.quotas.is_catching_up = (!self.membership.publisher.is_done()
+                        || self.limits.catching_up.is_on(self.local.now))
+                        && !mutant::is_on(Mutant::BacklogCountsAsRate);
+                    self.limits.applied(
+                        &applied,
+                        entry,
+                        &self.state,
+                        &mut self.persist.lease_owners,
+                        self.local.now,
+                    );
+                    if self.founding.is_pending() {
+                        self.pass_founding(Some(entry));
+                    }
                     renewals_waited |= matches!(
                         applied.outcome,
                         Ok(state::Reply::LeaseRevoke(_) | state::Reply::LeaseCheckpoint(_))
@@ -155,6 +171,10 @@ impl Core {
                     let takes_long = took > expected || applied.changes.len() > 1 || applied.effect.is_some();
                     self.finish_applied(applied);
                     begun = if takes_long { self.local.clock.now() } else { ended };
+                    if is_large && deletions::is_backlogged(&self.state, self.local.config.memory.deletions) {
+                        self.apply_queue.awaits_backend = true;
+                        break;
+                    }
                 }
                 Err(error) => {
                     self.mark_damaged();

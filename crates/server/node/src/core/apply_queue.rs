@@ -26,6 +26,8 @@ pub(super) struct ApplyQueue {
     /// If an entry is partly applied: the position of its first write, and when it began. The entry is in the first
     /// element of `works`.
     pub(super) begun: Option<(Mark, Moment)>,
+    /// Whether entries wait until the backend has committed a large deletion.
+    pub(super) awaits_backend: bool,
     calls: Vec<WaitingCall>,
     /// The writes of each applied entry, by index, for a simulator that compares members; `None` in a server.
     pub(super) written: Option<Vec<(u64, Vec<Write>)>>,
@@ -89,6 +91,7 @@ impl ApplyQueue {
     /// Drops the waiting entries, because a leader's snapshot replaces them.
     pub(super) fn drop_works(&mut self, raft: &mut Raft) {
         self.begun = None;
+        self.awaits_backend = false;
         for work in std::mem::take(&mut self.works) {
             if let Some(ack) = work.ack {
                 raft.applied(&ack);

@@ -47,6 +47,8 @@ pub(super) struct ReadBarrier {
     names: RequestIds,
     /// When the last confirmed round began.
     confirmed_at: Option<Moment>,
+    /// Spares [`ReadBarrier::take_impatient`] a search through all reads in each turn.
+    may_have_impatient: bool,
 }
 
 #[derive(Debug)]
@@ -54,9 +56,9 @@ struct Round {
     /// The ids of its attempts, newest last. An answer to any of them is valid, because with distant members every
     /// answer takes longer than [`RETRY_AFTER`].
     names: Vec<u64>,
-    /// The times of the first and the last attempt.
+    /// The times of the first and the next attempt.
     begun_at: Moment,
-    asked_at: Moment,
+    retry_at: Moment,
     /// Reads that arrived before the first attempt. Later ones wait for the next round.
     reads: Vec<PendingRead>,
 }
@@ -74,6 +76,7 @@ impl ReadBarrier {
             confirmed: VecDeque::new(),
             names: RequestIds::new(member_id, seed, 0),
             confirmed_at: None,
+            may_have_impatient: false,
         }
     }
 
@@ -90,6 +93,7 @@ impl ReadBarrier {
 
     /// Adds a read that waits for the next round.
     pub(super) fn push(&mut self, read: PendingRead) {
+        self.may_have_impatient |= is_impatient(&read);
         self.waiting.push(read);
     }
 
@@ -100,9 +104,9 @@ impl ReadBarrier {
             None if self.waiting.is_empty() => return None,
             None => {
                 let reads = std::mem::replace(&mut self.waiting, std::mem::take(&mut self.spare));
-                self.round = Some(Round { names: Vec::new(), begun_at: now, asked_at: now, reads });
+                self.round = Some(Round { names: Vec::new(), begun_at: now, retry_at: now, reads });
             }
-            Some(round) if now.since(round.asked_at) < RETRY_AFTER => return None,
+            Some(round) if now < round.retry_at => return None,
             Some(round) => {
                 telemetry::metrics().server_slow_read_indexes_total.inc();
                 if mutant::is_on(Mutant::ReadNameReused) {
@@ -113,7 +117,7 @@ impl ReadBarrier {
         let name = self.names.next();
         let round = self.round.as_mut().expect("set above");
         round.names.push(name);
-        round.asked_at = now;
+        round.retry_at = now + RETRY_AFTER;
         Some(name)
     }
 
@@ -156,6 +160,18 @@ impl ReadBarrier {
         asked.chain([&mut self.waiting]).flat_map(|reads| reads.extract_if(.., is_renewal)).collect()
     }
 
+    /// Takes the unconfirmed reads whose callers do not wait for a lost quorum.
+    pub(super) fn take_impatient(&mut self) -> Vec<PendingRead> {
+        if !std::mem::take(&mut self.may_have_impatient) {
+            return Vec::new();
+        }
+        let asked = self.round.iter_mut().map(|round| &mut round.reads);
+        asked
+            .chain([&mut self.waiting])
+            .flat_map(|reads| reads.extract_if(.., |read| is_impatient(read)))
+            .collect()
+    }
+
     /// Takes back the vector of [`ReadBarrier::take_ready`] after its reads have run.
     pub(super) fn reuse(&mut self, reads: Vec<PendingRead>) {
         if reads.is_empty() && reads.capacity() <= SPARE_MAX {
@@ -171,7 +187,7 @@ impl ReadBarrier {
     /// Retries the current round immediately, because the old leader may never answer it.
     pub(super) fn leader_changed(&mut self) {
         if let Some(round) = &mut self.round {
-            round.asked_at = Moment(0);
+            round.retry_at = Moment(0);
         }
     }
 
@@ -196,6 +212,10 @@ impl ReadBarrier {
         let confirmed = self.confirmed.drain(..).flat_map(|(_, reads)| reads);
         self.waiting.drain(..).chain(round).chain(confirmed).map(|read| read.reply_to).collect()
     }
+}
+
+fn is_impatient(read: &PendingRead) -> bool {
+    read.caller.as_ref().is_some_and(|caller| caller.internal || caller.fails_fast)
 }
 
 fn is_renewal(read: &mut PendingRead) -> bool {

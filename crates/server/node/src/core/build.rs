@@ -1,13 +1,14 @@
 //! Assembles the core from the parts prepared at startup.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, mpsc::SyncSender},
     time::Duration,
 };
 
 use state::State;
 use types::{
-    ClusterId, MemberId,
+    ClusterId, LeaseId, MemberId,
     mutant::{self, Mutant},
     raft::HardState,
 };
@@ -19,6 +20,7 @@ use super::{
     auto_compaction::AutoCompactor,
     barrier::ReadBarrier,
     compaction::Compaction,
+    founding::Founding,
     identity::Identities,
     large_reads::LargeReads,
     leadership::Leadership,
@@ -45,6 +47,7 @@ use crate::{
     clock::Clock,
     config::{Config, TokenKind},
     file_size::FileSize,
+    founding_id::FoundingClaim,
     log_thread::{Journal, LogJob},
     reader_thread::ReadJob,
     space::Gauge,
@@ -66,6 +69,10 @@ pub(crate) struct Parts {
     pub(crate) base: SnapshotBase,
     /// Index of the last raft snapshot.
     pub(crate) last_snapshot: u64,
+    /// Size of the entries after it, in memory or not.
+    pub(crate) log_bytes: u64,
+    pub(crate) founding: FoundingClaim,
+    pub(crate) lease_owners: BTreeMap<LeaseId, String>,
     pub(crate) log: Worker<LogJob>,
     pub(crate) backend: Worker<BackendJob>,
     pub(crate) reader: Worker<ReadJob>,
@@ -99,13 +106,13 @@ impl Core {
         let id_seed = if mutant::is_on(Mutant::ProposalIdsAgain) { 0 } else { config.seed };
         let mut core = Core {
             outbox: Outbox::default(),
-            journal: Journal::new(parts.log, parts.hard_state, raft.store().bytes()),
+            journal: Journal::new(parts.log, parts.hard_state, parts.log_bytes),
             persist: Persist::new(backend, parts.committed, parts.base, last_snapshot, parts.gauge),
             peers: parts.peers,
             leadership: Leadership::new(&config, now),
             identities: Identities::new(Tokens::new(token_ttl, summary.holders().clone())),
             proposals: Proposals::new(RequestIds::new(member_id.0, id_seed, clock.unix_ms())),
-            limits: Limits::new(&config, &state, now),
+            limits: Limits::new(&config, &state, parts.lease_owners, now),
             barrier: ReadBarrier::new(member_id.0, config.seed),
             large_reads: LargeReads::new(parts.reader),
             apply_queue: ApplyQueue::default(),
@@ -114,6 +121,7 @@ impl Core {
             compaction: Compaction::new(auto, &state, now),
             membership: Membership::new(parts.joined, Publisher::new(parts.published)),
             meters: Meters::default(),
+            founding: Founding::new(parts.founding),
             rotation: Rotation::new(parts.keys),
             local: Local { config, member_id, cluster_id: parts.cluster_id, clock, now, summary },
             raft,

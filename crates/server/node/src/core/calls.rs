@@ -103,6 +103,17 @@ impl Core {
             };
         }
         match request {
+            Request::Compact(_)
+            | Request::LeaseGrant(_)
+            | Request::LeaseRevoke(_)
+            | Request::Alarm(_)
+            | Request::Authenticate(_)
+            | Request::Auth(_)
+            | Request::MemberUpdate(_)
+                if self.fails_fast(&caller) =>
+            {
+                self.outbox.reply(reply_to, Err(Error::NoLeader));
+            }
             // Borrowed, because copying the request takes longer than checking it.
             Request::Range(ref range) if self.is_current() => {
                 match judge_read(&self.state, &subject, range) {

@@ -12,7 +12,7 @@ use types::Moment;
 use self::pace::Pace;
 use super::{
     auto_compaction::AutoCompactor, defragment::Defragmentation, large_reads::LargeReads, local::Local,
-    outbox::Outbox, persist::Persist, proposals::Executed, ranges::Ranges,
+    outbox::Outbox, persist::Persist, proposals::Executed,
 };
 use crate::{
     api::{call::Reply, input::Deletes},
@@ -22,10 +22,7 @@ use crate::{
 
 /// Keys or rows that one step visits. Each takes about a microsecond.
 const STEP_ROWS_MAX: usize = 250;
-/// Longest time for which slowly read ranges may block a compaction.
-const HELD_MAX: Duration = Duration::from_secs(300);
-/// The same limit while a defragmentation is waiting. When it expires, the defragmentation starts without waiting for
-/// the compaction.
+/// How long a defragmentation waits for a compaction that slow readers block.
 const DEFRAGMENTATION_HELD_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks whether the blocking ranges have finished.
 const PINNED_PAUSE: Duration = Duration::from_millis(10);
@@ -215,13 +212,9 @@ impl Compaction {
         Ok(())
     }
 
-    /// Drops ranges that have blocked the compaction for too long, because the file would otherwise grow until it
-    /// reaches the quota, which affects the whole cluster.
-    pub(super) fn free(&mut self, ranges: &mut Ranges, now: Moment) {
-        if self.running.held_since.is_some_and(|since| now.since(since) > HELD_MAX) {
-            self.running.held_since = None;
-            ranges.forget_long(now, HELD_MAX);
-        }
+    /// Whether a compaction waits for reads of older revisions.
+    pub(super) fn is_held(&self) -> bool {
+        self.running.held_since.is_some()
     }
 
     /// Starts a waiting defragmentation when slow readers keep the compaction from freeing space.

@@ -40,6 +40,18 @@ impl<'a> Contact<'a> {
         self.count_since(self.cluster.voters().map(|member| member.id), since)
     }
 
+    /// Whether this member is connected to enough voters to be elected.
+    pub(super) fn reaches_quorum(self) -> bool {
+        let voters = || self.cluster.voters().map(|member| member.id);
+        voters().filter(|id| *id == self.local.member_id || self.is_connected(*id)).count()
+            > voters().count() / 2
+    }
+
+    /// Whether that member could lead, as far as it tells.
+    pub(super) fn is_fit(self, id: MemberId) -> bool {
+        self.peers.standing(id).is_none_or(|standing| standing.is_fit)
+    }
+
     /// Whether messages reach that member now.
     pub(super) fn is_connected(self, id: MemberId) -> bool {
         self.peers.active_since(id).is_some()

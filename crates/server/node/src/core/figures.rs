@@ -28,6 +28,10 @@ pub struct RaftFigures {
     pub applied_term: u64,
     /// Whether it has the deadlines of leases, so that it answers renewals.
     pub renews_leases: bool,
+    /// The last entry that the database file has.
+    pub flushed: u64,
+    /// Size of that file.
+    pub database_bytes: u64,
 }
 
 /// The space of keys and the use of limits, at one revision.
@@ -83,6 +87,9 @@ impl Core {
             compacted: self.state.store().compacted(),
             applied_term: self.state.term(),
             renews_leases: self.state.leases().is_primary(),
+
+            flushed: self.persist.base().meta.index,
+            database_bytes: self.persist.size().total,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Periodic work of the core.
 
 use telemetry::log;
+use types::mutant::{self, Mutant};
 
 use super::{
     Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, ranking, stall,
@@ -19,6 +20,11 @@ impl Core {
         let now = self.local.now;
         let contact = Contact::new(&self.local, &self.state, &*self.peers);
         if self.leadership.tick(&mut self.raft, &self.journal, contact) {
+            if self.membership.publisher.is_done() {
+                let is_in_touch =
+                    self.leadership.silence.duration(now) < self.local.config.election_timeout() / 2;
+                self.limits.catching_up.tick(is_in_touch, self.state.applied(), &self.local);
+            }
             self.announce_standing();
             self.leadership.yield_to_better(&mut self.raft, &self.state, contact);
         }
@@ -47,6 +53,7 @@ impl Core {
     pub(super) fn announce_standing(&self) {
         let unapplied = self.raft.basic_status().hard_state.commit.saturating_sub(self.state.applied());
         let is_fit = unapplied <= UNAPPLIED_MAX
+            && (self.contact().reaches_quorum() || mutant::is_on(Mutant::HandOverToCutOff))
             && !self.persist.installation.is_running()
             && self.persist.gauge().level() == Level::Ample
             && stall::disk_stalled(&self.journal, &self.local).is_none();
@@ -76,14 +83,15 @@ impl Core {
         if self.leadership.transfers.expire(&self.raft, local, outbox) {
             self.stopping.get_or_insert(Stop::Asked);
         }
-        self.large_reads.ranges.forget_idle(local.now);
-        self.compaction.free(&mut self.large_reads.ranges, local.now);
+        self.large_reads.ranges.expire(local.now);
         self.journal.sync_side(local.now, local.config.backend_batch_age.min(crate::Config::BATCH_AGE));
         meters::show_sums(&self.persist, &self.watches.hub);
         self.local.summary.set_slow_watchers(self.watches.slowest());
         self.limits.quotas.tidy(&|id| self.proposals.is_awaited(id));
         self.limits.keep_house(&self.state, &|user| self.watches.count_of(user), local);
-        let leases = leases::due(&self.raft, &mut self.state, local);
+        let waits = mutant::is_on(Mutant::ExpiryAwaitsAll)
+            && contact.connected_voters() < contact.cluster.voters().count();
+        let leases = if waits { Vec::new() } else { leases::due(&self.raft, &mut self.state, local) };
         let compaction = self.compaction.auto.propose(&self.state, leads(&self.raft), local.now);
         self.propose_as_leader(leases.into_iter().chain(compaction));
         self.update_versions();
@@ -92,6 +100,8 @@ impl Core {
         }
         self.hand_over_installing();
         self.continue_rotation();
+        self.make_readers_yield();
+        self.find_founding();
     }
 
     /// Adapts the storage version to the cluster version. On the leader, also proposes the next cluster

@@ -19,6 +19,7 @@ use types::{
 use super::{
     Core,
     after_flush::AfterFlush,
+    contact::Contact,
     meters,
     raft::leads,
     transfer::{begin_transfer, longest_log},
@@ -82,7 +83,8 @@ impl Core {
         if status.basic.has_offered || self.raft.term(commit) != Ok(term) {
             return;
         }
-        if let Some((target, last)) = longest_log(&status)
+        if let Some((target, last)) =
+            longest_log(&status, Contact::new(&self.local, &self.state, &*self.peers))
             && last >= commit
         {
             installation.has_handed_over = true;
@@ -172,7 +174,10 @@ impl Core {
             self.identities.revoke(auth::Tokens::DropAll);
         }
         let old = std::mem::replace(&mut self.state, state);
-        self.limits.reload(&self.state);
+        self.limits.reload(&self.state, self.local.now);
+        if self.founding.is_pending() {
+            self.pass_founding(None);
+        }
         let plans = self.large_reads.keep_state(old);
         let put_bytes = self.state.counts().put_bytes;
         let after_flush = self.persist.replaced(committed, size, &snapshot, put_bytes);

@@ -83,7 +83,7 @@ impl LargeReads {
 
     /// Whether another slice should run after the next turn.
     pub(super) fn go_on(&self) -> bool {
-        !self.ready.is_empty() || !self.plans.is_empty()
+        !self.ready.is_empty() || !self.plans.is_empty() || self.ranges.is_detaching()
     }
 
     /// Gives the reader thread a job.
@@ -123,7 +123,8 @@ impl LargeReads {
         let reader = || Reader { subject, request: request.clone(), auth_revision: state.auth().revision() };
         match ranged {
             // Nearly all ranges are answered in one piece, so no `Reader` needs to be stored.
-            Ok(Ranged::Answer(RangeAnswer { rows, more, count, revision, rest: None })) => {
+            Ok(Ranged::Answer(RangeAnswer { mut rows, more, count, revision, rest: None })) => {
+                self.ranges.loans.lend_if_long(&mut rows);
                 let header = ResponseHeader { revision, ..local.header(state) };
                 let parts = RangeParts { header, rows, more, count, rest: None };
                 outbox.reply(reply_to, Ok(Reply::Range(parts)));
@@ -267,11 +268,12 @@ impl LargeReads {
         state: &State,
         local: &Local,
     ) -> Reply {
-        let RangeAnswer { rows, more, count, revision, rest } = answer;
+        let RangeAnswer { mut rows, more, count, revision, rest } = answer;
+        let reading = Vec::from_iter(self.ranges.loans.lend(&mut rows, old.is_some()));
         let header = ResponseHeader { revision, ..local.header(state) };
         let rest = rest.map(|rest| {
             let framed_bytes = rest.framed_bytes;
-            (self.ranges.keep([rest].into(), Some(reader), old, local.now), framed_bytes)
+            (self.ranges.keep([rest].into(), reading, Some(reader), old, local.now), framed_bytes)
         });
         Reply::Range(RangeParts { header, rows, more, count, rest })
     }
@@ -291,13 +293,15 @@ impl LargeReads {
             return None;
         }
         let mut rests = VecDeque::new();
-        let split = |(operation, RangeAnswer { rows, more, count, rest, .. })| {
+        let mut reading = Vec::new();
+        let split = |(operation, RangeAnswer { mut rows, more, count, rest, .. })| {
+            reading.extend(self.ranges.loans.lend(&mut rows, old.is_some()));
             let rest_bytes = rest.as_deref().map_or(0, |rest| rest.framed_bytes);
             rests.extend(rest);
             MissingRows { operation, rows, rest_bytes, more, count }
         };
         let missing = unread.into_answers().map(split).collect();
-        let rest = (!rests.is_empty()).then(|| self.ranges.keep(rests, None, old, local.now));
+        let rest = (!rests.is_empty()).then(|| self.ranges.keep(rests, reading, None, old, local.now));
         Some(Reply::Outline(Box::new(Outline { reply: *reply, missing, rest, has_written })))
     }
 

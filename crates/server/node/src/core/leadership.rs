@@ -7,6 +7,7 @@ use types::{MemberId, Moment};
 
 use super::{
     Raft,
+    alternatives::Alternatives,
     contact::Contact,
     first_election::FirstElection,
     local::Local,
@@ -30,6 +31,7 @@ pub(super) struct Leadership {
     pub(super) silence: Silence,
     succession: Succession,
     stall: Stall,
+    pub(super) alternatives: Alternatives,
     pub(super) transfers: Transfers,
     pub(super) preference: Preference,
     /// Until then, the lack of a leader is taken to be part of a hand-over.
@@ -48,6 +50,7 @@ impl Leadership {
             silence: Silence::default(),
             succession: Succession::default(),
             stall: Stall::default(),
+            alternatives: Alternatives::default(),
             transfers: Transfers::default(),
             preference: Preference::default(),
             hand_over_ends: None,
@@ -66,7 +69,7 @@ impl Leadership {
         for _ in 0..ticks {
             self.silence.tick(raft, contact);
             self.succession.tick(raft, contact);
-            if !self.stall.may_tick(raft, journal, contact.local) {
+            if !self.stall.may_tick(raft, journal, contact) {
                 break;
             }
             raft.tick();
@@ -74,6 +77,9 @@ impl Leadership {
         let may_lead = stall::disk_stalled(journal, contact.local).is_none();
         self.succession.look(raft, &mut self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
+        if ticks > 0 && raft.leader() == 0 {
+            self.alternatives.tick(contact);
+        }
         ticks > 0
     }
 
@@ -91,8 +97,7 @@ impl Leadership {
     pub(super) fn stop_asked(&mut self, raft: &mut Raft, contact: Contact<'_>) -> bool {
         let status = raft.status();
         let is_ready = |id: MemberId| {
-            self.preference.is_up_to_date(id, &status, &self.silence, contact.local)
-                && contact.peers.standing(id).is_none_or(|standing| standing.is_fit)
+            self.preference.is_up_to_date(id, &status, &self.silence, contact.local) && contact.is_fit(id)
         };
         self.transfers.stop_asked(raft, is_ready, contact)
     }

@@ -1,7 +1,11 @@
 //! Connects the limits of prefixes and users ([`quota`]) to requests, entries and reports. The limit of the whole
 //! database is in `super::room`.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
 use proto::{EntryContent, EntryOperation, Operation, etcdserverpb as pb};
 use quota::{Exceeded, Holders, Quotas, Readable, Refusal, Scan, Sources, Survey};
@@ -9,8 +13,8 @@ use state::{Applied, Rejection, Reply, State, Subject};
 use telemetry::log;
 use types::{LeaseId, Moment, raft::Entry};
 
-use super::{identity::judge_read, local::Local};
-use crate::{api::Error, config::Config};
+use super::{catching_up::CatchingUp, identity::judge_read, local::Local};
+use crate::{api::Error, config::Config, lease_owners::Records};
 
 /// The period whose writes count as recent.
 const RECENT: Duration = Duration::from_secs(300);
@@ -23,9 +27,15 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of steps for the log line of NOSPACE, of about a millisecond each.
 const HOLDER_STEPS_MAX: usize = 40;
 
+/// The file with the users of leases is rewritten after this many grants, or after one for each lease if that is more.
+const APPENDED_OWNERS_MIN: usize = 4096;
+
 /// See the module.
 pub(super) struct Limits {
     pub(super) quotas: Quotas,
+    pub(super) catching_up: CatchingUp,
+    /// Grants until the file with the users of leases is rewritten.
+    appends_left: usize,
     /// The store's revision at times within [`RECENT`], oldest first.
     marks: VecDeque<(Moment, i64)>,
     /// The next report for the metrics.
@@ -37,17 +47,39 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn new(config: &Config, state: &State, now: Moment) -> Limits {
+    pub(super) fn new(
+        config: &Config,
+        state: &State,
+        lease_owners: BTreeMap<LeaseId, String>,
+        now: Moment,
+    ) -> Limits {
         let mut quotas = Quotas::new(config.quota_bytes, config.seed);
         quotas.load(state.store());
+        lease_owners.into_iter().for_each(|(id, user)| quotas.lease_granted(id, &user));
         let marks = [(now, state.store().revision())].into();
-        Limits { quotas, marks, survey: Survey::default(), next_report: now, next_log: now, unlogged: 0 }
+        Limits {
+            quotas,
+            catching_up: CatchingUp::default(),
+            appends_left: 0,
+            marks,
+            survey: Survey::default(),
+            next_report: now,
+            next_log: now,
+            unlogged: 0,
+        }
     }
 
     /// The state was replaced by a leader's snapshot.
-    pub(super) fn reload(&mut self, state: &State) {
+    pub(super) fn reload(&mut self, state: &State, now: Moment) {
+        self.mark_as_old(state, now);
         self.quotas.load(state.store());
         self.quotas.retain_leases(|id| state.leases().contains(id));
+    }
+
+    /// Nothing that is applied by now counts as recent, because it is not known when it was written.
+    fn mark_as_old(&mut self, state: &State, now: Moment) {
+        self.marks.clear();
+        self.marks.push_back((now, state.store().revision()));
     }
 
     /// The error for a refused request of `user`.
@@ -74,14 +106,24 @@ impl Limits {
 
     /// Must be called for each applied entry.
     #[inline]
-    pub(super) fn applied(&mut self, applied: &Applied, entry: &Entry, state: &State, now: Moment) {
+    pub(super) fn applied(
+        &mut self,
+        applied: &Applied,
+        entry: &Entry,
+        state: &State,
+        owners: &mut Records,
+        now: Moment,
+    ) {
+        if self.quotas.is_catching_up && !applied.changes.is_empty() {
+            self.mark_as_old(state, now);
+        }
         self.quotas.applied(applied.request_id, &applied.changes, state.store(), now);
         if matches!(applied.outcome, Ok(Reply::LeaseGrant(_) | Reply::LeaseRevoke(_))) {
-            self.count_lease(entry, state);
+            self.count_lease(entry, state, owners);
         }
     }
 
-    fn count_lease(&mut self, entry: &Entry, state: &State) {
+    fn count_lease(&mut self, entry: &Entry, state: &State, owners: &mut Records) {
         if self.quotas.counts_leases(state.auth())
             && let Ok(EntryContent { user, operation: Some(EntryOperation::Other(operation)), .. }) =
                 EntryContent::decode(&entry.data)
@@ -89,6 +131,13 @@ impl Limits {
             match *operation {
                 Operation::LeaseGrant(grant) if !user.is_empty() => {
                     self.quotas.lease_granted(LeaseId(grant.id), &user);
+                    if self.appends_left == 0 {
+                        *owners = Records::all(self.quotas.lease_owners());
+                        self.appends_left = self.quotas.lease_owners().len().max(APPENDED_OWNERS_MIN);
+                    } else {
+                        owners.push(LeaseId(grant.id), &user);
+                        self.appends_left -= 1;
+                    }
                 }
                 Operation::LeaseRevoke(revoke) => self.quotas.lease_revoked(LeaseId(revoke.id)),
                 _ => {}

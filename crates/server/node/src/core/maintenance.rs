@@ -30,7 +30,7 @@ pub(super) fn status(raft: &Raft, state: &State, persist: &Persist, local: &Loca
     }
     let cluster = state.cluster();
     let downgrade = cluster.downgrade();
-    let FileSize { total, in_use } = persist.expected_size(state.counts().put_bytes);
+    let FileSize { total, in_use, .. } = persist.expected_size(state.counts().put_bytes);
     Reply::Status(Box::new(StatusResponse {
         header: Some(local.header(state)),
         version: local.config.release.text().to_string(),
@@ -99,6 +99,7 @@ impl Core {
         match after {
             AfterFlush::Snapshot(reply_to) => {
                 let image = image(&self.persist);
+                self.large_reads.ranges.loans.add(image.lender(), self.persist.committed().txid());
                 log!(Info, "sending database snapshot to client",
                     "total-bytes" => image.len(),
                     "size" => log::size(image.len()),

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use consensus::LogStore;
 use telemetry::{log, metrics};
+use types::mutant::{self, Mutant};
 
 use super::{Core, local::Local, observations, proposals::Doubt, stall};
-use crate::api::{Error, Outage, events::Observation};
+use crate::api::{Error, MaybeCaller, Outage, events::Observation};
 
 /// Machine load alone can delay a member for this long, regardless of its election timeout.
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
@@ -18,8 +19,15 @@ fn timeout(local: &Local) -> Duration {
 }
 
 impl Core {
-    /// Publishes whether this member can serve. If not, refuses the waiting writes and linearizable reads,
-    /// including those of this turn.
+    /// Whether a proposal of this caller is refused for lack of a leader.
+    pub(super) fn fails_fast(&self, caller: &MaybeCaller) -> bool {
+        self.leadership.outage == Some(Outage::NoLeader)
+            && self.raft.leader() == 0
+            && caller.as_ref().is_some_and(|caller| caller.fails_fast)
+    }
+
+    /// Publishes whether this member can serve. If not, and if another member may, refuses the waiting writes
+    /// and linearizable reads, including those of this turn.
     pub(super) fn check_outage(&mut self) {
         let now = self.local.now;
         let timeout = || timeout(&self.local);
@@ -41,9 +49,21 @@ impl Core {
                 None => log!(Info, "the member can serve again", "local-member-id" => member),
             }
         }
+        let refuses_early = outage == Some(Outage::NoLeader)
+            && (self.leadership.alternatives.may_exist(self.contact())
+                || mutant::is_on(Mutant::RefusedWithoutAlternative));
+        self.local.summary.set_refuses_early(refuses_early);
         match outage {
             None => {}
-            Some(Outage::NoLeader) => self.refuse_calls(&Error::NoLeader, Doubt::ConnectionLost),
+            Some(Outage::NoLeader) if refuses_early => {
+                self.refuse_calls(&Error::NoLeader, Doubt::ConnectionLost);
+            }
+            Some(Outage::NoLeader) => {
+                // Health checks ask whether the member serves now.
+                for read in self.barrier.take_impatient() {
+                    self.outbox.reply(read.reply_to, Err(Error::NoLeader));
+                }
+            }
             Some(Outage::StalledDisk) => {
                 // Calls are served from memory as long as possible. Refusing them only helps if another member's disk
                 // is faster.

@@ -30,14 +30,12 @@ use super::{
 use crate::{
     backend_thread::BackendJob,
     file_size::FileSize,
+    lease_owners::Records,
     log_thread::Journal,
     space::{Gauge, Level},
     worker::Worker,
 };
 
-/// A raft snapshot is made after this many bytes of entries, even if the number of entries is small. At startup,
-/// all entries since the last snapshot are kept in memory.
-const SNAPSHOT_BYTES: u64 = 256 << 20;
 /// A batch is full when its keys and values have this many bytes. Until the batch is durable, its data is in memory
 /// three times: as entries, rows and pages. Writing a batch also delays the log's writes.
 const BATCH_BYTES: u64 = 2 << 20;
@@ -93,6 +91,8 @@ pub(super) struct Persist {
     pub(super) installation: Installation,
     pub(super) sent: SentDatabases,
     pub(super) held_by_all: HeldByAll,
+    /// They are written before the next batch.
+    pub(super) lease_owners: Records,
     /// Reports the free space of the disk.
     gauge: Gauge,
 }
@@ -148,6 +148,7 @@ impl Persist {
             installation: Installation::default(),
             sent: SentDatabases::default(),
             held_by_all: HeldByAll::default(),
+            lease_owners: Records::default(),
             gauge,
         }
     }
@@ -175,7 +176,7 @@ impl Persist {
     /// The size that the file will have at least, once it has all puts. `put` is the total of bytes put so far.
     pub(super) fn expected_size(&self, put: u64) -> FileSize {
         let in_use = self.size.in_use + self.unflushed_bytes(put);
-        FileSize { total: self.size.total.max(in_use), in_use }
+        FileSize { total: self.size.total.max(in_use), in_use, ..self.size }
     }
 
     /// Bytes of puts that have not reached the backend yet. `put` is the total of bytes put so far.
@@ -194,7 +195,7 @@ impl Persist {
     }
 
     /// Whether a sealed batch is not durable yet.
-    fn is_busy(&self) -> bool {
+    pub(super) fn is_busy(&self) -> bool {
         self.waiting.is_some() || self.running.is_some()
     }
 
@@ -360,6 +361,9 @@ impl Persist {
         let Sealed { writes, batch, index, term, conf_state, membership } = sealed;
         let meta = SnapshotMeta { index, term, conf_state };
         self.running = Some((SnapshotBase { meta, membership }, put_bytes));
+        if !self.lease_owners.is_empty() {
+            self.thread.send(BackendJob::LeaseOwners(std::mem::take(&mut self.lease_owners)));
+        }
         self.thread.send(BackendJob::Commit { ops: writes, batch });
     }
 
@@ -440,9 +444,10 @@ impl Persist {
         let last = self.snapshots.last();
         let applied_since = index.saturating_sub(last);
         let forced = self.snapshots.take_forced(index) && applied_since > 0;
-        let many = journal.bytes_since_snapshot() > SNAPSHOT_BYTES && applied_since > 0;
+        let many =
+            journal.bytes_since_snapshot() > local.config.memory.log_since_snapshot && applied_since > 0;
         let due = applied_since > local.config.snapshot_count || many || forced;
-        raft_log::trim(raft.store_mut(), &meta, &data, due, self.held_by_all, &mut self.sent, local)?;
+        raft_log::trim(raft, &meta, &data, due, self.held_by_all, &mut self.sent, local)?;
         if due {
             log!(Info, "triggering snapshot",
                 "local-member-id" => local.member_id.to_string(),

@@ -5,16 +5,19 @@
 //!
 //! A hand-over interrupts writes and extends all leases, so the better member must have been up to date for a while, and
 //! that time doubles with each hand-over to it. The exception is a member that was there when this leader was elected,
-//! and only lacked entries: it gets the leadership as soon as it has caught up.
+//! and only lacked entries: it gets the leadership as soon as it has caught up, unless the last hand-over to it has failed.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 
 use consensus::{Message, Status};
 use state::State;
-use types::{MemberId, Moment};
+use types::{
+    MemberId, Moment,
+    mutant::{self, Mutant},
+};
 
 use super::{
     Raft, contact::Contact, local::Local, observations, raft::leads, ranking::Ranks, silence::Silence,
@@ -37,6 +40,8 @@ pub(super) struct Preference {
     last_leader: Option<MemberId>,
     /// The last term that this member was offered because it is the better member.
     preferred_in: Option<u64>,
+    /// The targets of hand-overs that have not been seen to lead since.
+    unconfirmed: BTreeSet<MemberId>,
     hold: Option<Hold>,
     /// `None` on a follower.
     tenure: Option<Tenure>,
@@ -109,6 +114,7 @@ impl Preference {
         let predecessor = self.last_leader;
         if raft.leader() != 0 {
             self.last_leader = Some(MemberId(raft.leader()));
+            self.unconfirmed.remove(&MemberId(raft.leader()));
         }
         self.tenure.take_if(|tenure| !leads(raft) || tenure.term != term);
         if !leads(raft) {
@@ -182,16 +188,17 @@ impl Preference {
         if is_held || status.transferee != 0 || status.pending_conf_index > state.applied() {
             return None;
         }
-        better.retain(|id| {
-            tenure.is_due_at_once(*id, contact) || tenure.is_steady(*id, self.backoffs.get(id), local)
-        });
+        let has_failed = |id| self.unconfirmed.contains(&id) && !mutant::is_on(Mutant::HandOverToCutOff);
+        let is_due_at_once = |id| tenure.is_due_at_once(id, contact) && !has_failed(id);
+        better.retain(|id| is_due_at_once(*id) || tenure.is_steady(*id, self.backoffs.get(id), local));
         let ranks = Ranks::among(&better, contact);
         let target = better.into_iter().min_by_key(|id| ranks.of(*id))?;
-        if !tenure.is_due_at_once(target, contact) {
+        if !is_due_at_once(target) {
             let attempts = self.backoffs.get(&target).map_or(0, |backoff| backoff.attempts);
             self.backoffs
                 .insert(target, Backoff { attempts: attempts.saturating_add(1), last_at: local.now });
         }
+        self.unconfirmed.insert(target);
         tenure.may_hurry = false;
         tenure.steady_since.clear();
         Some(target)

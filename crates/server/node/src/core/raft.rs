@@ -216,6 +216,19 @@ impl Core {
                 MemberId(message.from)
             ));
         }
+        if message.kind == MessageKind::Append {
+            self.limits.catching_up.heard(message.commit);
+            if !message.entries.is_empty() && self.is_overloaded() {
+                // As after any lost message, the leader sends these entries again.
+                return;
+            }
+        }
+        if matches!(message.kind, MessageKind::PreVote | MessageKind::Vote)
+            || message.kind == MessageKind::PreVoteResp && !message.reject
+        {
+            let contact = Contact::new(&self.local, &self.state, &*self.peers);
+            self.leadership.alternatives.lacks_leader(MemberId(message.from), contact);
+        }
         if message.kind == MessageKind::Snapshot {
             return self.take_snapshot(message);
         }
@@ -246,6 +259,16 @@ impl Core {
         } else {
             self.step(message);
         }
+    }
+
+    /// Whether more entries would exceed the memory limit, while work is in progress that frees some.
+    fn is_overloaded(&self) -> bool {
+        let bytes = || self.raft.store().bytes() + self.journal.bytes();
+        self.local.config.memory.backlog.is_some_and(|max| bytes() > max)
+            && (self.persist.installation.is_running()
+                || self.persist.is_busy()
+                || self.state.is_mid_entry()
+                || !self.journal.is_idle())
     }
 
     /// Whether a message from another leader proves that this member has lost entries. That is the case if this member

@@ -9,16 +9,10 @@ use state::State;
 use telemetry::log;
 use types::raft::{ConfState, Entry, SnapshotMeta, data_len};
 
-use super::{Raft, local::Local, sent_databases::SentDatabases};
+use super::{Raft, local::Local, raft::leads, sent_databases::SentDatabases};
 
-/// Bytes of entries to keep. The limit on the number of entries is not enough when values are
-/// large.
-const KEPT_BYTES_MAX: u64 = 64 << 20;
 /// A log that still has its first entry is kept for members that may join, up to this size.
 const WHOLE_BYTES_MAX: u64 = 4 << 20;
-/// The byte limit while a database is being sent to another member. If more entries accumulate, that member will
-/// need another database anyway.
-const SENDING_BYTES_MAX: u64 = 1 << 30;
 /// Entries are dropped in groups of this size (contract/semantics.md 14.12).
 const STEP: u64 = 100;
 
@@ -55,7 +49,7 @@ impl HeldByAll {
 /// # Errors
 /// When the log refuses the snapshot.
 pub(super) fn trim(
-    log: &mut MemLog,
+    raft: &mut Raft,
     meta: &SnapshotMeta,
     data: &Bytes,
     is_saved: bool,
@@ -65,7 +59,10 @@ pub(super) fn trim(
 ) -> Result<(), String> {
     let SnapshotMeta { index, conf_state, .. } = meta;
     let index = *index;
-    let step = if is_saved { 0 } else { STEP };
+    let memory = local.config.memory;
+    let kept_bytes = if leads(raft) { memory.leader_log } else { memory.kept_log };
+    let log = raft.store_mut();
+    let step = if is_saved || log.bytes() > memory.spare_log() { 0 } else { STEP };
     if index <= log.last_snapshot().meta.index.saturating_add(step) {
         return Ok(());
     }
@@ -75,10 +72,10 @@ pub(super) fn trim(
         None if serves_nobody(log, conf_state) => (0, 0),
         None => {
             let lacking = if serves_new_members(log) { u64::MAX } else { index.saturating_sub(held) };
-            (local.config.snapshot_catchup_entries.min(lacking), KEPT_BYTES_MAX)
+            (local.config.snapshot_catchup_entries.min(lacking), kept_bytes)
         }
-        Some(_) if log.bytes() <= SENDING_BYTES_MAX => return Ok(()),
-        Some(_) => (u64::MAX, SENDING_BYTES_MAX),
+        Some(_) if log.bytes() <= memory.sending_log => return Ok(()),
+        Some(_) => (u64::MAX, memory.sending_log),
     };
     let Some(last) = last_needless(log.iter(), log.bytes(), index, entries_max, bytes_max) else {
         return Ok(());
@@ -111,7 +108,7 @@ pub(super) fn trim_applied(
     if log.term(index) != Ok(meta.term) || !serves_nobody(log, &meta.conf_state) {
         return Ok(());
     }
-    trim(log, &meta, &state.membership(), false, HeldByAll::default(), sent, local)
+    trim(raft, &meta, &state.membership(), false, HeldByAll::default(), sent, local)
 }
 
 /// Whether a new member gets entries, as in etcd. Once the first entry is gone, it needs the database anyway.

@@ -9,7 +9,9 @@ use types::{KeyRange, LeaseId};
 use super::{
     Core,
     identity::{Identity, judge, judge_read},
-    leases, limits, member_changes, versions,
+    leases, limits,
+    loans::Loans,
+    member_changes, versions,
 };
 use crate::api::{
     Credentials, Error, MaybeCaller,
@@ -99,7 +101,9 @@ impl Core {
         let local = &self.local;
         let answer = match read {
             Read::Range(range) => return self.range(reply_to, subject, &range),
-            Read::RangeChunk(range) => range_chunk(&range, state, local.header(state)),
+            Read::RangeChunk(range) => {
+                range_chunk(&range, state, local.header(state), &mut self.large_reads.ranges.loans)
+            }
             Read::Weigh(range) => weigh(range, state),
             Read::Scan(mut scan) => {
                 self.limits.scan(&mut scan, &subject.user, state, local.now);
@@ -201,8 +205,10 @@ fn range_chunk(
     request: &pb::RangeRequest,
     state: &mut State,
     header: pb::ResponseHeader,
+    loans: &mut Loans,
 ) -> Result<Reply, Error> {
-    let RangeAnswer { rows, more, count, revision, rest: _ } = state.range_chunk(request)?;
+    let RangeAnswer { mut rows, more, count, revision, rest: _ } = state.range_chunk(request)?;
+    loans.lend_if_long(&mut rows);
     let header = pb::ResponseHeader { revision, ..header };
     Ok(Reply::RangeChunk(RangeParts { header, rows, more, count, rest: None }))
 }

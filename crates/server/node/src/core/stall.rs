@@ -12,6 +12,7 @@ use types::{MemberId, Moment};
 
 use super::{
     Raft,
+    contact::Contact,
     local::Local,
     observations,
     raft::leads,
@@ -44,7 +45,8 @@ fn log_waits(journal: &Journal, local: &Local) -> Option<Duration> {
 
 impl Stall {
     /// Whether raft may get ticks.
-    pub(super) fn may_tick(&mut self, raft: &mut Raft, journal: &Journal, local: &Local) -> bool {
+    pub(super) fn may_tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) -> bool {
+        let local = contact.local;
         let timeout = local.config.election_timeout();
         let waits = log_waits(journal, local);
         let Some(waits) = waits.filter(|waits| *waits > timeout / 2) else {
@@ -54,7 +56,7 @@ impl Stall {
         if !leads(raft) {
             return waits <= timeout;
         }
-        let Some(target) = ahead_of_own_disk(raft) else {
+        let Some(target) = ahead_of_own_disk(raft, contact) else {
             self.outrun_since = None;
             return true;
         };
@@ -79,8 +81,8 @@ impl Stall {
 }
 
 /// The voter with the longest log, if that is longer than the durable part of this leader's log.
-fn ahead_of_own_disk(raft: &Raft) -> Option<MemberId> {
+fn ahead_of_own_disk(raft: &Raft, contact: Contact<'_>) -> Option<MemberId> {
     let status = raft.status();
     let own = status.progress.get(&raft.id())?.matched;
-    longest_log(&status).filter(|(_, last)| *last > own).map(|(id, _)| id)
+    longest_log(&status, contact).filter(|(_, last)| *last > own).map(|(id, _)| id)
 }

@@ -49,13 +49,14 @@ pub(super) fn begin_transfer(target: MemberId, cause: Cause, raft: &mut Raft, lo
     raft.transfer_leader(target.0);
 }
 
-/// The responding voter with the longest durable log, other than this leader, and the last index of that log.
-pub(super) fn longest_log(status: &Status) -> Option<(MemberId, u64)> {
+/// Of the other voters that respond and could lead, the one with the longest durable log, and the last index of that log.
+pub(super) fn longest_log(status: &Status, contact: Contact<'_>) -> Option<(MemberId, u64)> {
     let voters = status.config.voters.ids();
     let others = status
         .progress
         .iter()
-        .filter(|(id, progress)| **id != status.basic.id && progress.recent_active && voters.contains(id));
+        .filter(|(id, progress)| **id != status.basic.id && progress.recent_active && voters.contains(id))
+        .filter(|(id, _)| contact.is_fit(MemberId(**id)));
     let (id, progress) = others.max_by_key(|(_, progress)| progress.matched)?;
     Some((MemberId(*id), progress.matched))
 }

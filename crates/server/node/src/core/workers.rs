@@ -1,13 +1,25 @@
 //! Handles reports of the backend and reader threads, and runs slices of large reads between turns.
 
-use super::{Core, after_flush::AfterFlush, maintenance};
+use super::{Core, after_flush::AfterFlush, deletions, loans::Shortage, maintenance};
 use crate::api::{
     Error,
     input::{BackendDone, JobOwner, ReadDone},
 };
 
 impl Core {
+    /// Ends the slow reads that would otherwise keep others from writing.
+    pub(super) fn make_readers_yield(&mut self) {
+        let ranges = &mut self.large_reads.ranges;
+        ranges.loans.recall_if_needed(&self.persist, &self.state, &self.local);
+        if self.compaction.is_held()
+            && Shortage::now(&self.persist, &self.state, &self.local) >= Shortage::Near
+        {
+            ranges.forget_blocking(self.local.now, std::time::Duration::ZERO);
+        }
+    }
+
     pub(super) fn step_large_reads(&mut self) {
+        self.large_reads.ranges.detach_step(&self.state, self.local.config.memory.detached_rows);
         let answer = self.large_reads.step(&self.state, &self.local);
         self.answer_read(answer);
         if let Some((reply_to, plan)) = self.large_reads.step_plan(&self.state) {
@@ -77,6 +89,13 @@ impl Core {
                 }
                 self.compaction.committed(deletes, self.local.now);
                 self.compaction.flushed(batch, &self.persist, &mut self.outbox);
+                self.make_readers_yield();
+                if self.apply_queue.awaits_backend
+                    && !deletions::is_backlogged(&self.state, self.local.config.memory.deletions)
+                {
+                    self.apply_queue.awaits_backend = false;
+                    self.apply_waiting();
+                }
             }
             BackendDone::Defragmented { done, snapshot, size } => {
                 self.state.refreshed(snapshot.clone());

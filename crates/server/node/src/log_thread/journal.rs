@@ -193,6 +193,11 @@ impl Journal {
         self.thread.send(LogJob::RemoveReceived { index });
     }
 
+    /// See [`LogJob::SaveNote`].
+    pub(crate) fn save_note(&self, path: std::path::PathBuf, text: String) {
+        self.thread.send(LogJob::SaveNote(Box::new((path, text))));
+    }
+
     /// See [`LogJob::LeaveOldKeys`].
     pub(crate) fn leave_old_keys(&mut self, data_key: u32, below: u64, may_retire: bool) {
         self.side_has_changed = true;

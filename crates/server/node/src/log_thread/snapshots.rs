@@ -54,6 +54,13 @@ impl LogThread {
             LogJob::LeaveOldKeys { data_key, below, may_retire } => {
                 self.leave_old_keys(data_key, below, may_retire).map_err(|e| e.to_string())?;
             }
+            LogJob::SaveNote(note) => {
+                let (path, text) = *note;
+                if let Err(error) = vfs::replace_file(&*self.disk, &path, text.as_bytes()) {
+                    telemetry::log!(Warn, "cannot write a file; the next start tries again",
+                        "path" => path.display().to_string(), "error" => error.to_string());
+                }
+            }
             LogJob::SyncSide => self.side.send(super::SideJob::Sync(self.wal.take_side_sync())),
             LogJob::Stop => {
                 self.sync_all()?;

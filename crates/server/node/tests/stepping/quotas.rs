@@ -46,7 +46,10 @@ impl Member {
     }
 
     fn on(disk: SimDisk) -> Member {
-        let config = Config { quota_bytes: Some(QUOTA_BYTES), ..config() };
+        Member::with(Config { quota_bytes: Some(QUOTA_BYTES), ..config() }, disk)
+    }
+
+    fn with(config: Config, disk: SimDisk) -> Member {
         let mut world = World::with(config, FakePeers::default(), disk);
         world.lead();
         let port = world.member.handle().port();
@@ -332,7 +335,8 @@ fn only_root_changes_limits_and_users_see_only_their_own() {
 
 #[test]
 fn leases_are_limited_for_each_user() {
-    let mut member = Member::new();
+    let disk = SimDisk::new();
+    let mut member = Member::on(disk.clone());
     member.add_users(&[("ann", "a", "b")]);
     let grant =
         |member: &mut Member, id| {
@@ -351,6 +355,70 @@ fn leases_are_limited_for_each_user() {
         .run(async |port, caller| port.lease_revoke(caller, pb::LeaseRevokeRequest { id: 1 }).await)
         .unwrap();
     assert_eq!([3, 4].map(|id| grant(&mut member, id)), [None, Some(Resource::Leases)]);
+
+    // The database has all grants by then, so the start applies none of them again.
+    member.pass(1000);
+    let mut member = Member::on(disk.crash(vfs::CrashPlan::LoseUnsynced));
+    member.log_in("ann");
+    assert_eq!(grant(&mut member, 4), Some(Resource::Leases));
+    member
+        .run(async |port, caller| port.lease_revoke(caller, pb::LeaseRevokeRequest { id: 3 }).await)
+        .unwrap();
+    assert_eq!([4, 5].map(|id| grant(&mut member, id)), [None, Some(Resource::Leases)]);
+}
+
+#[test]
+fn deletions_and_leases_stay_within_the_memory_limit() {
+    let memory = node::MemoryShares::of(Some(400_000));
+    let mut member = Member::with(Config { memory, ..config() }, SimDisk::new());
+    member
+        .run(async |port, caller| port.lease_grant(caller, pb::LeaseGrantRequest { id: 1, ttl: 600 }).await)
+        .unwrap();
+    let mut attach = |n: u64| {
+        member.run(async |port, caller| {
+            port.put(caller, pb::PutRequest { lease: 1, ..put_of(&format!("a{n:03}"), 1) }).await
+        })
+    };
+    let refused = (0..1000).find_map(|n| Some((n, attach(n).err()?)));
+    let Some((attached, Error::LeaseTooLarge { keys_max })) = refused else { panic!("{refused:?}") };
+    assert_eq!(attached, keys_max);
+    assert!(attach(0).is_ok(), "a key of the lease can still be written");
+    (0..100).for_each(|n| _ = member.put(&format!("b{n:03}"), 1).unwrap());
+
+    let too_large = Error::DeletionTooLarge { keys: attached + 100, keys_max };
+    assert_eq!(member.delete("a", "\0"), Err(too_large.clone()));
+    let delete = |key: &'static str, end: &'static str| pb::RequestOp {
+        request: Some(Op::RequestDeleteRange(pb::DeleteRangeRequest {
+            key: key.into(),
+            range_end: end.into(),
+            prev_kv: false,
+        })),
+    };
+    assert_eq!(member.txn(vec![delete("b", "c"), delete("a", "az")], Vec::new()).err(), Some(too_large));
+    // A key counts once. The next write waits for the backend, and is then applied.
+    member.txn(vec![delete("a", "b"), delete("a1", "a9")], Vec::new()).unwrap();
+    assert_eq!(member.delete("a", "\0"), Ok(100));
+}
+
+/// Without the memory to detach a list, it blocks compactions until the space is needed.
+#[test]
+fn a_list_that_cannot_be_detached_gives_way_to_writes() {
+    let mut config = Config { quota_bytes: Some(2 << 20), ..config() };
+    config.memory.detached_rows = 0;
+    config.work_limits.slice_rows = 2;
+    let mut member = Member::with(config, SimDisk::new());
+    member.txn(puts(&["a1", "a2", "a3", "a4", "a5"], 10), Vec::new()).unwrap();
+    for (rounds, expected) in [(3, Ok(())), (60, Err(Error::Rejected(Rejection::Compacted)))] {
+        let list = pb::RangeRequest { key: "a".into(), range_end: "b".into(), ..Default::default() };
+        let mut reply = member.run(async |port, caller| port.range(caller, list).await).unwrap();
+        for _ in 0..rounds {
+            member.put("busy", 50_000).unwrap();
+            let request = pb::CompactionRequest { revision: member.revision(), physical: false };
+            member.run(async |port, caller| port.compact(caller, request).await).unwrap();
+            member.pass(400);
+        }
+        assert_eq!(member.run(async |_, _| reply.fill(&mut Vec::new(), usize::MAX).await), expected);
+    }
 }
 
 /// There are enough keys for several steps, both among single keys and within one prefix.

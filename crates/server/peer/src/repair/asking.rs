@@ -254,6 +254,9 @@ impl Asker<'_> {
             .header(TE, HeaderValue::from_static("trailers"))
             .body(body_of(body))
             .map_err(|error| cannot(io::Error::other(error)))?;
+        if let Some(id) = self.request.founding {
+            crate::founding::add(node::FoundingClaim::Known(id), request.headers_mut());
+        }
         if let Some(id) = donor.id {
             request.headers_mut().insert(PROOF, self.secret.proof(id));
         }

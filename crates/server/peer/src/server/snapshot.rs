@@ -33,7 +33,7 @@ impl Server {
         allow_only(head, Method::POST, "POST")?;
         self.check(head)?;
         self.shared.add_sender(&head.headers);
-        let result = self.receive(remote, body, &mut receipt).await;
+        let result = self.receive(remote, head, body, &mut receipt).await;
         receipt.good = result.is_ok();
         result
     }
@@ -41,6 +41,7 @@ impl Server {
     async fn receive(
         &self,
         remote: &str,
+        head: &Parts,
         mut body: Posted,
         receipt: &mut Receipt,
     ) -> Result<Response<Body>, Refusal> {
@@ -90,6 +91,8 @@ impl Server {
             "remote-snapshot-sender-id" => receipt.from.clone(), "incoming-snapshot-index" => index,
             "incoming-snapshot-size-bytes" => bytes, "incoming-snapshot-size" => telemetry::log::size(bytes),
             "download-took" => telemetry::log::duration(receipt.start.elapsed()));
+        // This member may have learned its founding meanwhile.
+        self.check(head)?;
         self.hand_over(message).await?;
         Ok(refusal::no_content())
     }

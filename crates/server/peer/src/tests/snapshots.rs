@@ -215,3 +215,32 @@ fn every_failure_is_reported_once() {
     assert!(read.load(Ordering::SeqCst) < 64 << 20, "the file was read far ahead of the receiver");
     drop(socket);
 }
+
+/// The streams are open before the second member knows its founding.
+#[test]
+fn members_of_different_foundings_exchange_nothing() {
+    use node::{FoundingClaim, Peers};
+
+    let (mut one, mut other) = (TestMember::start(1), TestMember::start(2));
+    one.transport.claim_founding(FoundingClaim::parse("a").unwrap());
+    one.knows(&[&other]);
+    other.knows(&[&one]);
+    one.wait_streams(&other);
+    other.wait_streams(&one);
+    other.transport.claim_founding(FoundingClaim::parse("b").unwrap());
+    let there = plain(MessageKind::Heartbeat, &one, &other, 4);
+    let back = plain(MessageKind::Heartbeat, &other, &one, 4);
+    until("both know why", || {
+        one.transport.send(vec![there.clone()]);
+        other.transport.send(vec![back.clone()]);
+        [&one, &other].iter().all(|member| !member.transport.questions().rejections().is_empty())
+    });
+    let [there, back] = [snapshot(&one, &other, 9), snapshot(&other, &one, 9)];
+    for (member, message) in [(&mut one, there), (&mut other, back)] {
+        member.transport.send_file(message, file(100));
+        let mut inputs = std::iter::repeat_with(|| member.input());
+        let first = inputs.find(|input| !matches!(input, PeerInput::Unreachable(_)));
+        assert!(matches!(first, Some(PeerInput::SnapshotSent { delivered: false, .. })), "{first:?}");
+    }
+    assert!(one.snap_files().is_empty() && other.snap_files().is_empty());
+}

@@ -204,9 +204,13 @@ impl Call {
         };
         let trail = Trail::new(observers, method, caller.as_deref_mut(), &origin);
         let hold = thread.net.share.hold_request(cost, origin.open_requests);
+        let queue = caller.as_deref().and_then(|caller| settings.queue_of(caller, &thread));
+        if head.fails_fast {
+            caller.get_or_insert_default().fails_fast = true;
+        }
         Call {
             method,
-            queue: caller.as_deref().and_then(|caller| settings.queue_of(caller, &thread)),
+            queue,
             permit: None,
             caller,
             messages: messages(),

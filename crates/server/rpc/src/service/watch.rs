@@ -25,6 +25,7 @@ use self::watchers::Watchers;
 use crate::{
     call::{Call, decode_next},
     errors::Reason,
+    fairness::{Queue, WATCH_CREATION_BYTES, WATCH_RESPONSE_BYTES},
     messages::Messages,
     method::Method,
     metrics::{Shard, WatchBatch},
@@ -56,7 +57,8 @@ pub(super) async fn watch(call: &mut Call) -> Result<(), End> {
     call.receiving = true;
     let remote = call.remote().to_owned();
     let caller = Caller { remote: Some(remote.clone()), ..call.take_caller() };
-    let Call { thread, messages, exchange, trail, gather, .. } = call;
+    let Call { thread, messages, exchange, trail, gather, queue, .. } = call;
+    let queue = queue.as_deref();
     let trail = trail.as_deref();
     let (input, output) = thread.member.port.open_watch(caller);
     if let Some(interval) = gather {
@@ -66,8 +68,8 @@ pub(super) async fn watch(call: &mut Call) -> Result<(), End> {
     let watchers = Watchers::new(thread, &remote);
     tokio::select! {
         biased;
-        end = take_requests(thread, trail, messages, input, &answers, &watchers) => Err(end),
-        end = give_events(thread, trail, exchange, output, &answers, &watchers) => end,
+        end = take_requests(thread, trail, queue, messages, input, &answers, &watchers) => Err(end),
+        end = give_events(thread, trail, queue, exchange, output, &answers, &watchers) => end,
     }
 }
 
@@ -149,6 +151,7 @@ impl Answers {
 async fn take_requests(
     thread: &Thread,
     trail: Option<&Trail>,
+    queue: Option<&Queue>,
     messages: &mut Messages,
     input: WatchInput,
     answers: &Answers,
@@ -161,6 +164,9 @@ async fn take_requests(
         match decode_next::<WatchRequest>(thread, trail, Method::Watch, next) {
             Ok(Some(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) })) => {
                 create_watcher(create, trail, &input, watchers);
+                if let Some(queue) = in_force(queue, thread) {
+                    Box::pin(queue.pace(WATCH_CREATION_BYTES)).await;
+                }
             }
             Ok(Some(request)) => input.send(request),
             Ok(None) => break,
@@ -191,6 +197,10 @@ fn create_watcher(
     input.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
 }
 
+fn in_force<'a>(queue: Option<&'a Queue>, thread: &Thread) -> Option<&'a Queue> {
+    queue.filter(|queue| queue.is_in_force(thread.net.now()))
+}
+
 fn is_memory_scarce(thread: &Thread) -> bool {
     let share = &thread.net.share;
     share.available() < share.total() / 2
@@ -199,6 +209,7 @@ fn is_memory_scarce(thread: &Thread) -> bool {
 async fn give_events(
     thread: &Thread,
     trail: Option<&Trail>,
+    queue: Option<&Queue>,
     exchange: &mut Exchange,
     mut output: WatchOutput,
     answers: &Answers,
@@ -210,11 +221,15 @@ async fn give_events(
             Some(frame) => Some(frame.map_err(Reason::from)?),
             None => return Err(Reason::WatchCanceled.into()),
         };
+        let queue = in_force(queue, thread);
         let began = Instant::now();
         let mut left = WatchBatch::default();
         // All available frames are sent in one write, because a stream often has many watchers.
         let mut batch = Vec::new();
         while let Some(frame) = next {
+            if let Some(queue) = queue {
+                Box::pin(queue.pace(WATCH_RESPONSE_BYTES + frame.body().len())).await;
+            }
             left.count(frame.events());
             if frame.events() == 0 {
                 record_answer(&frame, trail, watchers);

@@ -78,6 +78,10 @@ impl Knobs {
         &self.outages
     }
 
+    pub(super) fn refuses_early(&self) -> bool {
+        self.outages.current() == Some(node::Outage::NoLeader)
+    }
+
     pub(super) fn is_handing_over(&self) -> bool {
         self.handing_over.load(SeqCst)
     }

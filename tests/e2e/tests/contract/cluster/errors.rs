@@ -152,7 +152,8 @@ fn a_lost_quorum() {
     health.send(&HealthCheckRequest::default());
     health.finish();
     assert_eq!(health.message().status(), ServingStatus::Serving);
-    others.iter().for_each(|other| cluster.members[*other].kill());
+    // Silent members may be serving other clients.
+    others.iter().for_each(|other| cluster.members[*other].signal("STOP"));
     let first = client.fails(put("k", "v"));
     assert_eq!(client.with("hasleader", b"true").fails(range("k")), promised("ErrGRPCNoLeader"));
     let own = pb::RangeRequest { serializable: true, ..range("k") };
@@ -174,6 +175,7 @@ fn a_lost_quorum() {
     assert!(ready.text().contains("linearizable_read failed: etcdserver: no leader"), "{}", ready.text());
     assert_eq!(cluster.members[leader].get("/livez").text(), "ok\n");
 
+    others.iter().for_each(|other| cluster.members[*other].kill());
     cluster.restart(others[0]);
     assert_eq!(health.message().status(), ServingStatus::Serving);
     put_ok(&client, "k", "v");

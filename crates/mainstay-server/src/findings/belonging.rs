@@ -1,0 +1,68 @@
+//! Finds that a member is not in the cluster that it should be in, or that the others do not accept it.
+
+use std::sync::{Arc, OnceLock};
+
+use doctor::{Action, Finding, Kind, Step, Weight};
+use peer::Rejection;
+use types::MemberId;
+
+/// The sources of these findings.
+#[derive(Default)]
+pub(crate) struct Belonging {
+    /// Empty for a member without a peer port.
+    pub(crate) questions: OnceLock<peer::Questions>,
+    /// Set if `--join` names another cluster.
+    pub(crate) ignored_join: Arc<OnceLock<Finding>>,
+}
+
+impl Belonging {
+    /// The findings, without the affected member.
+    pub(super) fn examine(&self, own: MemberId) -> Vec<Finding> {
+        let rejections = self.questions.get().map(peer::Questions::rejections).unwrap_or_default();
+        let found = rejections.into_iter().map(|(by, why)| of_rejection(own, by, &why));
+        found.chain(self.ignored_join.get().cloned()).collect()
+    }
+
+    /// A member that the others refuse cannot tell whether they have a quorum, and must not advise a recovery from that.
+    pub(super) fn drop_guesses(&self, found: &mut Vec<Finding>) {
+        let rejections = self.questions.get().map(peer::Questions::rejections).unwrap_or_default();
+        if rejections.is_empty() {
+            return;
+        }
+        let is_running = |at: &String| rejections.iter().any(|(id, _)| id.to_string() == *at);
+        found.retain(|finding| match finding.kind {
+            Kind::NotServing | Kind::NoQuorum => false,
+            Kind::MemberDown => !finding.at.iter().all(is_running),
+            _ => true,
+        });
+    }
+}
+
+fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
+    let (kind, what, why, next, cure) = match rejection {
+        Rejection::OtherFounding { own, theirs } => (
+            Kind::OtherFounding,
+            format!("member {by} belongs to founding {theirs} of the cluster, and this one to founding {own}"),
+            "members that started with empty or restored directories have created the cluster again. The two hold different data and exchange none; the majority may be the side that has lost it",
+            "delete and replace nothing yet. Stop the members, and compare their directories with `mainstay recover plan DATA-DIR`. To keep the data of a minority, follow that plan; otherwise move its directories away, and start it with --replace-lost-member".to_owned(),
+            // Only a person can choose which data to give up.
+            Vec::new(),
+        ),
+        Rejection::Unconfirmed(reason) => (
+            Kind::MemberRefused,
+            format!("member {by} sends no messages to this one: {reason}"),
+            "with authentication, members only talk to a member that they reach at its peer URL, or whose certificate is a member's. The cluster itself may be well",
+            format!("make the peer URL in `mainstay member list` lead to this member (DNS, firewall), or change it at another member with `mainstay member update {own} PEER_URL`; no restart is needed"),
+            vec![Step::of(Action::FixNetwork)],
+        ),
+    };
+    Finding {
+        kind,
+        weight: Weight::Fail,
+        what,
+        at: Vec::new(),
+        why: why.into(),
+        next: next.as_str().into(),
+        cure,
+    }
+}

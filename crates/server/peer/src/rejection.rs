@@ -1,0 +1,21 @@
+//! Why a member of the same cluster refuses to send messages to this one.
+
+use node::FoundingId;
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Rejection {
+    /// One of the two belongs to a cluster that was created again with the same flags.
+    #[error(
+        "it belongs to founding {theirs} of the cluster, and this member to founding {own}: one of them was created by members that started with empty or restored directories, so they exchange no data"
+    )]
+    OtherFounding {
+        /// The founding of this member.
+        own: FoundingId,
+        /// That of the other.
+        theirs: FoundingId,
+    },
+    /// The guard of its peer port does not take this one for a member. Holds the reason that it gives.
+    #[error("it cannot confirm that this is a member: {0}")]
+    Unconfirmed(String),
+}
