@@ -99,6 +99,8 @@ pub(crate) struct SlowReader {
     pub(crate) reads_at: u64,
     /// Set at that time. The call must then be polled.
     pub(crate) reads: Rc<Cell<bool>>,
+    /// Whether writes need the space that it holds.
+    pub(crate) may_be_ended: bool,
 }
 
 async fn wait_for(reader: Option<SlowReader>) {

@@ -12,6 +12,7 @@ use crate::{
     machine::{Life, OpenCall},
     options::{MILLIS, SECOND},
     quotas::changes_limit,
+    trials::READER,
     world::{Event, World},
 };
 
@@ -151,6 +152,21 @@ impl World {
     }
 
     pub(crate) fn call(&mut self, client: usize, machine_index: usize, ask: Ask) {
+        self.call_with(client, machine_index, ask, None);
+    }
+
+    /// Without a `reader`, it is drawn whether the client reads its reply late.
+    pub(crate) fn call_with(
+        &mut self,
+        client: usize,
+        machine_index: usize,
+        ask: Ask,
+        reader: Option<SlowReader>,
+    ) {
+        if matches!(ask, Ask::MoveLeader(_) | Ask::Add(_) | Ask::Promote(_) | Ask::Remove(_) | Ask::Alarm(_))
+        {
+            self.end_calm();
+        }
         let who = match &ask {
             _ if client >= CACHES => Who::Internal,
             // These calls need admin rights, so they are usually made as root.
@@ -162,7 +178,7 @@ impl World {
         };
         let applied = self.raft.applied_by(self.machines[machine_index].id.0);
         let called = self.history.called(&ask, self.now, applied);
-        let reader = self.slow_reader(client, machine_index, &ask);
+        let reader = reader.or_else(|| self.slow_reader(client, machine_index, &ask));
         let Some(life) = &mut self.machines[machine_index].life else { return };
         let pending = call(life.port.clone(), &who, ask.clone(), reader.clone());
         life.calls.push(OpenCall { client, who, ask, called, pending, reader });
@@ -183,7 +199,7 @@ impl World {
         }
         let reads_at = self.now + *self.load.random.pick(&[SECOND, 10 * SECOND, 70 * SECOND]);
         self.heap.plan(reads_at, Event::Readers { machine_index });
-        Some(SlowReader { reads_at, reads: Rc::default() })
+        Some(SlowReader { reads_at, reads: Rc::default(), may_be_ended: false })
     }
 
     /// Lets the slow clients of a member read, if their time has come or the run is ending.
@@ -213,6 +229,8 @@ impl World {
         let shown = outcome.as_ref().map_or(-1, Answer::revision);
         self.trace.note(self.now, "answer", &[machine_index as u64, client as u64, shown as u64]);
         self.count(if outcome.is_ok() { ask.name() } else { "call failed" });
+        let served = self.check_served(machine_index, &ask, called.at, &outcome);
+        self.judge(served);
         if let Ok(Answer::KeepAlive(renewed)) = &outcome
             && renewed.header.as_ref().is_some_and(|header| header.raft_term < self.raft.newest_term_led())
         {
@@ -230,8 +248,11 @@ impl World {
             self.count("refused for lack of space");
         } else if let Err(node::Error::Rejected(node::Rejection::Compacted)) = &outcome
             && ask.is_read()
-            && reader.is_some()
-            && self.now - called.at >= READ_PAUSE_TOLERATED
+            && reader.is_some_and(|reader| {
+                reader.may_be_ended
+                    || self.was_full(called.at)
+                    || self.now - called.at >= READ_PAUSE_TOLERATED
+            })
         {
             self.count("slow read dropped");
         } else {
@@ -262,6 +283,8 @@ impl World {
         }
         if client == PROBE {
             self.probed.insert(machine_index, outcome);
+        } else if client == READER {
+            self.count(if outcome.is_ok() { "slow list finished" } else { "slow list ended" });
         } else if client == OPERATOR {
             self.on_operator_reply(machine_index, &outcome);
         } else if client == BACKUP {
@@ -326,7 +349,7 @@ impl World {
                 self.operator_lost();
             } else if open.client == BACKUP {
                 self.backup_lost();
-            } else if open.client != PROBE && !self.cache_lost_list(open) {
+            } else if open.client != PROBE && open.client != READER && !self.cache_lost_list(open) {
                 let think = self.think();
                 let think = self.load.random.around(think);
                 self.heap.plan(self.now + think, Event::Client { client: open.client });

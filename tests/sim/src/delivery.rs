@@ -17,7 +17,7 @@ use crate::{
 const UNREACHABLE_PAUSE: u64 = 100 * MILLIS;
 
 impl World {
-    fn index_of(&self, id: u64) -> Option<usize> {
+    pub(crate) fn index_of(&self, id: u64) -> Option<usize> {
         self.machines.iter().position(|machine| machine.id == MemberId(id))
     }
 
@@ -121,13 +121,14 @@ impl World {
     /// Connections were cut or restored, or members have started or exited: updates which members can reach
     /// each other.
     pub(crate) fn reach_changed(&mut self) {
+        self.end_calm();
         for (one, other) in pairs(self.machines.len()) {
-            let open = self.machines[other].life.is_some()
-                && !self.network.is_cut(one, other)
-                && !self.network.is_cut(other, one);
+            let is_cut = self.network.is_cut(one, other) || self.network.is_cut(other, one);
+            let open = self.machines[other].life.is_some() && !is_cut;
             let id = self.machines[other].id;
             self.machines[one].set_clock(self.now);
             self.machines[one].set_reach(id, open);
+            self.machines[one].endpoint.set_down(id, !open && !is_cut);
         }
     }
 }

@@ -73,6 +73,7 @@ impl World {
         let trouble =
             *self.chance.pick(&[LeaderKilled, LeaderPaused, SlowDisk, CutOff, FalseEvidence, Deposed]);
         self.count("drill");
+        self.end_calm();
         match trouble {
             LeaderKilled | LeaderPaused => {
                 // The first writes may be at any stage when the leader is lost.

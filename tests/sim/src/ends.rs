@@ -20,6 +20,10 @@ const NO_SPACE: &str = "No space left on device";
 impl World {
     /// A machine starts its member, if that is allowed.
     pub(crate) fn start(&mut self, machine_index: usize) {
+        let down_until = self.machines[machine_index].down_until;
+        if down_until > self.now {
+            return self.heap.plan(down_until, Event::Start { machine_index });
+        }
         let life_seed = self.chance.next();
         let machine = &mut self.machines[machine_index];
         if machine.life.is_some()
@@ -45,7 +49,8 @@ impl World {
                 let figures = machine.life.as_ref().and_then(|life| life.stepped.figures());
                 let id = machine.id.0;
                 if let Some(figures) = figures {
-                    let checked = self.raft.started(id, &figures);
+                    let checked =
+                        self.raft.started(id, &figures).and_then(|()| self.check_start_memory(machine_index));
                     self.judge(checked);
                 }
                 self.reach_changed();

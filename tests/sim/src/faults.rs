@@ -45,6 +45,7 @@ impl World {
 
     fn strike_with(&mut self, kind: FaultKind) {
         let machine_index = self.victim();
+        self.end_calm();
         self.hand_overs = crate::sites::HandOvers::default();
         if kind.happens_at_once() && (kind.is_of_network() || self.machines[machine_index].life.is_some()) {
             self.count(kind.name());

@@ -11,7 +11,7 @@ use std::{
 };
 
 use node::{
-    BootError, Config, Port, TokenKind, WatchInput, WatchOutput,
+    BootError, Config, MemoryShares, Port, TokenKind, WatchInput, WatchOutput,
     stepping::{ManualClock, Part, Stepped},
 };
 use types::{MemberId, Moment};
@@ -40,7 +40,7 @@ pub(crate) struct Machine {
     /// See [`Options::small_steps`].
     pub(crate) small_steps: bool,
     /// See [`Options::small_memory`].
-    small_memory: bool,
+    pub(crate) small_memory: bool,
     /// The original flags, saved while `config` holds those for replacing a lost member.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
@@ -62,6 +62,8 @@ pub(crate) struct Machine {
     started_unix_ms: Option<u64>,
     /// The end of the current or last pause of the machine.
     pub(crate) paused_until: u64,
+    /// Its member does not start before this time.
+    pub(crate) down_until: u64,
     /// The time until which its disk finishes no operation.
     pub(crate) stalled_until: u64,
     /// How long each operation of its disk takes, and until when.
@@ -106,6 +108,7 @@ pub(crate) struct Life {
     pub(crate) number: u64,
     pub(crate) stepped: Stepped,
     pub(crate) port: Port,
+    pub(crate) memory: MemoryShares,
     /// Exchanges requests and replies with the core; `None` once the core has exited.
     drive: Option<Pin<Box<dyn Future<Output = ()>>>>,
     woken: Arc<Flag>,
@@ -201,6 +204,7 @@ impl Machine {
             wall_off: 0,
             started_unix_ms: None,
             paused_until: 0,
+            down_until: 0,
             stalled_until: 0,
             slow_disk: (0, 0),
             mixed: options.mixed,
@@ -250,7 +254,15 @@ impl Machine {
             let mut random = Random::stream(seed, "memory");
             config.log_queue_bytes_max = *random.pick(&[300, 3_000, 30_000]);
             config.work_limits.sorted_bytes = *random.pick(&[500, 5_000, 50_000]);
+            // The entries that follow a database must fit, or its receiver never catches up.
+            config.memory = MemoryShares {
+                sending_log: config.memory.sending_log,
+                // No real limit is smaller than one entry.
+                leader_log: config.memory.leader_log,
+                ..MemoryShares::of(Some(*random.pick(&[20_000, 400_000])))
+            };
         }
+        let memory = config.memory;
         self.endpoint = Endpoint::new(self.mixed);
         let endpoint = self.endpoint.clone();
         let disk = Arc::clone(&self.opened);
@@ -265,6 +277,7 @@ impl Machine {
         let driven = port.clone();
         self.life = Some(Life {
             number: self.lives,
+            memory,
             stepped,
             port,
             drive: Some(Box::pin(async move { driven.drive().await })),

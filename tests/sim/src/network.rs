@@ -7,7 +7,7 @@ use std::{
 };
 
 use consensus::{Message, MessageKind};
-use node::{PeerAddress, Peers, SnapshotImage, Standing};
+use node::{FoundingClaim, PeerAddress, Peers, SnapshotImage, Standing};
 use types::MemberId;
 
 use crate::{
@@ -35,6 +35,10 @@ struct Post {
     /// The id of this member, once it has started.
     own: MemberId,
     announced: Option<Standing>,
+    claimed: Option<FoundingClaim>,
+    claims: BTreeMap<MemberId, Option<FoundingClaim>>,
+    /// The members that refuse connections.
+    down: BTreeSet<MemberId>,
     /// The round trip to each other member, and its standing.
     learned: BTreeMap<MemberId, (Duration, Option<Standing>)>,
     /// See [`Options::mixed`].
@@ -69,6 +73,23 @@ impl Endpoint {
         self.post().learned.insert(id, (round_trip, standing));
     }
 
+    /// What this member says about its founding.
+    pub(crate) fn claimed(&self) -> Option<FoundingClaim> {
+        self.post().claimed
+    }
+
+    pub(crate) fn hear_claim(&self, id: MemberId, claim: Option<FoundingClaim>) {
+        self.post().claims.insert(id, claim);
+    }
+
+    pub(crate) fn set_down(&self, id: MemberId, is_down: bool) {
+        if is_down {
+            self.post().down.insert(id);
+        } else {
+            self.post().down.remove(&id);
+        }
+    }
+
     /// Sets whether `id` is reachable, and since when.
     pub(crate) fn set_active(&self, id: MemberId, since: Option<Instant>) {
         let mut post = self.post();
@@ -94,6 +115,18 @@ impl Peers for Endpoint {
 
     fn active_since(&self, id: MemberId) -> Option<Instant> {
         self.post().active.get(&id).copied()
+    }
+
+    fn is_down(&self, id: MemberId) -> bool {
+        self.post().down.contains(&id)
+    }
+
+    fn claim_founding(&self, claim: FoundingClaim) {
+        self.post().claimed = Some(claim);
+    }
+
+    fn founding(&self, id: MemberId) -> Option<FoundingClaim> {
+        *self.post().claims.get(&id)?
     }
 
     fn fails_over(&self, id: MemberId) -> bool {
@@ -171,6 +204,15 @@ impl Network {
 
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut.contains(&(from, to))
+    }
+
+    /// Whether each link either delivers all messages in time, or is cut both ways.
+    pub(crate) fn is_steady(&self, now: u64) -> bool {
+        self.loss == 0
+            && self.reordering == 0
+            && self.lossy.is_empty()
+            && self.late.2.max(self.far.2).max(self.stuck.1).max(self.proposals_held) <= now
+            && self.cut.iter().all(|(from, to)| self.is_cut(*to, *from))
     }
 
     pub(crate) fn cut(&mut self, from: usize, to: usize) {

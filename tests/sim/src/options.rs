@@ -85,13 +85,44 @@ pub struct Options {
     /// Whether members handle requests in very small steps, with different limits for each member and each start.
     /// Nearly all transactions, lists and deletions then take the code paths for large requests.
     pub small_steps: bool,
-    /// Whether members have very little memory for waiting proposals and for sorting.
+    /// Whether members have very little memory for waiting proposals, sorting, the log, slow readers and deletions.
     pub small_memory: bool,
     /// Whether clients sometimes wait long before they read the rows of a large reply.
     pub slow_readers: bool,
+    /// The lasting trouble at the end of the run.
+    pub trial: Trial,
     /// Enables an incorrect method to find a cache's latest state: asking a single member. Never set by a
     /// seed; a test checks that it is detected.
     pub asks_one_member: bool,
+}
+
+/// A lasting trouble in which the cluster must serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trial {
+    /// Most links are cut, but one member reaches a quorum.
+    PartialLinks,
+    /// A member catches up with a client that has a write rate.
+    CatchingUp,
+    /// Most members are down for some seconds.
+    NoQuorum,
+    /// No member has the identity of its founding.
+    Upgrade,
+    /// A list is read late, while more than the quota is written.
+    SlowReader,
+    /// The same with many lists of different revisions.
+    StalledReaders,
+}
+
+impl Trial {
+    /// All of them.
+    pub const ALL: [Trial; 6] = [
+        Trial::PartialLinks,
+        Trial::CatchingUp,
+        Trial::NoQuorum,
+        Trial::Upgrade,
+        Trial::SlowReader,
+        Trial::StalledReaders,
+    ];
 }
 
 /// Where the members run, and which of them should lead. The arrays repeat for further machines.
@@ -206,6 +237,12 @@ impl Options {
             small_steps: Random::stream(seed, "steps").one_in(2),
             small_memory: Random::stream(seed, "memory").one_in(4),
             slow_readers: Random::stream(seed, "readers").one_in(3),
+            // Only larger clusters have members that reach the leader, but no quorum.
+            trial: if members > 3 && Random::stream(seed, "links").one_in(2) {
+                Trial::PartialLinks
+            } else {
+                *Random::stream(seed, "trial").pick(&Trial::ALL)
+            },
             asks_one_member: false,
         }
     }

@@ -26,20 +26,8 @@ impl World {
         if self.over {
             return Ok(());
         }
-        self.disturbances += 1;
-        self.reach_changed();
-        for machine_index in 0..self.machines.len() {
-            let machine = &mut self.machines[machine_index];
-            machine.paused_until = 0;
-            machine.stalled_until = 0;
-            machine.slow_disk = (0, 0);
-            machine.disk.clear_faults();
-            // Slow watchers and slow clients read at normal speed now.
-            self.release_readers(machine_index);
-        }
-        // Calls may wait until their timeout, and then leaders may have to be elected.
-        let timeout = 40 * SECOND + 30 * self.options.election_timeout();
-        self.wait("all members agree", timeout, World::agrees)?;
+        self.recover()?;
+        let timeout = self.time_to_agree();
         self.clear_alarms()?;
         for machine_index in self.staying() {
             self.write(machine_index)?;
@@ -56,7 +44,31 @@ impl World {
         self.settle_leadership()?;
         self.wait_for_leases()?;
         self.wait("all members agree at the end", timeout, World::agrees)?;
-        self.drill()
+        self.drill()?;
+        self.recover()?;
+        self.trial()
+    }
+
+    /// Mends the network and the machines, and waits until all members agree.
+    pub(crate) fn recover(&mut self) -> Checked {
+        self.network.mend();
+        self.disturbances += 1;
+        self.reach_changed();
+        for machine_index in 0..self.machines.len() {
+            let machine = &mut self.machines[machine_index];
+            machine.paused_until = 0;
+            machine.stalled_until = 0;
+            machine.slow_disk = (0, 0);
+            machine.disk.clear_faults();
+            // Slow watchers and slow clients read at normal speed now.
+            self.release_readers(machine_index);
+        }
+        self.wait("all members agree", self.time_to_agree(), World::agrees)
+    }
+
+    /// Calls may wait until their timeout, and then leaders may have to be elected.
+    fn time_to_agree(&self) -> u64 {
+        40 * SECOND + 30 * self.options.election_timeout()
     }
 
     /// Runs the simulation until `done` returns `true`. Fails after `timeout`.
@@ -121,7 +133,11 @@ impl World {
     }
 
     /// Calls a member until it answers.
-    fn insist(&mut self, machine_index: usize, ask: Ask) -> Result<Answer, crate::check::Violation> {
+    pub(crate) fn insist(
+        &mut self,
+        machine_index: usize,
+        ask: Ask,
+    ) -> Result<Answer, crate::check::Violation> {
         let deadline = self.now + 30 * SECOND;
         loop {
             self.probe(machine_index, ask.clone());

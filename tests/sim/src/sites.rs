@@ -88,6 +88,11 @@ impl World {
             return Ok(());
         }
         self.count("hand-over to a better member");
+        if !self.has_first_members()
+            || self.index_of(message.to).is_some_and(|target| self.reaches_quorum(target))
+        {
+            self.end_calm();
+        }
         let earlier = if message.term == self.hand_overs.term + 1 { self.hand_overs.count } else { 0 };
         self.hand_overs = HandOvers { term: message.term, count: earlier + 1 };
         if self.hand_overs.count > self.machines.len() {

@@ -51,6 +51,8 @@ pub(crate) enum Event {
     Standings,
     /// The best member fails once more.
     Flicker,
+    /// The service is checked.
+    Service,
     /// A fault occurs.
     Strike,
     /// An additional fault occurs, outside of the regular interval.
@@ -103,6 +105,7 @@ pub(crate) struct World {
     pub(crate) disturbances: u64,
     /// Calls that clients make next.
     pub(crate) next_calls: BTreeMap<usize, crate::call::Ask>,
+    pub(crate) calm: crate::service::Calm,
     pub(crate) hunt: crate::hunt::Hunt,
     pub(crate) hand_overs: crate::sites::HandOvers,
     pub(crate) crash_loop: crate::loops::CrashLoop,
@@ -164,6 +167,7 @@ impl World {
             counters: BTreeMap::new(),
             disturbances: 0,
             next_calls: BTreeMap::new(),
+            calm: crate::service::Calm::default(),
             hunt: crate::hunt::Hunt::default(),
             hand_overs: crate::sites::HandOvers::default(),
             crash_loop: crate::loops::CrashLoop::default(),
@@ -184,6 +188,7 @@ impl World {
         world.plan_backups();
         world.plan_rotation();
         world.plan_sites();
+        world.heap.plan(SECOND, Event::Service);
         world.heap.plan(10 * SECOND, Event::Strike);
         if world.options.membership || world.options.members > 2 {
             world.heap.plan(12 * SECOND, Event::Operator);
@@ -245,6 +250,10 @@ impl World {
             Event::Client { client } => self.client(client),
             Event::Readers { machine_index } => self.release_readers(machine_index),
             Event::Watcher { watcher } => self.watcher(watcher),
+            Event::Service => {
+                let checked = self.check_service();
+                self.judge(checked);
+            }
             Event::Backup => self.backup(),
             Event::Operator => self.operate(),
             Event::Strike | Event::Accident | Event::Rotate | Event::Flicker if self.settling => {}

@@ -168,3 +168,20 @@ fn the_last_checks_wait_for_a_member_that_is_still_stopping() {
 fn a_stop_of_a_member_that_is_down_does_not_apply_to_its_next_start() {
     passed(1_798_894_397_000_635, Duration::from_secs(6));
 }
+
+#[test]
+fn the_cluster_serves_in_each_lasting_trouble() {
+    let shown = [
+        "write that had to be served",
+        "trial with a member that catches up",
+        "trial without a quorum",
+        "trial of an upgrade",
+        "slow list finished",
+        "slow list ended",
+    ];
+    for (trial, what) in sim::Trial::ALL.into_iter().zip(shown) {
+        let options = Options { trial, faults: Vec::new(), ..Options::steady() };
+        let report = run_with(1, options, Duration::from_secs(3), false).unwrap_or_else(|f| panic!("{f}"));
+        assert!(report.counters.contains_key(what), "no {what}: {:?}", report.counters);
+    }
+}

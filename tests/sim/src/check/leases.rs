@@ -85,6 +85,13 @@ impl LeaseChecks {
         self.held.iter().filter(move |(_, held)| due(held) < now).map(|(id, _)| *id)
     }
 
+    /// A lease that should have ended by `now`, on the slowest clock, if no leader has started it again after `started`.
+    pub(crate) fn late(&self, started: u64, now: u64) -> Option<i64> {
+        let end =
+            |held: &Held| held.renewed_at.max(started) + held.ttl + held.ttl / 1_000_000 * 2 * self.drift;
+        self.held.iter().find(|(_, held)| end(held) < now).map(|(id, _)| *id)
+    }
+
     /// The longest TTL of an existing lease.
     pub(crate) fn ttl_max(&self) -> u64 {
         self.held.values().map(|held| held.ttl).max().unwrap_or(0)
