@@ -352,3 +352,18 @@ func (s *Server) status(ctx context.Context) (*pb.StatusResponse, error) {
 	defer cancel()
 	return c.Maintenance.Status(ctx, &pb.StatusRequest{})
 }
+
+// Respawn starts member i again with further flags, and does not wait until it serves.
+func (c *Cluster) Respawn(i int, args ...string) *Server {
+	c.t.Helper()
+	old := c.Members[i]
+	opts := old.opts
+	opts.Args = append(append([]string{}, opts.Args...), args...)
+	s, err := spawn(old.Bin, opts, old.at)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	endWith(c.t, s)
+	c.Members[i] = s
+	return s
+}

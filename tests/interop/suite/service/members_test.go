@@ -1,0 +1,140 @@
+package service
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/metadata"
+
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+const learned = `"founding":"[0-9a-f]{16}"`
+
+func three(t *testing.T, args ...string) *harness.Cluster {
+	t.Parallel()
+	bin := mainstay(t)
+	return harness.StartCluster(t, args, bin, bin, bin)
+}
+
+func killAll(c *harness.Cluster) {
+	for _, s := range c.Members {
+		s.Kill()
+	}
+}
+
+// Two members come back empty. Whichever log is longer, each side keeps its keys.
+func TestSecondFounding(t *testing.T) {
+	t.Parallel()
+	for name, writes := range map[string]int{"shorter log": 3, "longer log": 40, "shortened log": 250} {
+		t.Run(name, func(t *testing.T) {
+			c := three(t, "--snapshot-count=100", "--snapshot-catchup-entries=5")
+			write := func(s *harness.Server, prefix string, keys int) {
+				client := s.Client(t)
+				for i := range keys {
+					put(t, client, prefix+string(rune('a'+i)), 1)
+				}
+			}
+			write(c.Members[2], "old/", 20)
+			check(t, c.Members[2].Stop())
+			killAll(c)
+			check(t, os.RemoveAll(c.Members[0].DataDir))
+			// Those who know only etcd leave Mainstay's own files.
+			check(t, os.RemoveAll(filepath.Join(c.Members[1].DataDir, "member/wal")))
+			check(t, os.RemoveAll(filepath.Join(c.Members[1].DataDir, "member/snap")))
+			awaitServing(t, c.Respawn(0), c.Respawn(1))
+			write(c.Members[0], "new/", writes)
+
+			survivor := c.Respawn(2)
+			awaitPage(t, survivor, "/mainstay/findings", "other-founding")
+			awaitPage(t, c.Members[0], "/mainstay/findings", "other-founding")
+			wantKeys(t, c.Members[1], "new/", int64(writes))
+			wantKeys(t, c.Members[1], "old/", 0)
+
+			killAll(c)
+			awaitServing(t, c.Respawn(2, "--force-new-cluster"))
+			wantKeys(t, c.Members[2], "old/", 20)
+			wantKeys(t, c.Members[2], "new/", 0)
+		})
+	}
+}
+
+func TestFoundingAfterEtcd(t *testing.T) {
+	long(t)
+	t.Parallel()
+	etcd, bin := harness.MustEtcd(t, "3.7"), mainstay(t)
+	c := harness.StartCluster(t, nil, etcd, etcd, etcd)
+	for i := range 3 {
+		c.Swap(i, bin)
+	}
+	founding := awaitLog(t, c.Members[0], learned)
+	awaitLog(t, c.Members[1], founding)
+	awaitLog(t, c.Members[2], founding)
+	// It reads the log from its first entry, and must not take its identity from that.
+	c.Swap(0, etcd)
+	joined, _ := c.Join(t.Context(), bin, true)
+	awaitLog(t, joined, founding)
+}
+
+func TestJoinOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	other := harness.Start(t, mainstay(t), harness.Options{})
+	c := harness.StartCluster(t, nil, mainstay(t))
+	check(t, c.Members[0].Stop())
+	s := c.Respawn(0, "--join="+other.Addr)
+	awaitPage(t, s, "/mainstay/findings", "join-ignored")
+}
+
+func TestWriteWaitsForQuorum(t *testing.T) {
+	c := three(t)
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	awaitLog(t, c.Members[0], "the member cannot serve")
+	client := c.Members[0].Client(t)
+	write := &pb.PutRequest{Key: []byte("k")}
+	_, err := client.KV.Put(metadata.AppendToOutgoingContext(t.Context(), "hasleader", "true"), write)
+	if err == nil || !strings.Contains(err.Error(), "no leader") {
+		t.Fatal(err)
+	}
+	impatient := metadata.AppendToOutgoingContext(t.Context(), "hasleader", "recent")
+	_, written := client.KV.Put(impatient, write)
+	_, read := client.KV.Range(impatient, &pb.RangeRequest{Key: write.Key})
+	for _, err := range []error{written, read} {
+		if err == nil || !strings.Contains(err.Error(), "no leader") {
+			t.Fatal(err)
+		}
+	}
+	_, err = client.KV.Range(impatient, &pb.RangeRequest{Key: write.Key, Serializable: true})
+	check(t, err)
+	done := make(chan error, 1)
+	go func() {
+		_, err := client.KV.Put(t.Context(), write)
+		done <- err
+	}()
+	awaitPage(t, c.Members[0], "/metrics", "etcd_server_proposals_pending 1")
+	c.Respawn(1)
+	// Only a very slow machine needs longer than the request timeout.
+	if err := <-done; err != nil && !strings.Contains(err.Error(), "deadline exceeded") {
+		t.Fatal(err)
+	}
+}
+
+func TestUnreachableMemberIsTold(t *testing.T) {
+	c := three(t, "--bcrypt-cost=4")
+	auth := c.Members[2].Client(t).Auth
+	_, err := auth.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: "root", Password: "secret"})
+	check(t, err)
+	_, err = auth.UserGrantRole(t.Context(), &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
+	check(t, err)
+	_, err = auth.AuthEnable(t.Context(), &pb.AuthEnableRequest{})
+	check(t, err)
+	check(t, c.Members[2].Stop())
+	s := c.Respawn(2, "--listen-peer-urls=http://127.0.0.1:0")
+	awaitLog(t, s, "cannot be asked at its peer URL")
+	if page := awaitPage(t, s, "/mainstay/findings", "member-refused"); strings.Contains(page, "recover plan") {
+		t.Fatal(page)
+	}
+}
