@@ -1,7 +1,7 @@
 // Calls of the member's API, with the permissions of the user who is logged in.
 
-/** The server refuses calls without the first header, which other sites cannot send. */
-const HEADERS = { 'x-mainstay-page': '1', 'content-type': 'application/json' };
+/** The server refuses calls without the first header, which other sites cannot send. With the last, no call waits for a lost quorum. */
+const HEADERS = { 'x-mainstay-page': '1', 'content-type': 'application/json', 'grpc-metadata-hasleader': 'recent' };
 /** Status codes of gRPC. */
 const INVALID = 3;
 const DENIED = 7;

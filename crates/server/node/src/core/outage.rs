@@ -19,7 +19,7 @@ fn timeout(local: &Local) -> Duration {
 }
 
 impl Core {
-    /// Whether a proposal of this caller is refused for lack of a leader.
+    /// Whether this caller is refused what needs a leader.
     pub(super) fn fails_fast(&self, caller: &MaybeCaller) -> bool {
         self.leadership.outage == Some(Outage::NoLeader)
             && self.raft.leader() == 0

@@ -36,6 +36,7 @@ pub(super) fn parse(headers: &HeaderMap) -> Result<Head, Status> {
         match key {
             "token" if head.token.is_none() => head.token = Some(token(bytes)),
             "authorization" if authorization.is_none() => authorization = Some(value),
+            "hasleader" if bytes == b"recent" => head.fails_fast = true,
             "hasleader" => head.needs_leader |= bytes == b"true",
             "client-api-version" if head.api_version.is_none() => head.api_version = Some(value.clone()),
             _ => {}
