@@ -40,7 +40,22 @@ pub fn of_cluster(seen: &[Seen]) -> Vec<Finding> {
         uptime: Duration::from_secs(report.up_seconds),
     });
     found.extend(of_releases(&started.collect::<Vec<_>>()));
+    defer_to_foundings(&mut found);
     found
+}
+
+/// A member of another founding looks absent or damaged, and the cures for that would give up its data.
+fn defer_to_foundings(found: &mut [Finding]) {
+    if !found.iter().any(|finding| finding.kind == Kind::OtherFounding) {
+        return;
+    }
+    for finding in found {
+        if matches!(finding.kind, Kind::MemberDown | Kind::NoQuorum | Kind::NoLeader | Kind::Corrupt) {
+            finding.next =
+                "remove and replace no member: first decide which founding of the cluster to keep".into();
+            finding.cure.clear();
+        }
+    }
 }
 
 /// What the member `witness` may say. Without a leader it cannot tell whether the others are down or it is cut off, so it

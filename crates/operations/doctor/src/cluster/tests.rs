@@ -53,6 +53,14 @@ fn who_runs_and_who_follows() {
 }
 
 #[test]
+fn no_cure_removes_a_member_of_another_founding() {
+    let other = Finding { kind: Kind::OtherFounding, ..Finding::unchecked(String::new(), String::new(), "") };
+    let found = of_cluster(&changed("uun", |_, report| report.findings = vec![other.clone()]));
+    let down = found.iter().find(|finding| finding.kind == Kind::MemberDown).unwrap();
+    assert!(down.cure.is_empty() && !down.next.contains("member remove"), "{down:?}");
+}
+
+#[test]
 fn a_member_without_a_leader_speaks_only_of_itself() {
     for (shape, expected) in [
         ("udu", "member-down(): Restart m2"),
