@@ -50,7 +50,10 @@ fn defer_to_foundings(found: &mut [Finding]) {
         return;
     }
     for finding in found {
-        if matches!(finding.kind, Kind::MemberDown | Kind::NoQuorum | Kind::NoLeader | Kind::Corrupt) {
+        if matches!(
+            finding.kind,
+            Kind::MemberDown | Kind::NoQuorum | Kind::NoLeader | Kind::LeaderDisputed | Kind::Corrupt
+        ) {
             finding.next =
                 "remove and replace no member: first decide which founding of the cluster to keep".into();
             finding.cure.clear();

@@ -6,7 +6,7 @@ mod snapshot;
 use std::{pin::Pin, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use consensus::Message;
+use consensus::{Message, MessageKind};
 use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use http_body_util::BodyExt;
 use routes::{Port, Program, Route};
@@ -222,9 +222,26 @@ impl Server {
         Ok((peer, stream))
     }
 
+    /// The first member of a grown cluster founds it again if it loses its directory. It then knows no other member, and
+    /// only the messages of the real leader tell it to stop.
+    async fn report_foreign_leader(&self, body: Posted) {
+        if let Ok((bytes, _permit)) = self.collect(body).await
+            && let Ok(Decoded::Message(message)) = decode_message(bytes, MESSAGE_BYTES_MAX)
+            && matches!(message.kind, MessageKind::Heartbeat | MessageKind::Append)
+            && self.shared.screen(message.from, message.to).is_ok()
+        {
+            (self.shared.config.deliver)(node::PeerInput::ForeignLeader(MemberId(message.from)));
+        }
+    }
+
     async fn message(&self, remote: &str, head: &Parts, body: Posted) -> Result<Response<Body>, Refusal> {
         allow_only(head, Method::POST, "POST")?;
-        self.check(head)?;
+        if let Err(refusal) = self.check(head) {
+            if compat::check(&self.shared.config, &head.headers).is_ok() {
+                self.report_foreign_leader(body).await;
+            }
+            return Err(refusal);
+        }
         self.shared.add_sender(&head.headers);
         let failed = |what: &'static str, text: &'static str, status, error: String| {
             log!(Warn, what, "local-member-id" => self.shared.config.id.to_string(), "error" => error);

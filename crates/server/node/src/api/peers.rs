@@ -100,6 +100,8 @@ pub enum PeerInput {
     /// That member's connections have closed, and new connections are refused. Its process has probably exited, but
     /// a firewall or proxy can have the same effect.
     Refused(MemberId),
+    /// That member leads another founding of the cluster, and counts this one among its members. Its messages are refused.
+    ForeignLeader(MemberId),
     /// The transfer of a snapshot has ended.
     SnapshotSent {
         /// The receiver.

@@ -186,6 +186,11 @@ impl Core {
                 drop(permit);
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
+            PeerInput::ForeignLeader(id) => {
+                if self.is_outgrown(id) {
+                    self.stop_outgrown(id);
+                }
+            }
             PeerInput::Refused(id) => {
                 observations::observe(Observation::Refused(id), &self.local);
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
@@ -210,11 +215,11 @@ impl Core {
     /// Passes another member's message to raft. Proposals that raft cannot accept now are kept.
     fn take_message(&mut self, mut message: Message) {
         self.persist.held_by_all.hear(&mut message);
-        if message.from != self.raft.leader() && self.is_outgrown(&message) {
-            return self.lose_log(&format!(
-                "member {} leads this cluster, but the local log says that this member is the only voter",
-                MemberId(message.from)
-            ));
+        if message.from != self.raft.leader()
+            && matches!(message.kind, MessageKind::Heartbeat | MessageKind::Append)
+            && self.is_outgrown(MemberId(message.from))
+        {
+            return self.stop_outgrown(MemberId(message.from));
         }
         if message.kind == MessageKind::Append {
             self.limits.catching_up.heard(message.commit);
@@ -274,14 +279,19 @@ impl Core {
     /// Whether a message from another leader proves that this member has lost entries. That is the case if this member
     /// is the only voter, because another voter could only have been added by an entry in its own log. That log may
     /// have the same terms and indexes as the leader's, so raft would not notice that the entries differ.
-    fn is_outgrown(&self, message: &Message) -> bool {
+    fn is_outgrown(&self, leader: MemberId) -> bool {
         let cluster = self.state.cluster();
         let applied = self.state.applied();
         let unapplied = || self.raft.store().iter().rev().take_while(move |entry| entry.index > applied);
-        matches!(message.kind, MessageKind::Heartbeat | MessageKind::Append)
-            && cluster.voters().map(|member| member.id).eq([self.local.member_id])
-            && !cluster.is_removed(MemberId(message.from))
+        cluster.voters().map(|member| member.id).eq([self.local.member_id])
+            && !cluster.is_removed(leader)
             && unapplied().all(|entry| entry.kind == EntryKind::Normal)
+    }
+
+    fn stop_outgrown(&mut self, leader: MemberId) {
+        self.lose_log(&format!(
+            "member {leader} leads this cluster, but the local log says that this member is the only voter"
+        ));
     }
 
     /// Stops a member whose log lacks entries that it has acknowledged.

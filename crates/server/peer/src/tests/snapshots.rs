@@ -239,7 +239,8 @@ fn members_of_different_foundings_exchange_nothing() {
     for (member, message) in [(&mut one, there), (&mut other, back)] {
         member.transport.send_file(message, file(100));
         let mut inputs = std::iter::repeat_with(|| member.input());
-        let first = inputs.find(|input| !matches!(input, PeerInput::Unreachable(_)));
+        let first =
+            inputs.find(|input| !matches!(input, PeerInput::Unreachable(_) | PeerInput::ForeignLeader(_)));
         assert!(matches!(first, Some(PeerInput::SnapshotSent { delivered: false, .. })), "{first:?}");
     }
     assert!(one.snap_files().is_empty() && other.snap_files().is_empty());
