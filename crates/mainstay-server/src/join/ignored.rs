@@ -49,7 +49,9 @@ pub(crate) fn check(
                 Ok(_) => {
                     let found = of_other_cluster(&config, &addresses);
                     log!(Warn, &found.what, "data-dir" => config.data_dir.display().to_string());
-                    let _ = finding.upgrade().map(|finding| finding.set(found));
+                    if let Some(finding) = finding.upgrade() {
+                        finding.get_or_init(|| found);
+                    }
                     return;
                 }
                 Err(trouble) => trouble,
