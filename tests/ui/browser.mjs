@@ -18,7 +18,7 @@ export function launch() {
   return chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: [...FLAGS, ...asRoot], timeout: 2 * PATIENCE_MS });
 }
 
-const assets = new URL('../../crates/server/ui/assets/', import.meta.url).pathname;
+const assets = new URL('../../crates/server/webpage/assets/', import.meta.url).pathname;
 
 /** Serves the files of the page from the source tree, so that changes need no build. Other requests go to the member. */
 export const fromTree = (context) => context.route(/\/ui\/(?!api\/|data\/)/, (route) => {

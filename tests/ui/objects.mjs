@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 
-const tables = new URL('../../crates/server/ui/assets/kubernetes/', import.meta.url);
+const tables = new URL('../../crates/server/webpage/assets/kubernetes/', import.meta.url);
 const rows = (name) => readFileSync(new URL(`${name}.tsv`, tables), 'utf8').trimEnd().split('\n').map((line) => line.split('\t'));
 
 const types = new Map();

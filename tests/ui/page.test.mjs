@@ -120,7 +120,7 @@ test('a key is found by a part of its name', async () => {
   await page.getByRole('link', { name: MARKUP }).waitFor();
   assert.equal(await page.locator('main img, main script').count(), 0);
   await find('many/0001');
-  await page.getByRole('button', { name: 'Search inside all keys' }).click();
+  await page.getByRole('button', { name: 'Search all key names' }).click();
   await page.getByRole('button', { name: 'Search further' }).click();
   await page.getByText('100 keys contain many/0001.').waitFor();
   await done(page);

@@ -108,6 +108,7 @@ try {
 
   const at = (path) => `${cluster.members[0].url}/ui/#/${path}`;
   await take('overview', at(''), undefined, { height: 960 });
+  await take('member', at(''), async (page) => { await page.getByRole('link', { name: 'm1' }).click(); }, { height: 1100 });
   await take('keys', at(`keys/${link('/registry/pods/shop/db-0')}`), async (page) => {
     await page.getByText(/^Revision/).first().click();
     await page.locator('.diff').waitFor();

@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-import { endOf, fromLink, fromTyped, toLink, toText } from '../../crates/server/ui/assets/bytes.js';
-import { downSince } from '../../crates/server/ui/assets/cluster.js';
-import { diff, differences } from '../../crates/server/ui/assets/diff.js';
-import { pretty } from '../../crates/server/ui/assets/json.js';
-import { common } from '../../crates/server/ui/assets/ranges.js';
-import { covers } from '../../crates/server/ui/assets/rights.js';
-import { searcher } from '../../crates/server/ui/assets/search.js';
-import { judge } from '../../crates/server/ui/assets/state.js';
-import { isSecret } from '../../crates/server/ui/assets/value.js';
+import { endOf, fromLink, fromTyped, toLink, toText } from '../../crates/server/webpage/assets/bytes.js';
+import { downSince } from '../../crates/server/webpage/assets/cluster.js';
+import { diff, differences } from '../../crates/server/webpage/assets/diff.js';
+import { pretty } from '../../crates/server/webpage/assets/json.js';
+import { common } from '../../crates/server/webpage/assets/ranges.js';
+import { covers } from '../../crates/server/webpage/assets/rights.js';
+import { searcher } from '../../crates/server/webpage/assets/search.js';
+import { judge } from '../../crates/server/webpage/assets/state.js';
+import { isSecret } from '../../crates/server/webpage/assets/value.js';
 
 test('all modules are asked for at once', () => {
-  const assets = new URL('../../crates/server/ui/assets/', import.meta.url);
+  const assets = new URL('../../crates/server/webpage/assets/', import.meta.url);
   const page = readFileSync(new URL('index.html', assets), 'utf8');
   for (const name of readdirSync(assets).filter((file) => file.endsWith('.js'))) assert.ok(page.includes(`"${name}"`), name);
 });

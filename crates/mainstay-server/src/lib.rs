@@ -50,6 +50,7 @@ mod directory;
 #[cfg(feature = "discovery")]
 mod discover;
 mod donor;
+mod dry_start;
 mod error;
 mod features;
 mod findings;
@@ -95,6 +96,7 @@ pub use test_cluster::TestCluster;
 pub mod program {
     pub use crate::{
         causes::text_of,
+        dry_start::check_settings,
         life::{Host, Prepared},
         maintenance::maintain_own_store,
         memory::limit as memory_limit,

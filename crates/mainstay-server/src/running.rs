@@ -305,7 +305,7 @@ impl Running {
         // For `mainstay top`. The metrics page contains this histogram only if the settings enable it.
         config.handling_histogram = true;
         config.insight = Some(site::insight(site.clone()));
-        config.routes = site.mount_backup_answer(config.routes);
+        config.routes = site.mount_for_commands(config.routes);
         config.routes = site.mount_events(config.routes);
         config.routes = encryption.mount(config.routes, &site);
         config.routes = exposure.mount(config.routes);

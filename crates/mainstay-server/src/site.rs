@@ -25,9 +25,9 @@ impl ui::Others for Others {
         self.0.others()
     }
 
-    fn ask(&self, id: MemberId) -> Asked {
+    fn ask(&self, id: MemberId, route: Route) -> Asked {
         let questions = self.0.clone();
-        Box::pin(async move { questions.page(id, Route::Facts.path(), TIMEOUT).await })
+        Box::pin(async move { questions.page(id, route.path(), TIMEOUT).await })
     }
 }
 

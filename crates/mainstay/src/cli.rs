@@ -14,7 +14,7 @@ use config::{Command, LoadError, Notice, Sources};
 use mainstay::apiserver::past;
 use mainstay_server::program::{certificate_for_proxy, log_notices, text_of};
 
-use crate::logging;
+use crate::{check, logging};
 
 /// The configuration is invalid, or the member has failed.
 const FAILED: u8 = 1;
@@ -61,16 +61,26 @@ fn mainstay(args: &[String], run_server: RunServer) -> ExitCode {
         _ => args.to_vec(),
     };
     match args.get(1).map(String::as_str) {
+        Some("server") if args.iter().any(|word| word == check::FLAG) => {
+            as_text(args, |args| check::run(&[&args[..1], &args[2..]].concat(), &variables()))
+        }
         Some("server") => etcd(&[&args[..1], &args[2..]].concat(), run_server),
         Some("demo") => demo(&args[1..]),
         Some("apiserver") => as_text(&args[2..], |args| apiserver(Program::Mainstay, args)),
+        // Other words have always been ignored.
+        Some("version") if cli::check_words(&args[1..]).is_ok() => cli::version(&args[1..], &version()),
         Some("version" | "--version") => {
             print(&version());
             ExitCode::SUCCESS
         }
         Some("etcdctl") => {
-            let cli::UsualFlags { flags, certs_dir } = cli::usual_flags();
-            etcdctl::run(&args[1..], etcdctl::Usual { flags, certs_dir })
+            let mut words = args[1..].to_vec();
+            match cli::usual_flags(&mut words) {
+                Ok(cli::UsualFlags { flags, certs_dir, ignored }) => {
+                    etcdctl::run(&words, etcdctl::Usual { flags, certs_dir, ignored })
+                }
+                Err(code) => code,
+            }
         }
         Some("etcdutl") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run(args))),
         Some("bbolt") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run_bbolt(args))),
@@ -162,9 +172,10 @@ fn etcd(args: &[String], run_server: RunServer) -> ExitCode {
 
 /// The server's usage text, with the name by which the program was called.
 fn usage(args: &[String]) -> String {
-    let mut text = config::usage().replace("are\n    ignored", "are ignored");
+    let mut text = config::usage().replace("are\n    then", "are then");
     if args.first().is_some_and(|path| Path::new(path).file_name().is_none_or(|name| name != "etcd")) {
         text = text.replace("  etcd g", "  mainstay g").replace("  etcd ", "  mainstay server ");
+        text.push_str(check::USAGE);
     }
     cli::wrap_help(&text)
 }

@@ -4,6 +4,7 @@
 mod certificates;
 mod cluster;
 mod kubernetes;
+mod tour;
 
 use std::{
     fmt::Display,
@@ -24,8 +25,6 @@ use proto::{
     mvccpb::event::EventType,
 };
 use tokio::runtime;
-
-use crate::signals::StopSignal;
 
 /// The variable that passes the demonstration's process id to its members.
 const DEMO_PROCESS: &str = "MAINSTAY_DEMO_PROCESS";
@@ -51,7 +50,8 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         Some(flags.get(name)).filter(|nanos| *nanos > 0).map(|nanos| Duration::from_nanos(nanos as u64))
     };
     let members = usize::try_from(flags.get(flag::NODES)).ok().filter(|count| (1..=7).contains(count));
-    let plan = cluster::Plan {
+    let mut plan = cluster::Plan {
+        has_tls: true,
         members: members.context("--nodes must be between 1 and 7")?,
         load: u64::try_from(flags.get(flag::LOAD)).context("--load must be 0 or more")?,
         kill_every: time(flag::KILL_LEADER_EVERY),
@@ -64,7 +64,10 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     if plan.members == 1 && plan.load == 0 && plan.kill_every.is_none() && plan.time.is_none() {
-        return one(flags.get(flag::STAY));
+        if !flags.get(flag::STAY) {
+            return one();
+        }
+        plan.has_tls = false;
     }
     cluster::run(&plan)?;
     Ok(ExitCode::SUCCESS)
@@ -79,7 +82,7 @@ fn say(line: impl Display) -> io::Result<()> {
 }
 
 /// Demonstrates a single member.
-fn one(stay: bool) -> Result<ExitCode> {
+fn one() -> Result<ExitCode> {
     let dir = Scratch::new()?;
     let addresses = free_addresses(2)?;
     let client = &addresses[0];
@@ -96,12 +99,7 @@ fn one(stay: bool) -> Result<ExitCode> {
     say(format_args!("a member serves {client_url} from {}", dir.0.display()))?;
     // Dropping the runtime closes its connections. Otherwise the member would wait for them when it stops.
     runtime::Builder::new_current_thread().enable_all().build()?.block_on(show(client))?;
-    if stay {
-        say(format_args!("see it at {client_url}/ui/"))?;
-        say(format_args!("it keeps running until you press Ctrl-C; try for example:"))?;
-        say(format_args!("  etcdctl --endpoints={client_url} get --prefix greeting"))?;
-        StopSignal::catch()?.wait(|| false);
-    }
+    tour::other_demos()?;
     running.stop()?;
     say(format_args!("stopped"))?;
     Ok(ExitCode::SUCCESS)

@@ -1,5 +1,6 @@
 //! The binary. If it is called `etcd`, it has etcd's command line; otherwise the first argument is a command.
 
+mod check;
 mod cli;
 mod logging;
 

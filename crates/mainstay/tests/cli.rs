@@ -1,5 +1,7 @@
 //! Tests the binary's command line as a process: its output and exit codes. No test starts a member.
 
+mod contexts;
+mod help;
 mod suggestions;
 
 use std::{

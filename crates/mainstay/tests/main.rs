@@ -3,4 +3,6 @@
 
 mod apiserver;
 mod cli;
+mod home;
 mod kubeadm;
+mod tour;

@@ -42,7 +42,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
         ],
     ),
     ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
-    ("crates/server", &["config", "routes", "node", "peer", "rpc", "ui", "traces"]),
+    ("crates/server", &["config", "routes", "node", "peer", "rpc", "webpage", "ui", "traces"]),
     (
         "crates/kubernetes",
         &[

@@ -136,6 +136,7 @@ fn start_programs(clock: &Clock, endpoint: &str) -> Vec<Program> {
         (format!("mainstay gateway start {at} --listen-addr=127.0.0.1:0"), "127.0.0.1:"),
         (format!("mainstay backup run {at} --to=second-backup"), ""),
         ("mainstay fleet fleet.json --listen=127.0.0.1:0".to_owned(), "http://"),
+        (format!("mainstay ui {at}"), "http://"),
         (format!("mainstay watch key --rev=1 {at}"), "key"),
         (format!("etcdctl watch key --rev=1 {at}"), "key"),
         (format!("mainstay lock lock --ttl={TTL} {at}"), "lock"),

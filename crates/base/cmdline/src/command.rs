@@ -33,8 +33,8 @@ pub struct Command<R: 'static> {
     pub flags_in_usage: bool,
     /// Whether the command rejects the persistent flags of its parent commands.
     pub alone: bool,
-    /// Words that users may mistake for subcommands, each with the command to suggest instead. Only used if `plain` is
-    /// set.
+    /// Words that users may mistake for subcommands, each with the command to suggest instead. The root also lists flags
+    /// of other tools, with their dashes. Only used if `plain` is set.
     pub instead: &'static [(&'static str, &'static str)],
     /// For the root command. If set, errors are in plain English with a one-line hint, and an unknown command or an
     /// empty value is an error. Otherwise the tool behaves like cobra, which shows the help text for an unknown command and succeeds.

@@ -41,16 +41,8 @@ pub type Word = (String, &'static str);
 
 /// The completion script for a shell.
 pub fn script<R>(program: &Program<R>, shell: Shell) -> String {
-    script_with(program, shell, "", &[])
-}
-
-/// Like [`script`], with additional words for one command.
-pub fn script_with<R>(program: &Program<R>, shell: Shell, command: &str, more: &[Word]) -> String {
     let mut rows = Vec::new();
     collect(&mut vec![program.root], &mut rows);
-    if let Some(row) = rows.iter_mut().find(|row| row.path == command) {
-        row.words.extend_from_slice(more);
-    }
     write(program.root.name, &rows, shell)
 }
 

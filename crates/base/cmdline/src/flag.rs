@@ -9,6 +9,8 @@ use crate::csv;
 pub struct Flag {
     /// The name after two dashes.
     pub name: &'static str,
+    /// An earlier name, which is accepted but not shown.
+    pub alias: Option<&'static str>,
     /// The letter after one dash.
     pub short: Option<char>,
     /// The kind of its value.
@@ -23,7 +25,7 @@ pub struct Flag {
     pub required: bool,
     /// The possible values, for completion.
     pub values: &'static [&'static str],
-    /// Whether it also accepts units that Go lacks: those of sizes for an integer, and days for a duration.
+    /// Whether it also accepts units that Go lacks: those of sizes for an integer, and days or bare seconds for a duration.
     pub has_units: bool,
     /// Whether its text is a comma-separated list, which the command splits.
     pub has_commas: bool,
@@ -74,6 +76,7 @@ impl Flag {
     pub const fn new(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
         Flag {
             name,
+            alias: None,
             short: None,
             kind,
             default,
@@ -90,6 +93,12 @@ impl Flag {
     /// Sets the default, which must be valid for the kind.
     pub const fn default(mut self, default: &'static str) -> Flag {
         self.default = default;
+        self
+    }
+
+    /// Also accepts an earlier name.
+    pub const fn alias(mut self, name: &'static str) -> Flag {
+        self.alias = Some(name);
         self
     }
 
@@ -202,6 +211,12 @@ impl Flag {
             }
             Kind::Int if self.has_units => {
                 Value::Int(parse_signed(text).or_else(|_| units::parse_size(text).map(u64::cast_signed))?)
+            }
+            Kind::Duration
+                if self.has_units
+                    && let Ok(seconds) = text.parse::<u32>() =>
+            {
+                Value::Duration(i64::from(seconds) * 1_000_000_000)
             }
             Kind::Duration if self.has_units => Value::Duration(units::parse_duration(text)?),
             Kind::Int => Value::Int(parse_signed(text).map_err(|e| number("ParseInt", e))?),

@@ -109,9 +109,9 @@ impl Flags {
         self.entries.iter()
     }
 
-    /// The flag with this name.
+    /// The flag with this name or alias.
     pub fn find(&self, name: &str) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.flag.name == name)
+        self.entries.iter().find(|entry| entry.flag.name == name || entry.flag.alias == Some(name))
     }
 
     /// The flag with this letter.
@@ -133,6 +133,14 @@ impl Flags {
     /// Returns the reason if the flag cannot be set.
     pub fn set_plainly(&mut self, name: &str, text: &str) -> Result<(), String> {
         self.assign(name, text).map_err(|problem| problem.plain())
+    }
+
+    /// Makes a flag as if it had not been given.
+    pub fn reset(&mut self, name: &str) {
+        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.flag.name == name) {
+            (entry.value, entry.changed) = (entry.flag.default_value(), false);
+            entry.given.clear();
+        }
     }
 
     pub(crate) fn assign(&mut self, name: &str, text: &str) -> Result<(), Problem> {

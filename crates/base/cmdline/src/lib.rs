@@ -10,6 +10,7 @@
 mod command;
 mod completion;
 mod csv;
+mod cursor;
 mod empty;
 mod flag;
 mod flags;
@@ -24,7 +25,8 @@ mod variables;
 pub mod words;
 
 pub use command::{Action, Command, Group, Positional, Program};
-pub use completion::{Shell, Word, script, script_of_words, script_with};
+pub use completion::{Shell, Word, script, script_of_words};
+pub use cursor::Cursor;
 pub use empty::{check_list, check_value, followed_by_flag};
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};

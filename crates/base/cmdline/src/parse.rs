@@ -78,7 +78,7 @@ impl<R: Copy + 'static> Program<R> {
         }
         let usage = |problem: Problem| {
             Outcome::Failed(if self.root.plain {
-                Failure { error: problem.plain(), advice: Advice::Hint(help::hint(&path)) }
+                Failure { error: self.explained(&problem), advice: Advice::Hint(help::hint(&path)) }
             } else {
                 let advice = Advice::Usage(format!("{}\n", help::usage(self, &path)));
                 Failure { error: problem.to_string(), advice }
@@ -107,6 +107,17 @@ impl<R: Copy + 'static> Program<R> {
             }
             Action::Help | Action::Folder => self.explain(&args),
         }
+    }
+
+    /// The plain text of a problem. For the flag of another tool, it names ours.
+    fn explained(&self, problem: &Problem) -> String {
+        let typed = match problem {
+            Problem::UnknownFlag(name, _) => format!("--{name}"),
+            Problem::UnknownLetter(letter, _) => format!("-{letter}"),
+            _ => return problem.plain(),
+        };
+        let known = self.root.instead.iter().find(|(other, _)| *other == typed);
+        known.map_or_else(|| problem.plain(), |(_, hint)| format!("there is no flag {typed} here; {hint}"))
     }
 
     /// The help page of the command in `words`.
@@ -335,6 +346,7 @@ fn read_words(flags: &mut Flags, words: &[String]) -> Result<Vec<String>, Proble
                 None => (text, None),
             };
             let Some(entry) = flags.find(name) else { return Err(unknown_flag(flags, name)) };
+            let name = entry.flag.name;
             let value = match value {
                 Some(value) => value,
                 None if !entry.flag.takes_word() => "true",
@@ -400,5 +412,7 @@ fn raw_quote(word: &str) -> String {
 
 fn unknown_flag(flags: &Flags, name: &str) -> Problem {
     let names = flags.iter().filter(|entry| !entry.flag.hidden).map(|entry| entry.flag.name);
-    Problem::UnknownFlag(name.to_owned(), suggest::near(name, true, names))
+    let mut near = suggest::near(name, true, names);
+    near.sort_by_key(|other| !other.starts_with(name));
+    Problem::UnknownFlag(name.to_owned(), near)
 }

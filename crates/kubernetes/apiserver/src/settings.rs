@@ -4,6 +4,7 @@
 mod access;
 mod audit;
 mod given;
+mod help;
 mod network;
 mod overrides;
 mod release;
@@ -465,11 +466,9 @@ fn help(program: Program) -> String {
     };
     let mut text = format!(
         "Serves the Kubernetes API from a store with etcd's v3 API.\n\nUsage:\n  {name} [flags]\n\nExample:\n  \
-         mainstay apiserver --data-dir DIR --write-kubeconfig FILE\n\nFlags:\n"
+         mainstay apiserver --data-dir DIR --write-kubeconfig FILE\n"
     );
-    for row in rows(FLAGS).filter(|row| row.get(2) == "works") {
-        text.push_str(&format!("      --{:<28} {}\n", row.get(0), row.get(3)));
-    }
+    text.push_str(&help::flags());
     text.push_str(&format!(
         "\nEnvironment:\n      {CONTROLLERS_VARIABLE:<30} collect garbage, empty deleted namespaces, release claims, count quotas (default {})\n",
         program == Program::Mainstay

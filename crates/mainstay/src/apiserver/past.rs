@@ -19,7 +19,8 @@ use usertext::escape::{shell_path, shell_word};
 use crate::{memory, server::use_all_files, signals::StopSignal};
 
 /// The flags that choose the state.
-const FLAGS: [Flag; 6] = [
+const FLAGS: [Flag; 7] = [
+    flag::CONTEXT.help("without --from, read the backup of this context's cluster"),
     flag::FROM.help("serve the cluster as it was, read-only, from this backup or snapshot file"),
     flag::AT.help("the time, such as 2026-12-21T04:05:06Z or \"10m ago\"; the newest state by default"),
     flag::REVISION.help("the revision, instead of a time"),
@@ -99,9 +100,6 @@ impl Request {
         flags.check_values()?;
         Settings::check_values(&others)?;
         let Command::Serve(settings) = Settings::parse(Program::Mainstay, &others)? else { return Ok(None) };
-        if !flags.changed(flag::FROM) {
-            return Err("--from must say where the backup is".to_owned());
-        }
         if settings.write_kubeconfig.is_none() {
             return Err(
                 "--from needs --write-kubeconfig FILE: only the credentials in that file are accepted"
@@ -206,7 +204,6 @@ mod tests {
         assert!(parse("--data-dir d").unwrap().is_none() && parse("--from b --help").unwrap().is_none());
         for (words, part) in [
             ("--from b", "needs --write-kubeconfig"),
-            ("--at now --write-kubeconfig k", "--from must say"),
             ("--from b --write-kubeconfig k --bind-address 0.0.0.0", "cannot be used with --from"),
             ("--from b --write-kubeconfig k --token-auth-file=t", "cannot be used with --from"),
             ("--from b --write-kubeconfig k --revision x", "whole number"),

@@ -17,11 +17,13 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
-use super::{DEMO_PROCESS, Scratch, certificates::Certificates, free_addresses, say};
+use super::{DEMO_PROCESS, Scratch, certificates::Certificates, free_addresses, say, tour};
 
 /// The options.
 pub(super) struct Plan {
     pub(super) members: usize,
+    /// Whether clients need a certificate.
+    pub(super) has_tls: bool,
     /// Puts per second; 0 for none.
     pub(super) load: u64,
     /// Interval at which the leader is killed; `None` for never.
@@ -50,17 +52,23 @@ async fn show(plan: &Plan) -> Result<()> {
     let hangup = io::stdout().is_terminal().then(|| signal(SignalKind::hangup())).transpose()?;
     let scratch = Scratch::new()?;
     let certificates = Certificates::make(&scratch.0)?;
-    let mut cluster = Cluster::start(&scratch.0, plan.members, &certificates)?;
-    let settings = settings(&cluster, &certificates);
+    let mut cluster = Cluster::start(&scratch.0, plan, &certificates)?;
+    let settings = if plan.has_tls {
+        settings(&cluster, &certificates)
+    } else {
+        Settings { endpoints: cluster.urls(), ..Settings::default() }
+    };
     let client = Client::open(&settings).await?;
     wait_for_leader(&client).await?;
-    say(format_args!("{} members serve {}", plan.members, cluster.urls().join(" ")))?;
-    say(format_args!("\nexport ETCDCTL_ENDPOINTS={}", cluster.urls().join(",")))?;
-    say(format_args!("export ETCDCTL_CACERT={}", usertext::escape::shell_path(&certificates.authority)))?;
-    say(format_args!("export ETCDCTL_CERT={}", usertext::escape::shell_path(&certificates.certificate)))?;
-    say(format_args!("export ETCDCTL_KEY={}\n", usertext::escape::shell_path(&certificates.key)))?;
-    say(format_args!("see them at {}", cluster.pages().join(" ")))?;
-    say(format_args!("then try `mainstay status` or etcdctl; Ctrl-C stops everything"))?;
+    if plan.has_tls {
+        say(format_args!("{} members serve {}", plan.members, cluster.urls().join(" ")))?;
+        say(format_args!("see them at {}", cluster.pages().join(" ")))?;
+    } else {
+        say(format_args!("a member serves {} from {}", cluster.urls().concat(), scratch.0.display()))?;
+        super::show(&cluster.urls().concat()).await?;
+        say(format_args!("see it at {}", cluster.pages().concat()))?;
+    }
+    tour::begin(&client, &scratch.0).await?;
 
     let (receiver, mut puts) = mpsc::channel(1024);
     let writer = Client::open(&Settings { request_timeout: Some(TRY_TIME), ..settings.clone() }).await?;
@@ -95,14 +103,14 @@ async fn show(plan: &Plan) -> Result<()> {
             Some(put) = puts.recv() => tally.add(put),
             _ = reports.tick() => {
                 let leader = leader(&settings, &cluster).await;
-                let name = leader.map_or("no member".to_owned(), |at| format!("m{at}"));
+                let name = leader.map_or("no member".to_owned(), name);
                 if plan.load > 0 || plan.kill_every.is_some() {
                     say(format_args!("{:>4} s  {name} leads  {tally}", begun.elapsed().as_secs()))?;
                 }
             }
             _ = kills.tick() => {
                 if let Some(at) = leader(&settings, &cluster).await {
-                    say(format_args!("{:>4} s  killing the leader, m{at}", begun.elapsed().as_secs()))?;
+                    say(format_args!("{:>4} s  killing the leader, {}", begun.elapsed().as_secs(), name(at)))?;
                     cluster.kill(at);
                 }
             }
@@ -112,8 +120,15 @@ async fn show(plan: &Plan) -> Result<()> {
     if let Some(load) = load {
         load.abort();
     }
-    say(format_args!("stopped after {} s: {tally}", begun.elapsed().as_secs()))?;
+    let tally =
+        if plan.has_tls { format!(" after {} s: {tally}", begun.elapsed().as_secs()) } else { String::new() };
+    say(format_args!("stopped{tally}"))?;
     Ok(())
+}
+
+/// The name of the member at an index.
+fn name(at: usize) -> String {
+    format!("m{}", at + 1)
 }
 
 fn settings(cluster: &Cluster, certificates: &Certificates) -> Settings {
@@ -259,7 +274,8 @@ struct Member {
 }
 
 impl Cluster {
-    fn start(dir: &Path, count: usize, certificates: &Certificates) -> Result<Cluster> {
+    fn start(dir: &Path, plan: &Plan, certificates: &Certificates) -> Result<Cluster> {
+        let count = plan.members;
         let program = std::env::current_exe().context("the path of this program is unknown")?;
         let free = free_addresses(3 * count)?;
         let (clients, others) = free.split_at(count);
@@ -267,15 +283,17 @@ impl Cluster {
         // listeners, they are on the loopback interface.
         let (peers, pages) = others.split_at(count);
         let initial: Vec<_> =
-            peers.iter().enumerate().map(|(at, peer)| format!("m{at}=https://{peer}")).collect();
+            peers.iter().enumerate().map(|(at, peer)| format!("{}=https://{peer}", name(at))).collect();
         let mut cluster = Cluster { program, members: Vec::new() };
         for (at, ((client, peer), page)) in clients.iter().zip(peers).zip(pages).enumerate() {
-            let url = format!("https://{client}");
+            let url = if plan.has_tls { format!("https://{client}") } else { format!("http://{page}") };
+            let listens = if plan.has_tls { format!("{url},http://{page}") } else { url.clone() };
             let peer = format!("https://{peer}");
             let mut flags = vec![
-                format!("--name=m{at}"),
-                format!("--data-dir={}", dir.join(format!("m{at}")).display()),
-                format!("--listen-client-urls={url},http://{page}"),
+                format!("--name={}", name(at)),
+                format!("--data-dir={}", dir.join(name(at)).display()),
+                format!("--backup-to={}", dir.join("backup").display()),
+                format!("--listen-client-urls={listens}"),
                 "--ui".into(),
                 format!("--advertise-client-urls={url}"),
                 format!("--listen-peer-urls={peer}"),
@@ -326,7 +344,7 @@ impl Cluster {
                 Some(_) => {}
                 None => {
                     if let Some(status) = member.child.try_wait()? {
-                        bail!("m{at} exited unexpectedly: {status}");
+                        bail!("{} exited unexpectedly: {status}", name(at));
                     }
                 }
             }
@@ -339,6 +357,10 @@ impl Cluster {
 fn spawn(program: &Path, flags: &[String]) -> Result<Child> {
     let mut command = Command::new(program);
     command.arg("server").args(flags).stdin(Stdio::null()).stdout(Stdio::null());
+    // They are meant for the user's own member, and could name its data or its backup.
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
+        command.env_remove(name);
+    }
     command.env(DEMO_PROCESS, std::process::id().to_string());
     // Signals from the terminal are for this process, which then stops its members.
     std::os::unix::process::CommandExt::process_group(&mut command, 0);

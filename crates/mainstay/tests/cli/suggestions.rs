@@ -180,7 +180,7 @@ fn check(words: &[String]) -> Result<(), String> {
                 |flag: &&&str| help.split([' ', '\n']).any(|word| flag.split('=').next() == Some(word));
             let unknown = flags
                 .iter()
-                .filter(|word| word.starts_with("--") && **word != "--help")
+                .filter(|word| word.starts_with("--") && !["--help", "--check-config"].contains(*word))
                 .find(|flag| !is_known(flag));
             unknown.map_or(Ok(()), |flag| Err(format!("there is no flag {flag}")))
         }
@@ -188,6 +188,7 @@ fn check(words: &[String]) -> Result<(), String> {
             Some(_) => Ok(()),
             None => apiserver::Settings::parse(apiserver::Program::Mainstay, &words[2..]).map(drop),
         },
+        ["mainstay", "gateway" | "grpc-proxy", "start", "--endpoints", _] => Ok(()),
         ["mainstay", ..] => cli::check_words(&words[1..]),
         ["etcdutl", ..] => etcdutl::check_words("etcdutl", &words[1..]),
         _ => etcdctl::check_words(&words[1..]),

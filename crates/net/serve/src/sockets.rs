@@ -85,6 +85,22 @@ pub fn open(listen: &Listen) -> Result<Sockets, OpenError> {
     reserve(listen)?.open()
 }
 
+impl Listen {
+    /// Loads the certificates as [`open`] does, without opening a port.
+    ///
+    /// # Errors
+    /// As for [`open`].
+    pub fn check_certificates(&self) -> Result<(), OpenError> {
+        for of in [TlsSide::Client, TlsSide::Peer] {
+            let secure = self.listeners.iter().find(|listener| listener.secure && side(listener) == of);
+            if let (None, Some(listener)) = (acceptor(self, of)?, secure) {
+                return Err(without_tls(listener));
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Addresses at which connections are still refused, so that clients back off or try another server.
 pub struct Reserved(Sockets);
 

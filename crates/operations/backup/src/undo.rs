@@ -269,6 +269,16 @@ impl Undo {
         Ok(Changes::new(Earlier::Stored(Box::new(state)), journal))
     }
 
+    /// Whether an unfinished undo of these prefixes has read a backup.
+    ///
+    /// # Errors
+    /// If the cluster or the journal cannot be read.
+    pub async fn resumes_from_backup(&self, client: &Client) -> Result<bool> {
+        let journal = self.unfinished(client).await?;
+        Ok(journal
+            .is_some_and(|journal| ![OF_SNAPSHOT, OF_CLUSTER].contains(&journal.header.lineage.as_str())))
+    }
+
     fn live<'a>(&'a self, client: &'a Client) -> Live<'a> {
         Live { client, prefix: self.prefixes.first().map_or(&[], Vec::as_slice) }
     }

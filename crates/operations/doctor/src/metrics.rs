@@ -36,7 +36,7 @@ impl Metrics {
     }
 
     /// The upper bounds of a histogram with their cumulative counts, and the count of all observations.
-    pub(crate) fn histogram(&self, name: &str) -> (Vec<(f64, u64)>, u64) {
+    pub fn histogram(&self, name: &str) -> (Vec<(f64, u64)>, u64) {
         let wanted = format!("{name}_bucket");
         let bucket = |(_, labels, count): &(String, String, f64)| {
             let (_, behind) = labels.split_once("le=\"")?;
@@ -47,6 +47,16 @@ impl Metrics {
         buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
         let all = buckets.pop().map_or(0, |(_, count)| count);
         (buckets, all)
+    }
+
+    /// The sum of the series that have this label, among others.
+    pub fn sum(&self, name: &str, label: &str, value: &str) -> f64 {
+        let wanted = format!("{label}=\"{value}\"");
+        let series = self
+            .samples
+            .iter()
+            .filter(|sample| sample.0 == name && sample.1.split(',').any(|one| one == wanted));
+        series.map(|sample| sample.2).sum()
     }
 }
 

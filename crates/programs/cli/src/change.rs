@@ -60,7 +60,8 @@ impl Plan {
             return Ok(Some(Goal::new()));
         }
         if let Some(client) = cluster {
-            tell(&format!("In {}:\n", cluster_name(client).await));
+            let named = context.named().map(|entry| format!("context {}, ", entry.name)).unwrap_or_default();
+            tell(&format!("In {named}{}:\n", cluster_name(client).await));
         }
         let summary = self.summary;
         if is_dry {

@@ -1,8 +1,13 @@
 //! The flags, arguments and environment of a command.
 
+mod choice;
+pub(crate) mod file;
+pub(crate) mod password;
+
 use std::{
     path::{Path, PathBuf},
     pin::Pin,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -10,7 +15,13 @@ use client::{Client, Endpoint, Settings, Tls, endpoint_entries, with_usual_port}
 use cmdline::{Call, Flags, typed, value_of, variable_name, words};
 use config::certs_dir::CertsDir;
 
+pub(crate) use self::choice::CONNECTION;
+use self::{
+    choice::{Choice, PASSWORDS},
+    file::ContextFile,
+};
 use crate::{
+    clusters::Entry,
     fail::{Done, Failed},
     flag,
     output::{self, Format},
@@ -23,27 +34,56 @@ const PREFIXES: [&str; 2] = ["MAINSTAY", "ETCDCTL"];
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The flags, the arguments and the output format.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) flags: Flags,
     pub(crate) args: Vec<String>,
     pub(crate) format: Format,
-    /// Flags whose values come from the environment.
+    /// Flags whose values were not typed: they come from the environment, a context or the cluster.
     from_variables: Vec<&'static str>,
+    pub(crate) contexts: ContextFile,
+    /// The variable that takes precedence over the current context.
+    pub(crate) overriding: Option<&'static str>,
+    choice: Choice,
+    /// The password from a file or the terminal, which is read once.
+    password: Arc<OnceLock<Done<String>>>,
 }
 
 impl Context {
     pub(crate) fn new(call: Call<Run>, variables: Vec<(String, String)>) -> Done<Context> {
-        let mut flags = call.flags;
+        Context::of(&call.path, call.flags, call.args, &variables)
+    }
+
+    /// `path` names the command.
+    pub(crate) fn of(
+        path: &[&str],
+        mut flags: Flags,
+        args: Vec<String>,
+        variables: &[(String, String)],
+    ) -> Done<Context> {
+        let contexts = ContextFile::locate(variables);
+        let choice = choice::choose(path, &mut flags, variables, &contexts)?;
+        let given = if let Choice::Context(entry) = &choice { choice::flags_of(entry) } else { Vec::new() };
+        let is_settled = |name: &&str| {
+            *name == flag::CONTEXT.0
+                || !given.is_empty() && (CONNECTION.contains(name) || PASSWORDS.contains(name))
+        };
         let inherited: Vec<_> = flags
             .iter()
             .filter(|entry| entry.inherited && !entry.changed)
             .map(|entry| entry.flag.name)
+            .filter(|name| !is_settled(name))
             .collect();
         let mut from_variables = Vec::new();
+        for (name, value) in given {
+            if flags.find(name).is_some_and(|entry| !entry.changed) {
+                flags.set_plainly(name, &value).map_err(Failed::misused)?;
+                from_variables.push(name);
+            }
+        }
         for name in inherited {
             let names = PREFIXES.iter().map(|prefix| variable_name(prefix, name));
-            let mut values = names.filter_map(|variable| Some((value_of(&variables, &variable)?, variable)));
+            let mut values = names.filter_map(|variable| Some((value_of(variables, &variable)?, variable)));
             if let Some((value, variable)) = values.next() {
                 flags
                     .set_plainly(name, value)
@@ -56,22 +96,71 @@ impl Context {
             Failed::misused(format!("--output has no format {name:?}"))
                 .next(format!("one of {}", Format::NAMES.join(", ")))
         })?;
-        Ok(Context { flags, args: call.args, format, from_variables })
-    }
-
-    /// For flags that the binary has parsed itself.
-    pub(crate) fn of_flags(flags: Flags) -> Context {
-        Context { flags, args: Vec::new(), format: Format::Plain, from_variables: Vec::new() }
+        let overriding = choice::overriding(variables);
+        Ok(Context {
+            flags,
+            args,
+            format,
+            from_variables,
+            contexts,
+            overriding,
+            choice,
+            password: Arc::default(),
+        })
     }
 
     /// A copy with the same flags, for checking the cluster after a command has failed.
     pub(crate) fn again(&self) -> Context {
-        Context {
-            flags: self.flags.clone(),
-            args: Vec::new(),
-            format: self.format,
-            from_variables: self.from_variables.clone(),
+        Context { args: Vec::new(), ..self.clone() }
+    }
+
+    /// The context that the command uses.
+    pub(crate) fn named(&self) -> Option<&Entry> {
+        match &self.choice {
+            Choice::Context(entry) => Some(entry),
+            Choice::Flags | Choice::Unclear(_) => None,
         }
+    }
+
+    /// Fails if it is not clear which cluster is meant.
+    pub(crate) fn check_choice(&self) -> Done {
+        match &self.choice {
+            Choice::Unclear(failed) => Err(failed.clone()),
+            Choice::Flags | Choice::Context(_) => Ok(()),
+        }
+    }
+
+    /// Names the context at the start of a header; empty without one.
+    pub(crate) fn header(&self) -> String {
+        self.named()
+            .map(|entry| format!("context {}: ", output::shown(entry.name.as_bytes())))
+            .unwrap_or_default()
+    }
+
+    /// A command of ours for the user to paste, with the typed flags that lead it to the same cluster. Passwords are left out.
+    pub(crate) fn suggest(&self, command: &str) -> String {
+        let names = [flag::CONTEXT.0, flag::PASSWORD_FILE.0].into_iter().chain(CONNECTION);
+        let typed =
+            names.filter(|name| self.is_typed(typed::Text(name))).filter_map(|name| self.flags.find(name));
+        let word = |entry: &cmdline::Entry| {
+            let all = entry.given.join(",");
+            let last = entry.given.last().map_or("", String::as_str);
+            let value = match entry.flag.name {
+                "endpoints" => &all,
+                "user" => last.split(':').next().unwrap_or_default(),
+                _ => last,
+            };
+            format!(" --{}={}", entry.flag.name, output::quoted(value))
+        };
+        let (program, rest) = command.split_once(' ').unwrap_or((command, ""));
+        format!("{program}{} {rest}", typed.map(word).collect::<String>())
+    }
+
+    /// Gives a flag a value that the command has found out.
+    pub(crate) fn set(&mut self, flag: impl AsRef<str>, value: &str) -> Done {
+        self.flags.reset(flag.as_ref());
+        self.from_variables.extend(self.flags.find(flag.as_ref()).map(|entry| entry.flag.name));
+        self.flags.set_plainly(flag.as_ref(), value).map_err(Failed::misused)
     }
 
     /// The settings of a client for the cluster.
@@ -79,6 +168,7 @@ impl Context {
     /// # Errors
     /// When flags contradict each other.
     pub(crate) fn settings(&self) -> Done<Settings> {
+        self.check_choice()?;
         let file = |name: typed::Text| -> Option<PathBuf> {
             Some(self.flags.get(name)).filter(|path| !path.is_empty()).map(|path| words::to_os(path).into())
         };
@@ -97,8 +187,11 @@ impl Context {
             is_certified = certify(&mut tls, &dir, self.flags.get(flag::USER))
                 .map_err(|why| Failed::misused(format!("--certs-dir: {why}")))?;
         }
-        let login =
-            if is_certified && self.flags.get(flag::PASSWORD).is_empty() { None } else { self.login()? };
+        let login = if is_certified && !PASSWORDS.iter().any(|name| self.flags.changed(name)) {
+            None
+        } else {
+            self.login()?
+        };
         let endpoints = self.endpoints()?;
         Ok(Settings {
             endpoints,
@@ -114,22 +207,36 @@ impl Context {
     /// The name and the password; `None` if no user is given.
     fn login(&self) -> Done<Option<(String, String)>> {
         let user = self.flags.get(flag::USER);
-        let password = self.flags.get(flag::PASSWORD);
+        let is_overridden = self.is_nearer("password-file", "password");
+        let password = if is_overridden { "" } else { self.flags.get(flag::PASSWORD) };
         if user.is_empty() {
             return Ok(None);
         }
-        let pair = user.split_once(':');
-        let (name, password) =
-            match pair.filter(|_| password.is_empty() || self.is_nearer("user", "password")) {
-                Some(pair) => pair,
+        Ok(Some(
+            match user.split_once(':').filter(|_| password.is_empty() || self.is_nearer("user", "password")) {
+                Some((name, password)) => (name.to_owned(), password.to_owned()),
                 None if password.is_empty() => {
-                    let what = format!("the password of {user:?} is missing");
-                    return Err(Failed::misused(what)
-                        .next("--user NAME:PASSWORD, or MAINSTAY_PASSWORD in the environment"));
+                    (user.to_owned(), self.password.get_or_init(|| self.read_password(user)).clone()?)
                 }
-                None => (user, password),
-            };
-        Ok(Some((name.to_owned(), password.to_owned())))
+                None => (user.to_owned(), password.to_owned()),
+            },
+        ))
+    }
+
+    fn read_password(&self, user: &str) -> Done<String> {
+        match self.flags.get(flag::PASSWORD_FILE) {
+            "" => password::ask(&format!("{}password of {user:?}: ", self.header())).ok_or_else(|| {
+                let others = if self.named().is_some() {
+                    ""
+                } else {
+                    "; or --user NAME:PASSWORD, or MAINSTAY_PASSWORD in the environment"
+                };
+                Failed::misused(format!("the password of {user:?} is missing"))
+                    .next(format!("--password-file FILE{others}"))
+            }),
+            file => password::read(Path::new(&words::to_os(file)))
+                .map_err(|why| Failed::misused(format!("--password-file: {why}"))),
+        }
     }
 
     /// Whether the flag named `flag` was set on the command line, and the flag named `than` in the environment.

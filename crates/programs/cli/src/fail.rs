@@ -17,7 +17,7 @@ pub(crate) const CLOSED_PIPE: u8 = 141;
 pub(crate) type Done<T = ()> = Result<T, Failed>;
 
 /// The error of a command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Failed {
     pub(crate) code: u8,
     /// The problem and its reason; empty if they were already printed.
@@ -97,8 +97,8 @@ fn remedy(reason: Reason) -> Option<&'static str> {
         Reason::NoSpace => {
             "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead"
         }
-        Reason::Compacted => "a newer --rev; older revisions are gone",
-        Reason::FutureRevision => "a lower --rev; `mainstay status` shows the newest revision",
+        Reason::Compacted => "a newer --revision; older revisions are gone, except from a backup",
+        Reason::FutureRevision => "a lower --revision; `mainstay status` shows the newest revision",
         Reason::TooFewStarted => "start the members that are down first; `mainstay status` shows them",
         Reason::Unhealthy => "again in five seconds, if `mainstay status` shows all members",
         Reason::TooLarge => TOO_LARGE,

@@ -90,11 +90,15 @@ impl Span {
         let key = context.bytes(0);
         match (context.flags.get(flag::PREFIX), context.args.len()) {
             (true, 2) => Err(Failed::misused("END and --prefix cannot be used together")),
-            (true, _) if key.is_empty() => Ok(Span { key: vec![0], end: vec![0] }),
-            (true, _) => Ok(Span { end: prefix_end(&key), key }),
+            (true, _) => Ok(Span::below(key)),
             (false, 2) => Ok(Span { key, end: context.bytes(1) }),
             (false, _) => Ok(Span { key, end: Vec::new() }),
         }
+    }
+
+    /// The keys with a prefix.
+    pub(crate) fn below(key: Vec<u8>) -> Span {
+        if key.is_empty() { Span { key: vec![0], end: vec![0] } } else { Span { end: prefix_end(&key), key } }
     }
 
     pub(crate) fn is_one(&self) -> bool {

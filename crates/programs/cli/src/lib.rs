@@ -4,6 +4,7 @@
 //! Exit codes: 0 success, 1 failure, 2 invalid command line, 3 unhealthy cluster.
 
 mod change;
+mod clusters;
 mod commands;
 mod context;
 mod fail;
@@ -14,13 +15,16 @@ mod left_out;
 mod output;
 mod progress;
 mod table;
+mod time;
 mod tree;
+mod usual;
 
-use std::{path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
-use cmdline::{Call, Flags, Outcome, value_of, variable_name};
+use cmdline::{Call, Flags, Outcome};
 
 pub use table::wrap_help;
+pub use usual::UsualFlags;
 
 use crate::{commands::status, context::Context, fail::Failed, output::say};
 
@@ -48,9 +52,17 @@ pub fn flags_of(words: &[String]) -> Result<Flags, ExitCode> {
 /// # Errors
 /// The exit code. The error has already been printed.
 pub fn load_past(flags: Flags, prefix: &[u8]) -> Result<backup::past::Loaded, ExitCode> {
-    let context = Context::of_flags(flags);
-    let read =
-        event_loop().and_then(|runtime| runtime.block_on(commands::backup::past::load(&context, prefix)));
+    // `get` has the same flags, and those of a connection.
+    let given = flags
+        .iter()
+        .filter(|entry| entry.changed)
+        .map(|entry| format!("--{}={}", entry.flag.name, entry.value));
+    let call = parse(&["get".to_owned(), String::new()].into_iter().chain(given).collect::<Vec<_>>())?;
+    let load = async {
+        let context = commands::backup::own::required(Context::new(call, variables())?).await?;
+        commands::backup::past::load(&context, prefix).await
+    };
+    let read = event_loop().and_then(|runtime| runtime.block_on(load));
     read.map_err(|failed| end(Err(failed)))
 }
 
@@ -59,30 +71,24 @@ fn event_loop() -> fail::Done<tokio::runtime::Runtime> {
     runtime.map_err(|error| Failed::new(format!("the event loop cannot be started: {error}")))
 }
 
-/// What `MAINSTAY_` variables mean for `mainstay etcdctl`.
-#[derive(Debug)]
-pub struct UsualFlags {
-    /// Values of flags, by name. They apply where neither the flags nor etcdctl's variables are set.
-    pub flags: Vec<(String, String)>,
-    /// `MAINSTAY_CERTS_DIR`.
-    pub certs_dir: Option<PathBuf>,
+/// Reads the context or the `MAINSTAY_` variables for `mainstay etcdctl`, and removes `--context` from its words.
+///
+/// # Errors
+/// The exit code. The error has already been printed.
+pub fn usual_flags(words: &mut Vec<String>) -> Result<UsualFlags, ExitCode> {
+    usual::read(words, &variables()).map_err(|failed| end(Err(failed)))
 }
 
-/// Reads the `MAINSTAY_` variables for `mainstay etcdctl`.
-pub fn usual_flags() -> UsualFlags {
-    const SHARED: [&str; 7] =
-        ["endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password"];
-    let variables = variables();
-    let value = |name: &str| value_of(&variables, &variable_name("MAINSTAY", name)).map(str::to_owned);
-    let mut flags: Vec<_> =
-        SHARED.iter().filter_map(|name| Some(((*name).to_owned(), value(name)?))).collect();
-    if let Some((_, endpoints)) = flags.iter_mut().find(|(name, _)| name == "endpoints") {
-        // Our commands accept a host without a port, and etcdctl does not.
-        let entries = client::endpoint_entries(std::slice::from_ref(endpoints));
-        *endpoints = entries.iter().map(|entry| client::with_usual_port(entry)).collect::<Vec<_>>().join(",");
-    }
-    flags.extend(value("timeout").map(|value| ("command-timeout".to_owned(), value)));
-    UsualFlags { flags, certs_dir: value("certs-dir").map(PathBuf::from) }
+/// Runs `version`, whose plain text has a line `Some Name: value` for each field.
+pub fn version(words: &[String], plain: &str) -> ExitCode {
+    let print = |call| {
+        let mut row = table::Row::new([], vec![env!("CARGO_PKG_VERSION").to_owned()]);
+        let fields = plain.lines().filter_map(|line| line.split_once(": "));
+        row.fields
+            .extend(fields.map(|(name, value)| (name.to_lowercase().replace([' ', '/'], "_"), value.into())));
+        output::one(Context::new(call, Vec::new())?.format, row, plain)
+    };
+    parse(words).map_or_else(|code| code, |call| end(print(call)))
 }
 
 /// Parses the words after the name of the program, without running the command.
@@ -112,6 +118,22 @@ fn parse(words: &[String]) -> Result<Call<context::Run>, ExitCode> {
 
 /// Runs the command in the words after `mainstay`.
 pub fn run(words: &[String]) -> ExitCode {
+    match words {
+        [first, rest @ ..] if first == tree::completion::REQUEST => {
+            return end(event_loop().and_then(|runtime| {
+                let done = runtime.block_on(tree::completion::answer(rest, &variables()));
+                runtime.shutdown_background();
+                done
+            }));
+        }
+        [first, name, rest @ ..]
+            if first == "help"
+                && let Some(command) = tree::foreign::find(name) =>
+        {
+            return end(tree::foreign::page(command, rest).and_then(say));
+        }
+        _ => {}
+    }
     let call = match parse(words) {
         Ok(call) => call,
         Err(code) => return code,
@@ -129,7 +151,10 @@ pub fn run(words: &[String]) -> ExitCode {
         });
         // A normal shutdown would wait for a thread that is reading input.
         runtime.shutdown_background();
-        done
+        done.map_err(|failed| match failed {
+            Failed { unanswered: true, .. } => Failed { what: again.header() + &failed.what, ..failed },
+            failed => failed,
+        })
     });
     end(done)
 }

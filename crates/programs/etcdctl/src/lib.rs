@@ -30,6 +30,8 @@ pub struct Usual {
     pub flags: Vec<(String, String)>,
     /// A directory of `mainstay cert`. It provides the authority, and the certificate of `--user`.
     pub certs_dir: Option<PathBuf>,
+    /// Environment variables that are not read.
+    pub ignored: Vec<String>,
 }
 
 /// Runs a command line. Its first word is the name of the program.
@@ -58,7 +60,8 @@ pub fn run(words: &[String], usual: Usual) -> ExitCode {
         let text = "rpc error: code = Internal desc = grpc: error while marshaling: string field contains invalid UTF-8";
         return end(Err(fail::Failed::error(text)));
     }
-    let context = Context { usual, ..Context::new(call, words, variables.collect()) };
+    let variables = variables.filter(|(name, _)| !usual.ignored.contains(name)).collect();
+    let context = Context { usual, ..Context::new(call, words, variables) };
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

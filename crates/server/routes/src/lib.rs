@@ -1,4 +1,4 @@
-//! Every HTTP route of a member, of `grpc-proxy` and of `fleet`, and who may call it.
+//! Every HTTP route of a member, of `grpc-proxy`, `fleet` and `ui`, and who may call it.
 //!
 //! A server looks each request up with [`Route::find`] before any handler runs, and answers "not found" if there is no
 //! row. A member then enforces the row's [`Access`] (`rpc::pages::guard`). Programs without users serve their pages
@@ -24,6 +24,8 @@ pub enum Program {
     Proxy,
     /// `mainstay fleet --listen`.
     Fleet,
+    /// `mainstay ui`.
+    Ui,
 }
 
 /// A kind of listener.
@@ -58,7 +60,7 @@ impl Port {
 }
 
 /// Who may call a route, among those whom the listener's TLS settings admit. While authentication is disabled, only
-/// [`Access::MemberAlways`] refuses anybody.
+/// [`Access::MemberAlways`] and [`Access::TokenHolder`] refuse anybody.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// No login is needed.
@@ -80,6 +82,8 @@ pub enum Access {
     /// Like [`Access::Member`], also while authentication is disabled, and never in the name of a member that cannot
     /// confirm.
     MemberAlways,
+    /// Callers with the token that `mainstay ui` has printed.
+    TokenHolder,
 }
 
 /// A row of the table.
@@ -223,6 +227,10 @@ mod tests {
         for row in Route::ALL.iter().map(|route| route.row()) {
             let port = match row.access {
                 Access::Anyone => continue,
+                Access::TokenHolder => {
+                    assert_eq!(row.program, Program::Ui);
+                    continue;
+                }
                 Access::AnyoneInPart | Access::AsTheCall | Access::ReaderOfAll | Access::Root => Port::Client,
                 Access::NotAUser | Access::Member | Access::MemberAlways => Port::Peer,
             };

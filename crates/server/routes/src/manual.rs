@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from crates/server/routes/src/table.rs by `UPDATE_DOCS=1 cargo test -p routes`. -->
 
-These are all HTTP routes of a member, of `grpc-proxy` and of `fleet`. Any other path returns 404. A path that ends with `/` includes the paths below it.
+These are all HTTP routes of a member, of `grpc-proxy`, `fleet` and `ui`. Any other path returns 404. A path that ends with `/` includes the paths below it.
 The client ports also serve gRPC, where each call needs the permission in the column `auth_class` of [`contract/grpc.tsv`](../contract/grpc.tsv). The proxy passes on the token of its caller.
 
 A member also serves the routes below `/mainstay/`, and `/metrics`, `/readyz`, `/version` and `/debug/vars`, over gRPC at its client port, to the same callers:
@@ -30,7 +30,7 @@ A listener first applies its [TLS settings](secure.md#certificates). Among the c
 |---|---|
 ";
 
-const MEANINGS: [(Access, &str); 8] = [
+const MEANINGS: [(Access, &str); 9] = [
     (Access::Anyone, "no login is needed"),
     (
         Access::AnyoneInPart,
@@ -51,6 +51,10 @@ const MEANINGS: [(Access, &str); 8] = [
         Access::MemberAlways,
         "the same, also without authentication, and not in the name of a running member that cannot confirm",
     ),
+    (
+        Access::TokenHolder,
+        "callers with the token that `mainstay ui` has printed, also without authentication",
+    ),
 ];
 
 fn who(access: Access) -> &'static str {
@@ -63,6 +67,7 @@ fn who(access: Access) -> &'static str {
         Access::NotAUser => "the peer port's callers",
         Access::Member => "members",
         Access::MemberAlways => "members, always",
+        Access::TokenHolder => "holders of the token",
     }
 }
 
@@ -84,6 +89,7 @@ fn page() -> String {
         (Program::Member, "A member"),
         (Program::Proxy, "The gRPC proxy"),
         (Program::Fleet, "The page of fleet"),
+        (Program::Ui, "The page of mainstay ui"),
     ] {
         page += &format!("\n## {title}\n\n| route | ports | who | what |\n|---|---|---|---|\n");
         for row in Route::ALL.iter().map(|route| route.row()).filter(|row| row.program == program) {

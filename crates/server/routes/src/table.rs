@@ -74,6 +74,10 @@ table! {
         "the authorities that the member trusts, and those that have signed its certificate and its clients'";
     Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,
         "whether the backup can be restored, without its location and the full texts of errors";
+    Backups: Member [Client] "GET" "/mainstay/backups" => ReaderOfAll,
+        "with `--backup-to`: location, contents and errors of the backups";
+    Series: Member [Client] "GET" "/mainstay/series" => Anyone,
+        "half an hour of the member's metrics";
     Encryption: Member [Client] "GET" "/mainstay/encryption" => Anyone,
         "the id of the key in use, and the progress of a rotation";
     Rotate: Member [Client] "POST" "/mainstay/encryption/rotate" => Root,
@@ -95,7 +99,7 @@ table! {
     UiChecks: Member [Client] "GET" "/ui/data/checks" => Anyone,
         "with `--ui`: the doctor's findings about them";
     UiHistory: Member [Client] "GET" "/ui/data/history" => Anyone,
-        "with `--ui`: half an hour of the member's metrics";
+        "with `--ui`: half an hour of the metrics of all members";
     UiBackups: Member [Client] "GET" "/ui/data/backups" => ReaderOfAll,
         "with `--ui`: location, contents and errors of the backups";
     Members: Member [Peer] "GET" "/members" => Anyone,
@@ -124,6 +128,8 @@ table! {
         "the hash of all keys at a revision";
     Facts: Member [Peer] "GET" "/mainstay/facts" => Member,
         "the member's figures and events, for the web page of the others";
+    PeerSeries: Member [Peer] "GET" "/mainstay/series" => Member,
+        "half an hour of its metrics, for the same purpose";
     RepairEntries: Member [Peer] "POST" "/mainstay/repair/entries" => MemberAlways,
         "entries of the log, decrypted, for a member that repairs its files";
     RepairDatabase: Member [Peer] "GET" "/mainstay/repair/database" => MemberAlways,
@@ -138,6 +144,16 @@ table! {
         "whether the proxy answers";
     ProxyProfiles: Proxy [Client] "GET" "/debug/pprof/" => Anyone,
         "with `--enable-pprof`: threads, memory and command line of the proxy";
+    LocalFiles: Ui [Client] "GET" "/ui/" => Anyone,
+        "the files of the web page";
+    LocalCalls: Ui [Client] "POST" "/ui/api/" => TokenHolder,
+        "reading calls of the page, with the command's credentials";
+    LocalData: Ui [Client] "GET" "/ui/data/" => TokenHolder,
+        "figures, findings, charts and backups";
+    LocalUsage: Ui [Client] "GET" "/mainstay/usage" => TokenHolder,
+        "the largest children of a prefix";
+    LocalTop: Ui [Client] "GET" "/mainstay/top" => TokenHolder,
+        "the load of the leader";
     FleetPage: Fleet [Client] "GET" "/" => Anyone,
         "the state and the problems of each cluster";
     FleetJson: Fleet [Client] "GET" "/fleet.json" => Anyone,

@@ -16,11 +16,9 @@ use proto::etcdserverpb::{
 };
 use serde_json::{Value, json};
 use telemetry::metrics;
+use webpage::series::slowest_of_100;
 
-use crate::{
-    history::slowest_of_100,
-    sketch::{NAME_BYTES_MAX, Sketch},
-};
+use crate::sketch::{NAME_BYTES_MAX, Sketch};
 
 /// Maximum number of prefixes and of clients in an answer.
 const SHOWN_MAX: usize = 20;

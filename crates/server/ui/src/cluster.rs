@@ -10,8 +10,11 @@ use std::{
 
 use bytes::Bytes;
 use doctor::{Absence, Cause, Depth, Id, Report, Seen};
+use routes::Route;
+use serde_json::{Value, json};
 use tokio::{sync::Mutex, task::JoinSet, time::Instant};
 use types::MemberId;
+use webpage::series::STEP;
 
 /// How long answers are reused, so that many open pages cost no more than one.
 const FRESH: Duration = Duration::from_millis(400);
@@ -24,17 +27,45 @@ pub type Asked = Pin<Box<dyn Future<Output = io::Result<Option<Bytes>>> + Send>>
 pub trait Others: Send + Sync {
     /// The ids of the other members.
     fn ids(&self) -> Vec<MemberId>;
-    /// Requests the page [`routes::Route::Facts`] from a member, with a short timeout.
-    fn ask(&self, id: MemberId) -> Asked;
+    /// Requests a page from a member, with a short timeout.
+    fn ask(&self, id: MemberId, route: Route) -> Asked;
 }
 
 /// Asks all other members concurrently, and caches their answers for [`FRESH`].
 #[derive(Default)]
 pub(crate) struct Gatherer {
     last: Mutex<Option<(Instant, Arc<[Seen]>)>>,
+    series: Mutex<Option<(Instant, Bytes)>>,
 }
 
 impl Gatherer {
+    /// The charts of all members that have any, as JSON. They are cached for half a step.
+    pub(crate) async fn series(
+        &self,
+        id: MemberId,
+        own: impl FnOnce() -> Value,
+        others: Option<&dyn Others>,
+    ) -> Bytes {
+        let mut last = self.series.lock().await;
+        if let Some((_, text)) = last.as_ref().filter(|(at, _)| at.elapsed() < STEP / 2) {
+            return text.clone();
+        }
+        let mut asked = JoinSet::new();
+        for (id, others) in
+            others.into_iter().flat_map(|others| others.ids().into_iter().map(move |id| (id, others)))
+        {
+            let answer = others.ask(id, Route::PeerSeries);
+            asked.spawn(async move {
+                Some((id.to_string(), serde_json::from_slice::<Value>(&answer.await.ok()??).ok()?))
+            });
+        }
+        let own = own();
+        let members: Value =
+            asked.join_all().await.into_iter().flatten().chain([(id.to_string(), own.clone())]).collect();
+        let text = json!({ "step": STEP.as_secs(), "series": own, "members": members }).to_string();
+        last.insert((Instant::now(), text.into())).1.clone()
+    }
+
     /// All members, by id. `learners` is from the membership, because a learner that is down cannot report its role.
     pub(crate) async fn gather(
         &self,
@@ -52,7 +83,7 @@ impl Gatherer {
         let mut answers = vec![(MemberId(own.id.0), Ok(own))];
         let mut asked = JoinSet::new();
         for id in others.map_or_else(Vec::new, Others::ids) {
-            if let Some(answer) = others.map(|others| others.ask(id)) {
+            if let Some(answer) = others.map(|others| others.ask(id, Route::Facts)) {
                 asked.spawn(async move { (id, read(id, answer.await)) });
             }
         }
@@ -102,7 +133,7 @@ mod tests {
             vec![MemberId(2), MemberId(3), MemberId(4)]
         }
 
-        fn ask(&self, id: MemberId) -> Asked {
+        fn ask(&self, id: MemberId, _: Route) -> Asked {
             self.0.fetch_add(1, Ordering::Relaxed);
             Box::pin(async move {
                 match id.0 {

@@ -35,7 +35,7 @@ pub(crate) fn describe(event: &node::Event, witness: MemberId) -> Event {
         EventKind::SlowDisk(longest) => {
             ("slow-disk", format!("{member} has a slow disk: a write took {} ms", longest.as_millis()))
         }
-        EventKind::DiskRecovered => ("disk-recovered", format!("{member} has had no slow write for a while")),
+        EventKind::DiskRecovered => ("disk-recovered", format!("the disk of {member} is fast again")),
         EventKind::Down(why) => {
             cause = Some(name(why));
             let reason = if why == Cause::ProcessEnded {

@@ -1,6 +1,6 @@
 //! The page at `/ui/`, on which a member shows the state of itself and its cluster.
 //!
-//! The scripts in `assets/` are plain modules without a build step, embedded in the binary. They request:
+//! Its files are in the crate `webpage`. The scripts request:
 //!
 //! - `/ui/api/…`: calls of the JSON gateway, with the permissions of the user who looks at the page.
 //!   [`Site::refuse`] allows only the calls that the page makes. The binary passes this check to the gateway
@@ -13,19 +13,15 @@
 //! - `/mainstay/usage` and `/mainstay/quotas`: the children of a prefix with their sizes, and the limits
 //!   ([`Site::figures`]).
 //!
-//! `assets/state.js` derives the state of the cluster from the figures. The member adds the doctor's findings.
-//!
 //! # Paths
 //!
 //! - **the web interface**: `ui::Site` provides files and metrics, and `mainstay_server::site` mounts it. Its API
 //!   calls go through `rpc`'s JSON gateway, with the permissions of the person who uses it.
 
-mod assets;
 mod busy;
 mod cluster;
 mod events;
 mod figures;
-mod guard;
 mod history;
 mod site;
 mod sketch;
@@ -33,6 +29,6 @@ mod startup;
 
 pub use busy::{MethodTotals, Sample};
 pub use cluster::{Asked, Others};
-pub use guard::Names;
 pub use site::{Doctor, Methods, Site, Sources};
 pub use startup::StartupSite;
+pub use webpage::guard::Names;

@@ -4,29 +4,29 @@ use std::{
     io,
     rc::Rc,
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use doctor::{Event, Finding, Id, Layout, Report, Seen, Zone, states};
-use http::{
-    HeaderValue, Request, Response, StatusCode,
-    header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION},
-    request::Parts,
-};
+use doctor::{Event, Finding, Report, Seen, states};
+use http::{HeaderValue, Request, Response, StatusCode, header::LOCATION, request::Parts};
 use node::Summary;
 use routes::{Mount, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Peer, RequestBody, Routes};
+use webpage::{
+    Assets,
+    data::{cluster, data, page},
+    guard::{Names, refuse_call, refuse_name, refuse_script, refuse_site},
+    series::STEP,
+};
 
 use crate::{
-    assets::{Assets, protect},
     busy::{Busy, MethodTotals, Sample},
     cluster::{Gatherer, Others},
     events::merge,
     figures::figures,
-    guard::{Names, refuse_call, refuse_name, refuse_script, refuse_site},
-    history::{History, STEP},
+    history::History,
 };
 
 /// Returns the findings about these members.
@@ -90,7 +90,11 @@ impl Site {
             backups,
             busy,
             begun: Instant::now(),
-            history: History::start(move || sampled.sample(methods()))?,
+            history: History::start(move || {
+                let totals = methods();
+                sampled.sample(totals.clone());
+                totals
+            })?,
             gatherer: Gatherer::default(),
             assets: Assets::default(),
         })))
@@ -114,24 +118,40 @@ impl Site {
         })
     }
 
-    /// Adds the page that other members request.
+    /// Adds the pages that other members request.
     #[must_use]
     pub fn mount_for_members(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
+        let routes = self.mount_figures(routes, Route::PeerSeries, |site| Some(site.history.series()));
         routes.mount(Route::Facts, move |_, _| {
             let report = json!(site.report());
             async move { data(&report).into() }
         })
     }
 
-    /// Adds the endpoint from which commands read [`Report::backup`].
+    /// Adds the endpoints from which commands read the backup and the charts.
     #[must_use]
-    pub fn mount_backup_answer(&self, routes: Routes) -> Routes {
+    pub fn mount_for_commands(&self, routes: Routes) -> Routes {
+        let routes = self.mount_figures(routes, Route::Backup, |site| Some(json!(site.report().backup)));
+        let routes = self.mount_figures(routes, Route::Series, |site| Some(site.history.series()));
+        self.mount_figures(routes, Route::Backups, |site| {
+            let mut backups = site.backups.as_ref()?();
+            backups["cluster"] = json!(site.summary.cluster_id.to_string());
+            Some(backups)
+        })
+    }
+
+    fn mount_figures(&self, routes: Routes, route: Route, figures: fn(&Inner) -> Option<Value>) -> Routes {
         let site = Arc::clone(&self.0);
-        routes.mount(Route::Backup, move |peer, request| {
-            let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
-            let answer = refusal.unwrap_or_else(|| data(&json!(site.report().backup)));
-            async move { answer.into() }
+        routes.mount(route, move |peer, request| {
+            // The names are those of the client port.
+            let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0)
+                .filter(|_| peer.traffic != serve::Traffic::Peer);
+            let answer = refusal.or_else(|| figures(&site).as_ref().map(data));
+            async move {
+                answer
+                    .map_or_else(|| Answer::error(StatusCode::NOT_FOUND, "404 page not found"), Answer::from)
+            }
         })
     }
 
@@ -231,30 +251,24 @@ impl Inner {
         Some(match route {
             Route::UiCluster => {
                 let seen = self.seen().await;
-                let backup = doctor::backup_of(&seen).map(|mut summary| {
-                    summary.details.extend(summary.witnesses());
-                    summary
-                });
-                // The browser's clock may differ from the clock that timestamps the events.
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                data(&json!({
+                let fields = json!({
                     "self": self.summary.member_id.to_string(),
                     "cluster": self.summary.cluster_id.to_string(),
                     "auth_enabled": self.summary.auth_enabled(),
-                    "unix_ms": now.as_millis() as u64,
-                    "members": seen.iter().map(member).collect::<Value>(),
                     "events": events(&seen),
-                    "findings": doctor::document((self.doctor)(&seen)),
-                    "zones": Layout { seen: &seen }.zones().iter().map(zone).collect::<Value>(),
                     "backups": self.backups.is_some(),
-                    "backup": backup,
-                }))
+                });
+                data(&cluster(&seen, (self.doctor)(&seen), fields))
             }
             Route::UiBackups => data(&(self.backups.as_ref()?)()),
             Route::UiChecks => {
                 data(&json!({ "findings": doctor::document((self.doctor)(&self.seen().await)) }))
             }
-            Route::UiHistory => page(self.history.text()),
+            Route::UiHistory => page(
+                self.gatherer
+                    .series(self.summary.member_id, || self.history.series(), self.others.as_deref())
+                    .await,
+            ),
             _ => return None,
         })
     }
@@ -262,30 +276,4 @@ impl Inner {
 
 fn events(seen: &[Seen]) -> Vec<Event> {
     merge(states(seen).flat_map(|(_, report)| &report.events))
-}
-
-/// The page polls every second, and needs only the merged events and findings.
-fn member(one: &Seen) -> Value {
-    let facts =
-        one.report().map(|report| Report { events: Vec::new(), findings: Vec::new(), ..report.clone() });
-    json!({ "id": Id(one.id), "facts": facts, "error": one.status.as_ref().err().map(ToString::to_string) })
-}
-
-fn zone(zone: &Zone<'_>) -> Value {
-    let members: Vec<String> = zone.members.iter().map(|one| one.label()).collect();
-    json!({ "name": zone.name, "members": members, "may_be_lost": zone.may_be_lost })
-}
-
-/// A response with JSON.
-fn data(value: &Value) -> Response<Bytes> {
-    page(value.to_string().into())
-}
-
-fn page(json: Bytes) -> Response<Bytes> {
-    let mut response = Response::new(json);
-    let headers = response.headers_mut();
-    protect(headers);
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
 }

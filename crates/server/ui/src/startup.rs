@@ -11,9 +11,10 @@ use serde_json::Value;
 use serve::Peer;
 use usertext::html::{escaped, sentence};
 
-use crate::{
-    assets::{Assets, protect},
+use webpage::{
+    Assets,
     guard::{Names, refuse_name, refuse_site},
+    protect,
 };
 
 /// Answers for the pages at `/ui/` until the member serves.

@@ -26,6 +26,16 @@ fn commands_and_flags_stay() {
     let options = run_command(tools.command("etcdctl").arg("options")).stdout;
     offered.extend(flags(&options).map(|flag| format!("etcdctl {flag}")));
     assert!(offered.len() > 300, "the reading of help pages is broken: {offered:?}");
+    // An earlier spelling is hidden from the help, and must still be accepted.
+    for line in recorded::read("commands").lines() {
+        if let Some(words) = line.strip_prefix("mainstay ").and_then(|line| line.strip_suffix(" VALUE"))
+            && !offered.contains(line)
+            && run_command(tools.command("mainstay").args(format!("{words}=10 --help").split(' '))).code
+                == Some(0)
+        {
+            offered.insert(line.to_owned());
+        }
+    }
     recorded::hold("commands", &offered);
 }
 

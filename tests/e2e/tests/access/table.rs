@@ -76,6 +76,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::UiCalls
         | Route::Space
         | Route::Usage
+        | Route::Backups
         | Route::UiBackups => from(Caller::ReaderOfAll, 200),
         Route::Quotas => from(Caller::Limited, 200),
         // The member has no key to rotate.
@@ -99,6 +100,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::UiFiles
         | Route::UiCluster
         | Route::UiChecks
+        | Route::Series
         | Route::UiHistory => 200,
         route => at_metrics_port(route),
     }
@@ -126,6 +128,7 @@ fn at_peer_port(route: Route, caller: Caller) -> u16 {
         | Route::LeaseKeys
         | Route::Hash
         | Route::Facts
+        | Route::PeerSeries
         | Route::RepairEntries
         | Route::RepairDatabase => 403,
         // The member does not exist, which only root is told.
@@ -148,7 +151,7 @@ fn shows_a_secret(answer: &Answer) -> bool {
 fn check_content(route: Route, caller: Caller, answer: &Answer) {
     let reads_all = caller >= Caller::ReaderOfAll;
     match route {
-        Route::Vars | Route::CommandLine | Route::UiBackups => {
+        Route::Vars | Route::CommandLine | Route::UiBackups | Route::Backups => {
             assert_eq!(shows(answer, LOCATION), reads_all, "{route:?} {caller:?}");
         }
         Route::Top => {

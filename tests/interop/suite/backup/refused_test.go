@@ -46,7 +46,7 @@ func TestRefusals(t *testing.T) {
 	refused("not empty", "restore", "--from", target, "--data-dir", full)
 	refused("revision 99 is not in the backup", "restore", "--from", target, "--data-dir", empty, "--revision", "99")
 	refused("begins at", "restore", "--from", target, "--data-dir", empty, "--at", "2001-01-01")
-	refused("is not a time", "restore", "--from", target, "--data-dir", empty, "--at", "yesterday")
+	refused("is not a time", "restore", "--from", target, "--data-dir", empty, "--at", "lately")
 	refused("cannot be given together", "restore", "--from", target, "--data-dir", empty, "--at", "1m ago", "--revision", "2")
 	refused("no plan", "restore", "--from", target, "--data-dir", empty, "--plan", "nosuch")
 

@@ -6,6 +6,7 @@ mod drill;
 mod get;
 mod key;
 pub(super) mod members;
+pub(crate) mod own;
 pub(crate) mod past;
 mod progress;
 mod prune;
@@ -15,7 +16,7 @@ mod write;
 
 use std::time::Duration;
 
-use backup::{Access, Archive, Doubt, Error, Packing, Retention, Schedule, Settings, Target, Time, Until};
+use backup::{Access, Archive, Doubt, Error, Packing, Retention, Schedule, Settings, Target, Until};
 use cmdline::typed;
 use serde_json::json;
 
@@ -160,9 +161,7 @@ fn until(context: &Context) -> Done<Until> {
         ("", 0) if !context.flags.changed(flag::REVISION) => Ok(Until::Newest),
         ("", 1..) => Ok(Until::Revision(revision)),
         ("", _) => Err(Failed::misused("--revision must be more than 0")),
-        (at, _) if !context.flags.changed(flag::REVISION) => {
-            Ok(Until::Time(Time::parse(at, backup::clock()).map_err(Failed::misused)?))
-        }
+        (at, _) if !context.flags.changed(flag::REVISION) => Ok(Until::Time(crate::time::read(at)?)),
         _ => Err(Failed::misused("--at and --revision cannot be given together")),
     }
 }

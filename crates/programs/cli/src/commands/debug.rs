@@ -94,7 +94,8 @@ pub(crate) async fn run(context: Context) -> Done {
         let _ = fs::remove_file(&target);
         return Err(failed);
     }
-    output::say(format!("{path}\n"))?;
+    let row = crate::table::Row::new([("file", json!(path))], vec![path.clone()]);
+    output::one(context.format, row, format!("{path}\n"))?;
     output::eprint_text(
         "It holds no values and no readable keys. Check it before you send it: it contains names of hosts and members.\n",
     );

@@ -27,6 +27,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let survey = Survey::of(&context).await?;
     let found = examine(&context, &survey).await;
     if context.format == Format::Plain {
+        output::say(context.header().replace(": ", ":\n"))?;
         output::say(encrypted::lines(&encrypted::of_reports(&survey.seen)))?;
         if let Some(backup) =
             doctor::backup_of(&survey.seen).filter(|backup| backup.verdict == Verdict::Current)

@@ -73,7 +73,7 @@ fn of_snapshot(path: &Path, prefix: &[u8], max: usize) -> Done<Breakdown> {
 }
 
 /// Adds up the live keys of a range.
-async fn by_reading(
+pub(super) async fn by_reading(
     client: &Client,
     keys: pb::RangeRequest,
     prefix_len: usize,

@@ -89,7 +89,14 @@ impl Report {
 /// # Errors
 /// If the file is invalid, or if a cluster is red. In the second case, the error has no message.
 pub(crate) async fn run(context: Context) -> Done {
-    let clusters = file::read(context.arg(0), context.timeout())?;
+    let path = match context.arg(0) {
+        "" => context.contexts.existing().map(std::path::Path::to_owned).ok_or_else(|| {
+            Failed::misused("no file is given, and there are no contexts")
+                .next("mainstay fleet FILE, or mainstay context add NAME --endpoints HOST")
+        })?,
+        path => cmdline::words::to_os(path).into(),
+    };
+    let clusters = file::read(&path, context.timeout())?;
     let address = context.flags.get(flag::LISTEN);
     if !address.is_empty() {
         return page::serve(address, clusters).await;

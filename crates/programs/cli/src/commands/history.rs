@@ -1,11 +1,11 @@
 //! `history`: the versions of keys, from the cluster or from a backup.
 
 mod cluster;
+mod timeline;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use backup::{
-    Time,
     history::{self, Change, Event, Since, Version, When},
     past::Source,
 };
@@ -13,7 +13,8 @@ use bytes::Bytes;
 use serde_json::json;
 use similar::TextDiff;
 
-use super::backup::past::{self, Reading};
+pub(super) use self::timeline::Timeline;
+use super::backup::past::Reading;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -32,17 +33,27 @@ const HEADS: &[&str] = &["KEY", "EVENT", "REVISION", "TIME"];
 
 pub(crate) async fn run(context: Context) -> Done {
     let span = Span::of(&context)?;
-    let source = past::source(&context)?;
     let since = match context.flags.get(flag::SINCE) {
         "" => Since::Ever,
         text => match text.parse() {
             Ok(revision) => Since::Revision(revision),
-            Err(_) => Since::Time(Time::parse(text, backup::clock()).map_err(Failed::misused)?),
+            Err(_) => Since::Time(crate::time::read(text)?),
         },
     };
     let mut printer = Printer::new(&context, since);
-    read(&context, source.as_ref(), &span, since, &mut |event| printer.hear(event)).await?;
-    printer.finish(&span, source.is_some())
+    let mut timeline = Timeline::open(&context, matches!(since, Since::Time(_))).await?;
+    timeline.read(&span, since, &mut |event| printer.hear(event)).await?;
+    let ends_deleted = printer.ends_deleted;
+    printer.finish(&span, timeline.has_source())?;
+    if ends_deleted
+        && context.format == Format::Plain
+        && context.args.len() == 1
+        && !context.flags.changed(flag::FROM)
+    {
+        let undo = context.suggest(&format!("mainstay undo --prefix {}", output::quoted(context.arg(0))));
+        output::eprint_text(&format!("to bring deleted keys back: {undo}\n"));
+    }
+    Ok(())
 }
 
 /// Calls `visit` with the history of some keys in a source, or in the cluster.
@@ -58,7 +69,7 @@ pub(super) async fn read(
     history::read(source, &span.key, &span.end, since, &mut |event| match event {
         Event::Reached(revision) => {
             reading.show(&format!("reading the backup after revision {revision}"));
-            Ok(())
+            visit(event)
         }
         other => {
             reading.wipe();
@@ -83,6 +94,8 @@ struct Printer {
     rows: Vec<Row>,
     /// Whether there was a version, before `since` or after.
     has_versions: bool,
+    /// Whether the last version was a deletion.
+    ends_deleted: bool,
 }
 
 impl Printer {
@@ -97,6 +110,7 @@ impl Printer {
             has_gaps: false,
             rows: Vec::new(),
             has_versions: false,
+            ends_deleted: false,
         }
     }
 
@@ -136,6 +150,7 @@ impl Printer {
     fn version(&mut self, version: &Version) -> Done {
         let Version { pair, change, when } = version;
         self.has_versions = true;
+        self.ends_deleted = *change != Change::Written;
         let decoded =
             self.viewer.as_mut().filter(|_| *change == Change::Written).map(|viewer| viewer.view(pair));
         let text = decoded.as_ref().filter(|_| self.format == Format::Plain).map(|own| own.text(&pair.value));

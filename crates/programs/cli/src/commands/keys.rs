@@ -8,7 +8,10 @@ use proto::etcdserverpb::{
 };
 use serde_json::json;
 
-use super::{backup::past::Keys, leases};
+use super::{
+    backup::{own, past::Keys},
+    leases,
+};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -24,11 +27,17 @@ const PART: usize = 10_000;
 
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
+    let mut context = own::if_implied(context).await?;
+    // Without a context, a compacted revision remains the error on which scripts rely.
+    if context.named().is_some() {
+        let revision = context.flags.get(flag::REVISION);
+        context = own::if_compacted(context, &span.key, revision).await?;
+    }
     let keys = Keys::open(&context).await?;
     let keys_only = context.flags.get(flag::KEYS_ONLY);
     let limit = context.flags.get(flag::LIMIT);
     let request = pb::RangeRequest {
-        revision: context.flags.get(flag::REV),
+        revision: context.flags.get(flag::REVISION),
         serializable: context.flags.get(flag::STALE),
         keys_only,
         ..span.request()
@@ -78,12 +87,25 @@ pub(crate) async fn get(context: Context) -> Done {
     if !found && bare {
         let what = format!("there is no key {:?}", shown(&span.key));
         let end_of_flags = if span.key.starts_with(b"-") { "-- " } else { "" };
-        let next = format!("mainstay get --prefix {end_of_flags}{}", usertext::escape::shell_word(&span.key));
+        let key = format!("{end_of_flags}{}", usertext::escape::shell_word(&span.key));
         let next = match keys {
-            Keys::Cluster(_) => next,
-            Keys::Stored(_) => "--prefix; or another --at or --rev".to_owned(),
+            Keys::Cluster(_) => format!(
+                "{}\n       if it was deleted: {}\n       to bring it back:  {}",
+                context.suggest(&format!("mainstay get --prefix {key}")),
+                context.suggest(&format!("mainstay history {key}")),
+                context.suggest(&format!("mainstay undo {key}"))
+            ),
+            Keys::Stored(_) => "--prefix; or another --at or --revision".to_owned(),
         };
         return Err(Failed::new(what).next(next));
+    }
+    if !found
+        && context.flags.get(flag::PREFIX)
+        && context.format == Format::Plain
+        && matches!(keys, Keys::Cluster(_))
+    {
+        let undo = context.suggest(&format!("mainstay undo --prefix {}", output::quoted(context.arg(0))));
+        output::eprint_text(&format!("no key has this prefix; if keys were deleted: {undo}\n"));
     }
     let written = matches!(context.format, Format::Jsonl | Format::Name)
         || context.format == Format::Plain && (bare || keys_only || viewer.is_some());

@@ -15,14 +15,13 @@ use crate::{
 
 /// Parses a time such as `90s`, `2m` or `90`, and rounds up to seconds.
 pub(super) fn seconds(text: &str) -> Done<i64> {
-    let flag = cmdline::Flag::new("ttl", cmdline::Kind::Duration, "0s", "");
     let wrong = || {
         Failed::misused(format!("{text:?} is not a time to live"))
             .next("a number of seconds, or a duration such as 90s or 2m")
     };
-    match (text.parse::<i64>(), flag.read(text)) {
+    match (text.parse::<i64>(), units::parse_duration(text)) {
         (Ok(seconds), _) => Ok(seconds),
-        (_, Ok(cmdline::Value::Duration(nanos))) => Ok((nanos + 999_999_999) / 1_000_000_000),
+        (_, Ok(nanos)) => Ok(nanos.saturating_add(999_999_999) / 1_000_000_000),
         _ => Err(wrong()),
     }
 }

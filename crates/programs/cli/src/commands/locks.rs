@@ -35,7 +35,7 @@ fn taken<T>(signals: io::Result<T>) -> Done<T> {
 }
 
 async fn session(context: &Context, client: &Client) -> Done<Session> {
-    let ttl = context.flags.get(flag::TTL);
+    let ttl = super::leases::seconds(context.flags.get(flag::TTL_TEXT))?;
     if ttl < 1 {
         return Err(Failed::misused("--ttl must be 1 or more"));
     }

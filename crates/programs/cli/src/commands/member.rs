@@ -113,8 +113,8 @@ pub(crate) async fn add(context: Context) -> Done {
     let voters = before.iter().filter(|member| !member.is_learner).count();
     if let Some(other) = before.iter().find(|member| !name.is_empty() && member.name == name) {
         return Err(Failed::new(format!("member {:x} is called {name:?} already", other.id)).next(format!(
-            "another name; or `mainstay member remove {:x}` first, if the new one replaces it",
-            other.id
+            "another name; or `mainstay member remove {}` first, if the new one replaces it",
+            quoted(&name)
         )));
     }
     let stops_writes = !learner && voters == 1;
@@ -318,8 +318,13 @@ pub(crate) async fn update(context: Context) -> Done {
             "Warning: the other members cannot reach it until it listens there. Restart it with these URLs before you stop or move another\n",
         );
     }
-    let plain = format!("member {:x} has the peer URLs {}\n", member.id, member.peer_ur_ls.join(","));
+    let plain = format!("member {} has the peer URLs {}\n", label(&member), member.peer_ur_ls.join(","));
     output::one(context.format, row(&member), plain)
+}
+
+/// Its name, or its id if it has none yet.
+fn label(member: &pb::Member) -> String {
+    if member.name.is_empty() { format!("{:x}", member.id) } else { output::shown(member.name.as_bytes()) }
 }
 
 pub(crate) async fn promote(context: Context) -> Done {
@@ -327,7 +332,7 @@ pub(crate) async fn promote(context: Context) -> Done {
     let mut member = find(&client, context.arg(0)).await?;
     client.member_promote(pb::MemberPromoteRequest { id: member.id }).await?;
     member.is_learner = false;
-    output::one(context.format, row(&member), format!("member {:x} is a voting member now\n", member.id))
+    output::one(context.format, row(&member), format!("member {} is a voting member now\n", label(&member)))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `status`: prints the state of a cluster in a line and a table.
 
-mod events;
+pub(super) mod events;
 mod table;
 
 use std::time::Duration;
@@ -137,7 +137,12 @@ pub(crate) async fn status(context: Context) -> Done {
     let problems: Vec<&Finding> = survey.problems().collect();
     if context.format == Format::Plain {
         let screen = Screen::of_stdout();
-        output::say(format!("{}\n\n{}", line_of(&survey, screen), table_of(seen, screen)))?;
+        output::say(format!(
+            "{}{}\n\n{}",
+            context.header(),
+            line_of(&survey, screen),
+            table_of(seen, screen)
+        ))?;
         let listed = seen.iter().filter(|one| !one.endpoint.is_empty() && !survey.is_blind());
         let reasons: String = listed
             .filter_map(|one| Some(format!("\n{}: {}", one.label(), one.status.as_ref().err()?)))

@@ -5,6 +5,7 @@
 //! two reads of their metrics.
 
 mod keyboard;
+mod view;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -18,18 +19,17 @@ use doctor::Seen;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
-use self::keyboard::Keyboard;
+pub(crate) use self::view::ORDERS;
+use self::{keyboard::Keyboard, view::View};
 use super::{status, survey::Survey};
 use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
     output::{self, Format, shown},
-    table::{self, Row, Screen},
+    table::{Row, Screen},
 };
 
-/// Maximum number of rows of each table on a terminal.
-const ROWS_MAX: usize = 6;
 /// Switches to the terminal's alternate screen and hides the cursor. [`LEAVE`] undoes both.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l";
 const LEAVE: &str = "\x1b[?25h\x1b[?1049l";
@@ -91,92 +91,57 @@ pub(crate) async fn run(context: Context) -> Done {
     let interval = Duration::from_nanos(u64::try_from(context.flags.get(flag::INTERVAL)).unwrap_or(0));
     let interval = interval.max(Duration::from_millis(200));
     let mut before = Before::default();
-    if context.format != Format::Plain {
-        look(&context, &mut before).await?;
+    let mut view = View::new(context.flags.get(flag::SORT), context.flags.get(flag::FILTER))?;
+    // Before switching screens, so that errors of the command line remain visible.
+    let mut latest = Ok(look(&context, &mut before).await?);
+    if context.format != Format::Plain || !io::stdout().is_terminal() || context.flags.get(flag::ONCE) {
         tokio::time::sleep(interval).await;
-        let (_, _, busy) = look(&context, &mut before).await?;
-        return output::rows(context.format, &["KIND", "NAME", "PER SECOND", "WRITES"], rows_of(&busy));
+        let looked = look(&context, &mut before).await?;
+        if context.format == Format::Plain {
+            return output::say(frame(&looked, &view, usize::MAX));
+        }
+        let mut rows = rows_of(&looked.2);
+        rows.retain(|row| view.shows(&row.cells[1]));
+        return output::rows(context.format, &["KIND", "NAME", "PER SECOND", "WRITES"], rows);
     }
-    let on_terminal = io::stdout().is_terminal() && !context.flags.get(flag::ONCE);
-    if !on_terminal {
-        look(&context, &mut before).await?;
-        tokio::time::sleep(interval).await;
-        return output::say(frame(&context, &mut before, false).await?);
-    }
-    // Build the first frame before switching screens, so that command-line errors remain visible.
-    let mut text = frame(&context, &mut before, true).await?;
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
     let mut keyboard = Keyboard::new();
     output::say(ENTER)?;
     loop {
-        let lines = text.replace('\n', "\x1b[K\n");
-        if let Err(failed) = output::say(format!("\x1b[H{lines}\x1b[J")) {
-            output::eprint_text(LEAVE);
-            return Err(failed);
-        }
-        let next = async {
+        let mut next = std::pin::pin!(async {
             tokio::time::sleep(interval).await;
-            frame(&context, &mut before, true).await
-        };
-        // An interrupt must also work during a refresh, which is slow if members are down.
-        text = tokio::select! {
-            () = interrupt.wait() => return output::say(LEAVE),
-            () = keyboard.quit() => return output::say(LEAVE),
-            next = next => match next {
-                Ok(text) => text,
-                // The cluster may recover.
-                Err(failed) => failed.text(),
-            },
+            look(&context, &mut before).await
+        });
+        // Keys must also work during a refresh, which is slow if members are down.
+        latest = loop {
+            draw(&latest, &view).inspect_err(|_| output::eprint_text(LEAVE))?;
+            tokio::select! {
+                () = interrupt.wait() => return output::say(LEAVE),
+                keys = keyboard.next() => if view.press(&keys).is_break() { return output::say(LEAVE) },
+                next = &mut next => break next,
+            }
         };
     }
 }
 
-async fn frame(context: &Context, before: &mut Before, short: bool) -> Done<String> {
-    let (seen, line, busy) = look(context, before).await?;
+/// The members, a summary line, and the load of all members together.
+type Looked = (Vec<Seen>, String, Busy);
+
+/// Fills the terminal. An error is shown too, since the cluster may recover.
+fn draw(latest: &Done<Looked>, view: &View) -> Done {
+    let height = rustix::termios::tcgetwinsize(io::stdout()).ok().map(|size| usize::from(size.ws_row));
+    let room = height.filter(|rows| *rows > 0).unwrap_or(24) - 1;
+    let text = latest.as_ref().map_or_else(Failed::text, |looked| frame(looked, view, room));
+    let lines: String = text.lines().take(room).flat_map(|line| [line, "\x1b[K\n"]).collect();
+    output::say(format!("\x1b[H{lines}{}\x1b[J", view.footer()))
+}
+
+fn frame((seen, line, busy): &Looked, view: &View, height: usize) -> String {
     let screen = Screen::of_stdout();
-    let mut text = format!("{line}\n\n{}", status::table_of(&seen, screen));
-    let max = if short { ROWS_MAX } else { usize::MAX };
-    let mut add = |heads: &[&str], rows: Vec<Vec<String>>| {
-        let rows: Vec<Row> = rows.into_iter().take(max).map(|cells| Row::new([], cells)).collect();
-        if !rows.is_empty() {
-            text.push('\n');
-            text.push_str(&table::write(heads, &rows, screen));
-        }
-    };
-    let mut methods: Vec<_> = busy.methods.iter().collect();
-    methods.sort_by(|a, b| b.1.rate.total_cmp(&a.1.rate));
-    let time = |seconds: f64| if seconds > 0.0 { format!("{:.1} ms", seconds * 1e3) } else { String::new() };
-    add(
-        &["CALL", "PER SECOND", "MEAN", "99 % WITHIN"],
-        methods
-            .iter()
-            .map(|(name, method)| {
-                let mean = if method.rate > 0.0 { method.busy_seconds / method.rate } else { 0.0 };
-                vec![(*name).clone(), format!("{:.1}", method.rate), time(mean), time(method.slowest_of_100)]
-            })
-            .collect(),
-    );
-    let by_rate = |rates: Vec<(String, Rate)>| {
-        let mut rates = rates;
-        rates.sort_by(|a, b| b.1.all.total_cmp(&a.1.all));
-        let cells = |(name, rate): (String, Rate)| {
-            vec![name, format!("{:.1}", rate.all), format!("{:.1}", rate.writes)]
-        };
-        rates.into_iter().map(cells).collect::<Vec<_>>()
-    };
-    let prefixes = busy.prefixes.iter().flatten().map(|(prefix, rate)| (shown(prefix), *rate)).collect();
-    add(&["KEYS BELOW", "PER SECOND", "WRITES"], by_rate(prefixes));
-    let clients =
-        busy.clients.iter().flatten().map(|(client, rate)| (shown(client.as_bytes()), *rate)).collect();
-    add(&["CLIENT", "PER SECOND", "WRITES"], by_rate(clients));
-    let slow = |one: &Slow| vec![shown(one.client.as_bytes()), one.keys.clone(), one.behind.to_string()];
-    add(&["SLOW WATCHER", "KEYS", "REVISIONS BEHIND"], busy.slowest.iter().map(slow).collect());
-    text.push_str(&format!("\n{}, {} slow\n", output::count(busy.watchers, "watcher"), busy.slow));
-    if busy.prefixes.is_none() {
-        text.push_str("keys and clients: shown only by Mainstay, to users who may read every key\n");
-    }
-    Ok(text)
+    let head = format!("{}\n\n{}", screen.hang("", line), status::table_of(seen, screen));
+    let tables = view.text(busy, screen, height.saturating_sub(head.lines().count()));
+    head + &tables
 }
 
 /// The rows for formats that programs read.
@@ -218,8 +183,7 @@ pub(super) async fn as_user(context: &Context) -> Done<Settings> {
     Ok(Settings { token, ..settings })
 }
 
-/// The members, a summary line, and the load of all members together.
-async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String, Busy)> {
+async fn look(context: &Context, before: &mut Before) -> Done<Looked> {
     // Each login costs the cluster a password hash and a log entry, so several refreshes share a login.
     let login = before.login.take().filter(|(since, _)| since.elapsed() < LOGIN_AGE_MAX);
     let (since, settings) = match login {
@@ -258,7 +222,7 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
     }
     // After a refusal, the next read logs in again, since the token may have become invalid.
     before.login = seen.iter().all(|one| one.status.is_ok()).then_some((since, settings));
-    let line = status::line_of(&survey, Screen::of_stdout());
+    let line = context.header() + &status::line_of(&survey, Screen::of_stdout());
     Ok((survey.seen, line, all))
 }
 

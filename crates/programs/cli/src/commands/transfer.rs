@@ -40,7 +40,7 @@ pub(crate) async fn export(context: Context) -> Done {
     let selection = Selection { prefix: &key, with_leased: true };
     let mut left_out = LeftOut::default();
     let client = context.connect().await?;
-    let request = pb::RangeRequest { revision: context.flags.get(flag::REV), ..span.request() };
+    let request = pb::RangeRequest { revision: context.flags.get(flag::REVISION), ..span.request() };
     let mut progress = None;
     let mut count = 0;
     let revision = kv::pages(&client, request, 0, |pairs, left| {

@@ -20,7 +20,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let create = pb::WatchCreateRequest {
         key: span.key.into(),
         range_end: span.end.into(),
-        start_revision: context.flags.get(flag::REV),
+        start_revision: context.flags.get(flag::REVISION),
         ..Default::default()
     };
     let keys_only = context.flags.get(flag::KEYS_ONLY);

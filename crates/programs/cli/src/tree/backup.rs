@@ -9,7 +9,8 @@ pub(super) const WHERE: &str =
     "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
 const TO: Flag = flag::TO.help(WHERE).required();
 /// Read-only commands accept either `--from` or `--to`.
-const FROM: Flag = flag::FROM.help(WHERE);
+const FROM: Flag = flag::FROM
+    .help("where the backup is: a directory, or the URL of a bucket; the cluster's own backup by default");
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
     .help("if the bucket has no other credentials, get them from this instance's metadata service");
@@ -65,6 +66,7 @@ static NOW: Command<Run> = Command {
     short: "Take a full backup now",
     flags: &[TO, INSTANCE_CREDENTIALS, COMPRESS, ENCRYPT_TO],
     positional: Positional::Never,
+    example: "  mainstay backup now --to /var/backups/etcd",
     action: run!(backup::now),
     ..Command::NEW
 };
@@ -74,7 +76,8 @@ static LIST: Command<Run> = Command {
     short: "List the full backups, and the last revision that can be restored from each",
     flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS],
     positional: Positional::Never,
-    action: run!(backup::list),
+    example: "  mainstay backup list",
+    action: run_on_backup!(backup::list),
     ..Command::NEW
 };
 
@@ -85,7 +88,7 @@ static SHOW: Command<Run> = Command {
     example: "  mainstay backup show --from /var/backups/etcd \"10m ago\"",
     flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS],
     positional: Positional::Between(0, 1),
-    action: run!(backup::show),
+    action: run_on_backup!(backup::show),
     ..Command::NEW
 };
 
@@ -99,10 +102,12 @@ static GET: Command<Run> = Command {
         OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
-        flag::REVISION.help("the full backup of this revision, as `list` shows it; the newest by default"),
+        flag::REVISION
+            .help("the full backup of this revision, as `list` shows it; the newest by default")
+            .alias("rev"),
     ],
     positional: Positional::Exactly(1),
-    action: run!(backup::get),
+    action: run_on_backup!(backup::get),
     ..Command::NEW
 };
 
@@ -111,6 +116,7 @@ static NEW_KEY: Command<Run> = Command {
     usage: "FILE",
     short: "Make a key for --encrypt-to: write the private key to a file, print the public key",
     positional: Positional::Exactly(1),
+    example: "  mainstay backup new-key backup.key",
     action: run!(backup::new_key),
     ..Command::NEW
 };
@@ -120,7 +126,8 @@ static VERIFY: Command<Run> = Command {
     short: "Read everything, and fail if any part of the backup cannot be restored",
     flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS, KEY_FILE],
     positional: Positional::Never,
-    action: run!(backup::verify),
+    example: "  mainstay backup verify --from /var/backups/etcd",
+    action: run_on_backup!(backup::verify),
     ..Command::NEW
 };
 
@@ -140,7 +147,8 @@ static DRILL: Command<Run> = Command {
         encryption::KEY_TIMEOUT,
     ],
     positional: Positional::Never,
-    action: run!(backup::drill),
+    example: "  mainstay backup drill --key-file backup.key",
+    action: run_on_backup!(backup::drill),
     ..Command::NEW
 };
 
@@ -160,6 +168,7 @@ static PRUNE: Command<Run> = Command {
         DRY_RUN,
     ],
     positional: Positional::Never,
+    example: "  mainstay backup prune --to /var/backups/etcd --keep last=3 --dry-run",
     action: run!(backup::prune),
     ..Command::NEW
 };

@@ -5,7 +5,7 @@ use cmdline::{Action, Command, Flag, Positional};
 use super::TOOLS;
 use crate::{commands::cert, context::Run, flag};
 
-const DIR: Flag = flag::DIR.help("directory of the certificates and their keys").default("certs");
+const DIR: Flag = flag::DIR.help("directory of the certificates and their keys").default("certs").hidden();
 const DAYS: Flag = flag::DAYS.help("days until it expires").default("365");
 const OVERWRITE: Flag = flag::OVERWRITE.help("replace files that exist, with new keys");
 
@@ -38,6 +38,7 @@ static INIT: Command<Run> = Command {
         OVERWRITE,
     ],
     positional: Positional::Never,
+    example: "  mainstay cert init --certs-dir certs",
     action: run!(cert::init),
     ..Command::NEW
 };
@@ -50,6 +51,7 @@ static MEMBER: Command<Run> = Command {
            of the member; the default is NAME. localhost, 127.0.0.1 and ::1 are added.",
     flags: &[DIR, DAYS, OVERWRITE],
     positional: Positional::AtLeast(1),
+    example: "  mainstay cert member db1 db1.example 10.0.0.1",
     action: run!(cert::member),
     ..Command::NEW
 };
@@ -71,6 +73,7 @@ static USER: Command<Run> = Command {
         flag::ROLE.help("comma-separated roles for the user"),
     ],
     positional: Positional::Exactly(1),
+    example: "  mainstay cert user ann --role reader",
     action: run!(cert::user),
     ..Command::NEW
 };
@@ -83,6 +86,7 @@ static EXPORT: Command<Run> = Command {
            and is printed but not stored.",
     flags: &[DIR, flag::OVERWRITE.help("replace NAME.p12 if it exists")],
     positional: Positional::Exactly(1),
+    example: "  mainstay cert export ann",
     action: run!(cert::export),
     ..Command::NEW
 };
@@ -99,6 +103,7 @@ static RENEW: Command<Run> = Command {
         flag::WITHIN.help("renew certificates that expire within this many days").default("30"),
     ],
     positional: Positional::Any,
+    example: "  mainstay cert renew --within 60",
     action: run!(cert::renew::run),
     ..Command::NEW
 };
@@ -129,6 +134,7 @@ static TRUST: Command<Run> = Command {
     short: "Step 1: make the new authority, and add it to ca.crt",
     flags: &[DIR],
     positional: Positional::Never,
+    example: "  mainstay cert rotate-ca trust",
     action: run!(cert::rotate::trust),
     ..Command::NEW
 };
@@ -138,6 +144,7 @@ static ISSUE: Command<Run> = Command {
     short: "Step 2: sign all certificates with the new authority; keep keys and names",
     flags: &[DIR, DAYS],
     positional: Positional::Never,
+    example: "  mainstay cert rotate-ca issue --endpoints db1",
     action: run!(cert::rotate::issue),
     ..Command::NEW
 };
@@ -152,6 +159,7 @@ static FINISH: Command<Run> = Command {
         ),
     ],
     positional: Positional::Never,
+    example: "  mainstay cert rotate-ca finish --endpoints db1",
     action: run!(cert::rotate::finish),
     ..Command::NEW
 };
@@ -162,6 +170,7 @@ static SHOW: Command<Run> = Command {
     short: "Show the names in certificates, and when they expire",
     flags: &[DIR],
     positional: Positional::Any,
+    example: "  mainstay cert show",
     action: run!(cert::show),
     ..Command::NEW
 };

@@ -4,7 +4,7 @@ use cmdline::{Action, Command, Flag, Positional};
 
 use super::{CLUSTER, DRY_RUN, YES, encryption::HTTP_ENDPOINTS};
 use crate::{
-    commands::{bench, compact, debug, disk, doctor, fleet, health, member, status, top},
+    commands::{bench, compact, debug, disk, doctor, fleet, health, member, status, top, ui},
     context::Run,
     flag,
 };
@@ -18,6 +18,7 @@ pub(super) static STATUS: Command<Run> = Command {
     group: CLUSTER,
     flags: &[HTTP_ENDPOINTS],
     positional: Positional::Never,
+    example: "  mainstay status --endpoints db1,db2,db3",
     action: run!(status::status),
     ..Command::NEW
 };
@@ -30,11 +31,33 @@ pub(super) static TOP: Command<Run> = Command {
     group: CLUSTER,
     flags: &[
         flag::INTERVAL.help("time between two updates").default("2s"),
+        flag::SORT
+            .help("order of the rows: rate, writes, latency or name")
+            .default("rate")
+            .values(top::ORDERS),
+        flag::FILTER.help("show only calls, keys and clients that contain this text"),
         flag::ONCE.help("print once and exit, even on a terminal"),
         HTTP_ENDPOINTS,
     ],
     positional: Positional::Never,
+    example: "  mainstay top --sort writes --filter /registry/",
     action: run!(top::run),
+    ..Command::NEW
+};
+
+pub(super) static UI: Command<Run> = Command {
+    name: "ui",
+    short: "Serve the web page of a cluster on this machine, with your credentials",
+    long: "Serve the web page of a cluster on this machine, until interrupted. It works with etcd, and with members without --ui. \
+           The page only reads, with the rights of this command. It opens only with the token in the printed address.",
+    example: "  mainstay ui\n  mainstay ui --context staging --listen 127.0.0.1:9381",
+    group: CLUSTER,
+    flags: &[
+        flag::LISTEN.help("loopback address to serve at; port 0 takes a free one").default("127.0.0.1:0"),
+        HTTP_ENDPOINTS,
+    ],
+    positional: Positional::Never,
+    action: run!(ui::run),
     ..Command::NEW
 };
 
@@ -44,6 +67,7 @@ pub(super) static HEALTH: Command<Run> = Command {
     long: "Check that each endpoint answers linearizable reads, and that there is no alarm. The exit code is 3 otherwise.",
     group: CLUSTER,
     positional: Positional::Never,
+    example: "  mainstay health -o json",
     action: run!(health::run),
     ..Command::NEW
 };
@@ -66,6 +90,7 @@ static MEMBERS: Command<Run> = Command {
     name: "list",
     short: "List members",
     positional: Positional::Never,
+    example: "  mainstay member list",
     action: run!(member::list),
     ..Command::NEW
 };
@@ -76,6 +101,7 @@ static ADD: Command<Run> = Command {
     short: "Add a member, as a learner unless --voter is given, and print how to start it",
     flags: &[flag::VOTER.help("make it a voting member at once, before it has caught up"), DRY_RUN, YES],
     positional: Positional::AtLeast(2),
+    example: "  mainstay member add db4 https://10.0.0.4:2380",
     action: run!(member::add),
     ..Command::NEW
 };
@@ -91,6 +117,7 @@ static REMOVE: Command<Run> = Command {
         flag::KEEP_CERTIFICATE.help("let its certificate remain a member's, so that it can join again"),
     ],
     positional: Positional::Exactly(1),
+    example: "  mainstay member remove db3 --dry-run",
     action: run!(member::remove),
     ..Command::NEW
 };
@@ -100,6 +127,7 @@ static UPDATE: Command<Run> = Command {
     usage: "MEMBER PEER_URL...",
     short: "Change the peer URLs of a member",
     positional: Positional::AtLeast(2),
+    example: "  mainstay member update db3 https://10.0.0.9:2380",
     action: run!(member::update),
     ..Command::NEW
 };
@@ -109,6 +137,7 @@ static PROMOTE: Command<Run> = Command {
     usage: "MEMBER",
     short: "Make a learner that has caught up a voting member",
     positional: Positional::Exactly(1),
+    example: "  mainstay member promote db4",
     action: run!(member::promote),
     ..Command::NEW
 };
@@ -122,6 +151,7 @@ static LEAD: Command<Run> = Command {
         HTTP_ENDPOINTS,
     ],
     positional: Positional::Exactly(1),
+    example: "  mainstay member lead db2 --for 1h",
     action: run!(member::lead::run),
     ..Command::NEW
 };
@@ -159,12 +189,13 @@ pub(super) static COMPACT: Command<Run> = Command {
         YES,
     ],
     positional: Positional::Never,
+    example: "  mainstay compact --keep 1000 --dry-run",
     action: run!(compact::run),
     ..Command::NEW
 };
 
 const METRICS: Flag =
-    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints");
+    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints").hidden();
 
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",
@@ -174,23 +205,24 @@ pub(super) static DOCTOR: Command<Run> = Command {
     group: CLUSTER,
     flags: &[METRICS, HTTP_ENDPOINTS],
     positional: Positional::Never,
+    example: "  mainstay doctor --context prod",
     action: run!(doctor::run),
     ..Command::NEW
 };
 
 pub(super) static FLEET: Command<Run> = Command {
     name: "fleet",
-    usage: "FILE",
+    usage: "[FILE]",
     short: "Show the health of many clusters, what is wrong, and what to do",
     long: "Show the health of many clusters, of Mainstay or etcd, what is wrong, and what to do. FILE lists them, in YAML or JSON; paths \
-           in it are relative to it. The exit code is 3 when a cluster is red.",
+           in it are relative to it. Without FILE, all contexts are shown. The exit code is 3 when a cluster is red.",
     example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem       # or certs-dir, as the flag\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a Mainstay backup (directory or s3://...),\n                              # or a directory of snapshot files\n    backup-age: 26h           # maximum age of the newest backup, if there are\n                              # only snapshot files or only full backups\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
     group: CLUSTER,
     flags: &[
         flag::LISTEN.help("HOST:PORT to serve the results at, as a page that is kept up to date"),
         flag::DISCOVERY.help("print the members in the format of Prometheus' file_sd_configs"),
     ],
-    positional: Positional::Exactly(1),
+    positional: Positional::Between(0, 1),
     action: run!(fleet::run),
     ..Command::NEW
 };
@@ -203,8 +235,10 @@ pub(super) static DEBUG: Command<Run> = Command {
     flags: &[
         flag::LOG.help("log file of a member; its end is included, without text that could contain keys"),
         METRICS,
+        HTTP_ENDPOINTS,
     ],
     positional: Positional::Between(0, 1),
+    example: "  mainstay debug report.tar.gz --log member.log",
     action: run!(debug::run),
     ..Command::NEW
 };
@@ -231,6 +265,7 @@ macro_rules! bench {
         Command {
             name: $name,
             short: $short,
+            example: concat!("  mainstay", " bench ", $name, " --value-size 1KiB"),
             flags: BENCH_FLAGS,
             positional: Positional::Never,
             action: Action::Run(|context| Box::pin(bench::run(context, bench::Kind::$kind))),
@@ -254,7 +289,7 @@ const BENCH_FLAGS: &[Flag] = &[
 static BENCH_EVERYDAY: Command<Run> = Command {
     flags: &[
         flag::RATE.help("updates per second, plus half as many gets").default("300"),
-        flag::DURATION.help("how long the load runs").default("10s"),
+        flag::FOR.help("how long the load runs").alias("duration").default("10s"),
         flag::VALUE_SIZE.help("size of a value in bytes").default("4096"),
         flag::KEYS.help("number of different keys").default("2000"),
         BENCH_PREFIX,
@@ -282,6 +317,7 @@ static BENCH_DISK: Command<Run> = Command {
         flag::VALUE_SIZE.help("size of a write in bytes").default("2300"),
     ],
     positional: Positional::Between(0, 1),
+    example: "  mainstay bench disk /var/lib/etcd",
     action: run!(disk::run),
     ..Command::NEW
 };

@@ -9,7 +9,7 @@ use crate::{commands::encryption, context::Run, flag};
 pub(super) const KEY_FILE: Flag = FLAGS[0];
 pub(super) const KEY_COMMAND: Flag = FLAGS[1];
 pub(super) const KMS_SOCKET: Flag = FLAGS[2];
-pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
+pub(super) const KEY_TIMEOUT: Flag = Flag { has_units: true, ..FLAGS[3] };
 
 pub(super) const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
     .help("comma-separated --listen-client-http-urls of members that run etcd or Mainstay 1.0");
@@ -48,6 +48,7 @@ static STATUS: Command<Run> = Command {
     short: "Show which key each member uses, or which key a data directory needs",
     flags: &[HTTP_ENDPOINTS],
     positional: Positional::Between(0, 1),
+    example: "  mainstay encryption status",
     action: run!(encryption::status),
     ..Command::NEW
 };
@@ -61,6 +62,7 @@ static ROTATE: Command<Run> = Command {
            With authentication, this needs the role root.",
     flags: &[flag::WAIT.help("wait until no data needs an old data key"), HTTP_ENDPOINTS],
     positional: Positional::Any,
+    example: "  mainstay encryption rotate --wait",
     action: run!(encryption::rotate::run),
     ..Command::NEW
 };
@@ -82,6 +84,7 @@ static DISABLE: Command<Run> = Command {
     short: "Decrypt a data directory that is not in use, so that etcd can open it",
     flags: CONVERT,
     positional: Positional::Exactly(1),
+    example: "  mainstay encryption disable /var/lib/etcd --encryption-key-file /etc/mainstay/key",
     action: run!(encryption::disable),
     ..Command::NEW
 };

@@ -10,8 +10,10 @@ use crate::{
 };
 
 const PREFIX: Flag = flag::PREFIX.help("all keys with the prefix KEY; every key if it is empty");
-const REV: Flag = flag::REV.help("as of this revision; 0 for now");
-const TTL: Flag = flag::TTL.help("seconds until it is released if this client fails").default("60");
+const REV: Flag = flag::REVISION.help("as of this revision; 0 for now").alias("rev");
+const TTL: Flag = flag::TTL_TEXT
+    .help("time until it is released if this client fails, such as 90 (seconds) or 2m")
+    .default("60");
 
 pub(super) static GET: Command<Run> = Command {
     name: "get",
@@ -29,7 +31,9 @@ pub(super) static GET: Command<Run> = Command {
         past::DECODE,
         past::SHOW_SECRETS,
         past::FROM,
-        flag::AT.help("with --from, as of a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        flag::AT.help(
+            "from the backup, as of a time, such as 2h, 09:48, \"yesterday 14:00\" or 2026-12-21T04:05:06Z",
+        ),
         past::LINEAGE,
         past::KEY_FILE,
         INSTANCE_CREDENTIALS,
@@ -68,6 +72,7 @@ pub(super) static DEL: Command<Run> = Command {
     flags: &[PREFIX, DRY_RUN, YES],
     positional: Positional::Between(1, 2),
     empty_from: 0,
+    example: "  mainstay del --prefix app/ --dry-run",
     action: run!(del::run),
     ..Command::NEW
 };
@@ -95,7 +100,7 @@ pub(super) static WATCH: Command<Run> = Command {
     group: KEYS,
     flags: &[
         PREFIX,
-        flag::REV.help("start with this revision; 0 for new changes only"),
+        flag::REVISION.help("start with this revision; 0 for new changes only").alias("rev"),
         flag::KEYS_ONLY.help("keys without values"),
         flag::COUNT.help("stop after this number of changes; 0 for never"),
         past::DECODE,
@@ -103,6 +108,7 @@ pub(super) static WATCH: Command<Run> = Command {
     ],
     positional: Positional::Between(1, 2),
     empty_from: 0,
+    example: "  mainstay watch --prefix app/ --revision 100",
     action: run!(watch::run),
     ..Command::NEW
 };
@@ -122,9 +128,10 @@ static EXPORT: Command<Run> = Command {
     long: "Write keys and values as JSON lines to standard output, all as of one revision. Bytes that are not UTF-8 \
            are written as base64, in fields whose names end in _base64. Mainstay's own keys, such as limits, are left out unless \
            PREFIX is theirs.",
-    flags: &[REV],
+    flags: &[REV, super::IS_PREFIX],
     positional: Positional::Between(0, 1),
     empty_from: 0,
+    example: "  mainstay kv export --prefix app/ > app.jsonl",
     action: run!(transfer::export),
     ..Command::NEW
 };
@@ -148,6 +155,7 @@ static IMPORT: Command<Run> = Command {
         YES,
     ],
     positional: Positional::Between(0, 1),
+    example: "  mainstay kv import app.jsonl --dry-run",
     action: run!(transfer::import),
     ..Command::NEW
 };
@@ -171,6 +179,7 @@ static GRANT: Command<Run> = Command {
     usage: "TTL",
     short: "Create a lease with a time to live, such as 90 (seconds) or 2m",
     positional: Positional::Exactly(1),
+    example: "  mainstay lease grant 2m",
     action: run!(leases::grant),
     ..Command::NEW
 };
@@ -179,6 +188,7 @@ static LEASES: Command<Run> = Command {
     name: "list",
     short: "List leases with their keys",
     positional: Positional::Never,
+    example: "  mainstay lease list",
     action: run!(leases::list),
     ..Command::NEW
 };
@@ -188,6 +198,7 @@ static LEASE_GET: Command<Run> = Command {
     usage: "LEASE",
     short: "Show a lease and its keys",
     positional: Positional::Exactly(1),
+    example: "  mainstay lease get 694d77aa9e38260f",
     action: run!(leases::get),
     ..Command::NEW
 };
@@ -198,6 +209,7 @@ static KEEP_ALIVE: Command<Run> = Command {
     short: "Renew a lease until interrupted",
     flags: &[flag::ONCE.help("renew it once")],
     positional: Positional::Exactly(1),
+    example: "  mainstay lease keep-alive 694d77aa9e38260f --once",
     action: run!(leases::keep_alive),
     ..Command::NEW
 };
@@ -208,6 +220,7 @@ static REVOKE: Command<Run> = Command {
     short: "Revoke a lease and delete its keys",
     flags: &[DRY_RUN, YES],
     positional: Positional::Exactly(1),
+    example: "  mainstay lease revoke 694d77aa9e38260f --dry-run",
     action: run!(leases::revoke),
     ..Command::NEW
 };
@@ -222,6 +235,7 @@ pub(super) static LOCK: Command<Run> = Command {
     flags: &[TTL],
     positional: Positional::AtLeast(1),
     empty_from: 1,
+    example: "  mainstay lock backups --ttl 2m -- ./backup.sh",
     action: run!(locks::lock),
     ..Command::NEW
 };
@@ -234,6 +248,7 @@ pub(super) static ELECT: Command<Run> = Command {
     flags: &[TTL, flag::ONCE.help("print the current leader and exit")],
     positional: Positional::Between(1, 2),
     empty_from: 1,
+    example: "  mainstay elect scheduler node-1",
     action: run!(locks::elect),
     ..Command::NEW
 };

@@ -9,7 +9,7 @@ use crate::{
     context::{Context, Run},
     fail::{Done, Failed},
     output,
-    tree::PROGRAM,
+    tree::{PROGRAM, foreign},
 };
 
 /// Writes a page for each command into a directory. Without a directory, prints the page of `mainstay`.
@@ -25,7 +25,13 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut goal = Goal::new();
     each(&mut vec![PROGRAM.root], &mut |path| {
         let file = folder.join(format!("{}.1", name(path, "-")));
-        match write(&file, &page(path)) {
+        let mut text = page(path);
+        if let [_, command] = path
+            && foreign::is_foreign(command)
+        {
+            text.push_str(&sections(&foreign::help(command, &[])?));
+        }
+        match write(&file, &text) {
             Ok(()) => count += 1,
             Err(error) => {
                 goal.left(format!("{} cannot be written: {error}", file.display()), "another directory");
@@ -74,6 +80,30 @@ fn escape(text: &str) -> String {
         .join("\n")
 }
 
+/// A help text as sections, with a paragraph for each flag.
+fn sections(help: &str) -> String {
+    let line = |line: &str| {
+        let text = line.trim();
+        if let Some(title) = line.strip_suffix(':').filter(|title| title.starts_with(char::is_uppercase)) {
+            format!(".SH {}\n", escape(&title.to_uppercase()))
+        } else if foreign::flags(line).chain(foreign::subcommands(line)).next().is_some() {
+            let (name, about) = text.split_once("  ").unwrap_or((text, ""));
+            format!(
+                ".TP\n\\fB{}\\fR\n{}",
+                escape(name),
+                about.trim().lines().map(|line| escape(line) + "\n").collect::<String>()
+            )
+        } else if text.is_empty() {
+            ".PP\n".to_owned()
+        } else if line.starts_with("    ") && !line.starts_with("      ") {
+            escape(text) + "\n"
+        } else {
+            escape(text) + "\n.br\n"
+        }
+    };
+    help.lines().map(line).fold(".PP\n".to_owned(), |page, line| page + &line)
+}
+
 fn page(path: &[&'static Command<Run>]) -> String {
     let command = path[path.len() - 1];
     let title = name(path, "-").to_uppercase();
@@ -85,6 +115,7 @@ fn page(path: &[&'static Command<Run>]) -> String {
     );
     let usage = match command.action {
         Action::Folder => "COMMAND ...".to_owned(),
+        _ if command.usage.contains("[flags") => command.usage.to_owned(),
         _ => format!("[flags] {}", command.usage),
     };
     text.push_str(&format!(".SH SYNOPSIS\n.B {}\n{}\n", escape(&name(path, " ")), escape(usage.trim_end())));
@@ -100,7 +131,7 @@ fn page(path: &[&'static Command<Run>]) -> String {
     let flags: Vec<_> = command
         .flags
         .iter()
-        .chain(path.iter().flat_map(|command| command.persistent))
+        .chain(path.iter().filter(|_| !command.alone).flat_map(|command| command.persistent))
         .filter(|flag| !flag.hidden)
         .collect();
     if !flags.is_empty() {

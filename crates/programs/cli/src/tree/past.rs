@@ -7,6 +7,8 @@ use crate::{commands::history, context::Run, flag};
 
 pub(super) const FROM: Flag = flag::FROM
     .help("read this backup (a directory or the URL of a bucket) or snapshot file instead of the cluster");
+pub(super) const NO_BACKUP: Flag =
+    flag::NO_BACKUP.help("read only the cluster's history, and do not look for its backup");
 pub(super) const LINEAGE: Flag =
     flag::LINEAGE.help("use this lineage only, by its name in `mainstay backup list`");
 pub(super) const KEY_FILE: Flag =
@@ -20,15 +22,18 @@ pub(super) static HISTORY: Command<Run> = Command {
     usage: "KEY [END]",
     short: "Print the versions of keys, and the differences between them",
     long: "Print the versions and deletions of keys, the oldest first, with the differences between them. The cluster knows \
-           them since its last compaction. A backup also has older ones, and their times. Objects of Kubernetes are shown as YAML.",
-    example: "  mainstay history app/settings\n  mainstay history --prefix /registry/deployments/shop/ --from /var/backups/etcd --since \"2h ago\"",
+           them since its last compaction. Its backup, which is read too if it can be found, also has older ones, and their times. Objects of Kubernetes are shown as YAML.",
+    example: "  mainstay history app/settings\n  mainstay history --prefix /registry/deployments/shop/ --since 2h",
     group: KEYS,
     flags: &[
         flag::PREFIX.help("all keys with the prefix KEY; every key if it is empty"),
-        flag::SINCE.help("begin with this revision; with a backup also a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        flag::SINCE.help(
+            "begin with this revision; with a backup also a time, such as 2h, 09:48 or \"yesterday 14:00\"",
+        ),
         flag::KEYS_ONLY.help("one line for each change, without values"),
         SHOW_SECRETS,
         FROM,
+        NO_BACKUP,
         LINEAGE,
         KEY_FILE,
         INSTANCE_CREDENTIALS,

@@ -22,11 +22,13 @@ pub(super) static DU: Command<Run> = Command {
     group: CLUSTER,
     flags: &[
         flag::LIMIT.help("number of children to show, at most 10000; the others are added up").default("20"),
+        super::IS_PREFIX,
         flag::FROM.help("snapshot file to read instead of a cluster"),
         HTTP_ENDPOINTS,
     ],
     positional: Positional::Between(0, 1),
     empty_from: 0,
+    example: "  mainstay du --prefix /registry/",
     action: run!(du::run),
     ..Command::NEW
 };
@@ -52,6 +54,7 @@ static SET: Command<Run> = Command {
     long: "Set limits of a prefix or a user; only root may. Limits that are not named stay, and the value none removes one. \
            At its limit a prefix gets no new keys. Deletions always pass, and updates may exceed the bytes by a quarter.",
     flags: &[
+        super::IS_PREFIX,
         EACH,
         flag::BYTES.help("space with history, such as 500MB, 2Gi, or 50% of --quota-backend-bytes"),
         flag::KEYS_MAX.help("number of keys"),
@@ -62,6 +65,7 @@ static SET: Command<Run> = Command {
     ],
     positional: Positional::Between(0, 1),
     empty_from: 0,
+    example: "  mainstay quota set --prefix /registry/ --each --bytes 40%",
     action: run!(quota::set),
     ..Command::NEW
 };
@@ -71,6 +75,7 @@ static LIST: Command<Run> = Command {
     short: "List limits and their use",
     flags: &[HTTP_ENDPOINTS],
     positional: Positional::Never,
+    example: "  mainstay quota list",
     action: run!(quota::list),
     ..Command::NEW
 };
@@ -79,9 +84,10 @@ static REMOVE: Command<Run> = Command {
     name: "remove",
     usage: "[PREFIX]",
     short: "Remove all limits of a prefix or a user",
-    flags: &[EACH, FOR_USER, flag::IF_EXISTS.help("succeed if there is no such limit")],
+    flags: &[super::IS_PREFIX, EACH, FOR_USER, flag::IF_EXISTS.help("succeed if there is no such limit")],
     positional: Positional::Between(0, 1),
     empty_from: 0,
+    example: "  mainstay quota remove --prefix /registry/ --each",
     action: run!(quota::remove),
     ..Command::NEW
 };

@@ -54,6 +54,7 @@ static APPLY: Command<Run> = Command {
         flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later revisions will not notice the recovery"),
     ],
     positional: Positional::Exactly(1),
+    example: "  mainstay recover apply /var/lib/etcd --state STATE",
     action: run!(recover::apply),
     ..Command::NEW
 };

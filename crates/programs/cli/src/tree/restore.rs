@@ -23,8 +23,8 @@ pub(super) static RESTORE: Command<Run> = Command {
         INSTANCE_CREDENTIALS,
         flag::DATA_DIR.help("the directory to create; it must be empty or not exist").required(),
         KEY_FILE,
-        flag::AT.help("the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
-        flag::REVISION.help("the state at a revision"),
+        flag::AT.help("the state at a time, such as 2h, 09:48, \"yesterday 14:00\" or 2026-12-21T04:05:06Z"),
+        flag::REVISION.help("the state at a revision").alias("rev"),
         flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
         flag::SIDE.help("which history to restore, if a lineage holds two; without it, the error lists them"),
         flag::EXACT.help("restore the keys as they were: also locks that have ended since, and no later limits or removals of members"),
@@ -41,6 +41,6 @@ pub(super) static RESTORE: Command<Run> = Command {
         encryption::KEY_TIMEOUT,
     ],
     positional: Positional::Never,
-    action: run!(backup::restore),
+    action: run_on_backup!(backup::restore),
     ..Command::NEW
 };

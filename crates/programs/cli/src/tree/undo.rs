@@ -13,16 +13,18 @@ pub(super) const ASSUME_READABLE: Flag = flag::ASSUME_READABLE.help("write objec
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
+    usage: "[[--prefix] PREFIX]",
     short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
-    long: "Compare the keys below a prefix with an earlier state, show what differs, ask for confirmation, and write \
+    long: "Without a time or a revision, list the last deletions and large changes below a prefix, and offer to bring back what \
+           the newest deletion took. That deletes and overwrites nothing.\n\nOtherwise compare the keys below the prefix with an earlier state, show what differs, ask for confirmation, and write \
            that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4. \
            Nothing is written without room under the limits and the quota, and no object that the API server may be unable to read. \
-           The state comes from a backup, or without --from from the cluster's own history. With --namespace, the objects of a namespace of Kubernetes \
+           The state comes from the cluster's history or its own backup, or from --from. With --namespace, the objects of a namespace of Kubernetes \
            are written in an order that its controllers accept; without a time, as they were just before the deletion.",
-    example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
+    example: "  mainstay undo --prefix app/\n  mainstay undo --prefix app/ --before 4712\n  mainstay undo --prefix app/ --at \"yesterday 14:00\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
     group: BACKUPS,
     flags: &[
-        flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's own history by default"),
+        flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's history and its own backup by default"),
         INSTANCE_CREDENTIALS,
         flag::KEY_PREFIXES.help("undo the keys that begin with this; '' for all keys. It can be repeated").or_empty(),
         flag::NAMESPACE.help("undo the objects of this namespace of Kubernetes"),
@@ -30,8 +32,10 @@ pub(super) static UNDO: Command<Run> = Command {
         ETCD_PREFIX,
         ENCRYPTION_PROVIDER_CONFIG,
         ASSUME_READABLE,
-        flag::AT.help("go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
-        flag::REVISION.help("go back to a revision"),
+        flag::AT.help("go back to a time, such as 2h, 09:48, \"yesterday 14:00\" or 2026-12-21T04:05:06Z"),
+        flag::REVISION.help("go back to a revision").alias("rev"),
+        flag::BEFORE.help("go back to just before a change, by the revision or the time that history prints for it"),
+        past::NO_BACKUP,
         past::LINEAGE,
         past::KEY_FILE,
         flag::ONLY
@@ -55,7 +59,7 @@ pub(super) static UNDO: Command<Run> = Command {
         encryption::HTTP_ENDPOINTS,
         YES,
     ],
-    positional: Positional::Never,
+    positional: Positional::Between(0, 1),
     action: run!(undo::run),
     ..Command::NEW
 };

@@ -37,6 +37,7 @@ pub(super) async fn admit(
                 return Ok(Extent::Public);
             }
         }
+        Access::TokenHolder => return Err(Answer::error(StatusCode::NOT_FOUND, "404 page not found")),
         Access::ReaderOfAll => check_reads_all(thread, caller()).await.map_err(refused)?,
         // Listing users serves as the check for root: only root may do it, which is verified at apply time.
         Access::Root => {

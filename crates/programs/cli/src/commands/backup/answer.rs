@@ -80,7 +80,7 @@ pub(super) fn full_text(coverage: &Coverage) -> String {
 pub(crate) async fn show(context: Context) -> Done {
     let target = target(&context)?;
     if !context.arg(0).is_empty() {
-        let time = Time::parse(context.arg(0), backup::clock()).map_err(Failed::misused)?;
+        let time = crate::time::read(context.arg(0))?;
         let found = Archive::read(&target)?.without_noted_damage().find(time)?;
         let row = Row::new(
             [("revision", json!(found.revision)), ("time", json!(found.time.to_string()))],

@@ -123,14 +123,14 @@ pub(in crate::commands) enum Keys {
 }
 
 impl Keys {
-    /// The cluster, or the state that `--from` names with `--at` or `--rev`.
+    /// The cluster, or the state that `--from` names with `--at` or `--revision`.
     pub(in crate::commands) async fn open(context: &Context) -> Done<Keys> {
         let Some(source) = source(context)? else { return Ok(Keys::Cluster(context.connect().await?)) };
-        let until = match (context.flags.get(flag::AT), context.flags.get(flag::REV)) {
+        let until = match (context.flags.get(flag::AT), context.flags.get(flag::REVISION)) {
             ("", ..=0) => Until::Newest,
             ("", revision) => Until::Revision(revision),
-            (at, 0) => Until::Time(backup::Time::parse(at, backup::clock()).map_err(Failed::misused)?),
-            _ => return Err(Failed::misused("--at and --rev cannot be given together")),
+            (at, 0) => Until::Time(crate::time::read(at)?),
+            _ => return Err(Failed::misused("--at and --revision cannot be given together")),
         };
         let reading = Reading::new();
         let state = source.state(until, &|progress| reading.hear(progress)).await?;

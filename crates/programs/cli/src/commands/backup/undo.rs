@@ -1,13 +1,11 @@
 //! `undo`: writes an earlier state of some keys into the running cluster.
 
+mod incidents;
 mod listing;
+mod moment;
 mod namespace;
 
-use backup::{
-    Until,
-    past::Source,
-    undo::{Action, Change, Changes, Outcome, Progress as Step, Undo},
-};
+use backup::undo::{Action, Change, Changes, Outcome, Progress as Step, Undo};
 use client::{Client, Interrupt, Reason};
 use cmdline::words;
 use keyspace::{Included, Own};
@@ -36,6 +34,7 @@ const STOP_THE_CAUSE: &str = "stop what deletes or writes them, and undo again";
 
 pub(crate) async fn run(context: Context) -> Done {
     let server = ApiServer::new(&context)?;
+    let context = moment::settle(context).await?;
     if context.flags.changed(flag::NAMESPACE) {
         return namespace::run(&context, &server, &actions(&context)?).await;
     }
@@ -77,8 +76,10 @@ pub(crate) async fn run(context: Context) -> Done {
     let revision = changes.revision;
     changes.finish()?;
     if let skipped @ 1.. = listing::skipped(&totals) {
-        let again =
-            format!("the same command with --revision {revision} instead of --at compares them again");
+        let again = format!(
+            "the same command with --revision {revision}{} instead of --at compares them again",
+            moment::only(&context)
+        );
         goal.left(format!("{} not written", listing::keys(skipped)), again);
     }
     lost.note("key", &mut goal);
@@ -147,7 +148,8 @@ fn checked_plan(summary: String, findings: &Findings, room: &Verdict) -> Plan {
     plan
 }
 
-fn settings(context: &Context) -> Done<Undo> {
+/// The prefixes, if the flags agree with each other.
+fn prefixes(context: &Context) -> Done<Vec<Vec<u8>>> {
     let flags = &context.flags;
     if !flags.changed(flag::PREFIX) {
         return Err(Failed::misused("--prefix is missing")
@@ -169,23 +171,15 @@ fn settings(context: &Context) -> Done<Undo> {
     if flags.get(flag::RESUME) && flags.get(flag::RESTART) {
         return Err(Failed::misused("--resume and --restart cannot be given together"));
     }
-    let source = past::source(context)?;
-    let until = until(context)?;
-    if until == Until::Newest && source.is_none() && !flags.get(flag::RESUME) {
-        return Err(Failed::misused("no revision to go back to was given")
-            .next("--revision N; `mainstay history KEY` shows the revisions of a key"));
-    }
-    if until == Until::Newest && matches!(source, Some(Source::Backup { .. })) && !flags.get(flag::RESUME) {
-        let from = crate::output::quoted(super::location(context)?);
-        let next = format!(
-            "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
-        );
-        return Err(Failed::misused("no time or revision to go back to was given").next(next));
-    }
+    Ok(prefixes)
+}
+
+fn settings(context: &Context) -> Done<Undo> {
+    let flags = &context.flags;
     Ok(Undo {
-        source,
-        until,
-        prefixes,
+        prefixes: prefixes(context)?,
+        source: past::source(context)?,
+        until: until(context)?,
         actions: actions(context)?,
         include_leased: flags.get(flag::INCLUDE_LEASED),
         other_cluster: flags.get(flag::OTHER_CLUSTER),
@@ -267,6 +261,9 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         output::eprint_text(&format!("resuming: {summary}\n"));
     } else {
         listing::preview(&changes, &totals)?;
+    }
+    if changes.iter().next().is_none() && !flags.get(flag::RESUME) {
+        output::eprint_text(&moment::why_nothing(context, changes.revision));
     }
     let plan = checked_plan(summary.clone(), &findings, &room).asks_if(is_question);
     let Some(goal) = ask(context, &client, plan, &room).await? else { return Ok(None) };

@@ -31,10 +31,9 @@ const STEPS: usize = 1 << 30;
 
 /// The number of updates of the run.
 pub(super) fn updates(context: &Context) -> Done<usize> {
-    let updates =
-        (positive(context, flag::RATE)? as f64 * context.flags.get(flag::DURATION) as f64 / 1e9).ceil();
+    let updates = (positive(context, flag::RATE)? as f64 * context.flags.get(flag::FOR) as f64 / 1e9).ceil();
     if updates < 1.0 {
-        return Err(Failed::misused("--duration must be above 0"));
+        return Err(Failed::misused("--for must be above 0"));
     }
     Ok(updates as usize)
 }

@@ -1,44 +1,19 @@
-//! Reads the list of clusters from a YAML or JSON file.
+//! Opens the certificates, passwords and backups of the clusters in a list.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use backup::{Access, Target};
-use client::{Endpoint, Settings, Tls, with_usual_port};
-use cmdline::words;
-use serde::Deserialize;
-use serde_json::{Map, Value};
+use client::{Settings, Tls};
 
 use super::backups::Backups;
 use crate::{
-    context::certify,
+    clusters::{Entry, List},
+    context::{certify, password},
     fail::{Done, Failed},
 };
 
-/// Maximum size of the file in bytes.
-const FILE_BYTES_MAX: u64 = 4 << 20;
-const CLUSTERS_MAX: usize = 2000;
 /// Default for the maximum age of the newest snapshot file: a day, plus time to take the snapshot.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
-const KEYS: [&str; 13] = [
-    "name",
-    "endpoints",
-    "http-endpoints",
-    "certs-dir",
-    "cacert",
-    "cert",
-    "key",
-    "insecure-skip-tls-verify",
-    "user",
-    "password-file",
-    "backup",
-    "backup-age",
-    "instance-credentials",
-];
 
 /// A cluster that the file lists.
 #[derive(Clone, Debug)]
@@ -56,180 +31,46 @@ pub(super) struct Cluster {
 ///
 /// # Errors
 /// If it cannot be read, or is invalid. The error names the cluster and the reason.
-pub(super) fn read(path: &str, timeout: Duration) -> Done<Vec<Cluster>> {
-    let file = PathBuf::from(words::to_os(path));
-    let wrong = |why: String| {
-        Failed::misused(format!("{path}: {why}")).next("`mainstay help fleet` shows an example")
-    };
-    let size = fs::metadata(&file).map_err(|error| wrong(error.to_string()))?.len();
-    if size > FILE_BYTES_MAX {
-        return Err(wrong(format!("it has {size} bytes; the limit is {FILE_BYTES_MAX}")));
-    }
-    let bytes = fs::read(&file).map_err(|error| wrong(error.to_string()))?;
-    let folder = file.parent().unwrap_or(Path::new("."));
-    clusters(&entries(&bytes).map_err(wrong)?, folder, timeout).map_err(wrong)
+pub(super) fn read(path: &Path, timeout: Duration) -> Done<Vec<Cluster>> {
+    List::read(path).and_then(|list| clusters(list, timeout)).map_err(|why| {
+        Failed::misused(format!("{}: {why}", path.display())).next("`mainstay help fleet` shows an example")
+    })
 }
 
-/// The names in a document as they are written. As values, YAML would make `010` eight, and `no` false.
-#[derive(Deserialize)]
-struct Spellings {
-    clusters: Vec<Spelling>,
+fn clusters(list: List, timeout: Duration) -> Result<Vec<Cluster>, String> {
+    if list.entries.is_empty() {
+        return Err("it has no list `clusters`".into());
+    }
+    let open =
+        |entry: &Entry| cluster(entry, timeout).map_err(|why| format!("cluster {:?}: {why}", entry.name));
+    list.entries.iter().map(open).collect()
 }
 
-#[derive(Deserialize)]
-struct Spelling {
-    name: Option<String>,
-    user: Option<String>,
-    #[serde(rename = "certs-dir")]
-    certs_dir: Option<String>,
-}
-
-/// The entries of `clusters` in all documents.
-fn entries(bytes: &[u8]) -> Result<Vec<Value>, String> {
-    const NO_LIST: &str = "it has no list `clusters`";
-    let documents: Vec<Value> = config::read_documents(bytes)?;
-    let mut all = Vec::new();
-    for (index, document) in documents.iter().enumerate() {
-        let list =
-            document.get("clusters").and_then(Value::as_array).ok_or_else(|| match documents.len() {
-                1 => NO_LIST.to_owned(),
-                _ => format!("document {}: {NO_LIST}", index + 1),
-            })?;
-        all.extend(list.iter().cloned());
-        // Other keys may hold anchors, but no cluster that would go unwatched.
-        let is_cluster = |one: &Value| one.get("name").is_some() && one.get("endpoints").is_some();
-        let is_lost = |one: &Value| is_cluster(one) && !list.iter().any(|other| other["name"] == one["name"]);
-        for (key, value) in document.as_object().into_iter().flatten().filter(|(key, _)| *key != "clusters") {
-            if key == "endpoints" || value.as_array().into_iter().flatten().any(is_lost) {
-                return Err(format!("{key:?} would not be read: all clusters belong in the list `clusters`"));
-            }
-        }
-    }
-    // This fails only for entries of the wrong shape, whose errors follow.
-    let spellings: Vec<Spellings> = config::read_documents(bytes).unwrap_or_default();
-    for (one, spelling) in all.iter_mut().zip(spellings.into_iter().flat_map(|document| document.clusters)) {
-        for (key, text) in
-            [("name", spelling.name), ("user", spelling.user), ("certs-dir", spelling.certs_dir)]
-        {
-            if let (Some(value), Some(text)) = (one.get_mut(key), text) {
-                *value = text.into();
-            }
-        }
-    }
-    if all.is_empty() { Err(NO_LIST.to_owned()) } else { Ok(all) }
-}
-
-fn clusters(all: &[Value], folder: &Path, timeout: Duration) -> Result<Vec<Cluster>, String> {
-    if all.len() > CLUSTERS_MAX {
-        return Err(format!("it lists {} clusters; the limit is {CLUSTERS_MAX}", all.len()));
-    }
-    let mut names = BTreeSet::new();
-    let mut clusters = Vec::new();
-    for (index, one) in all.iter().enumerate() {
-        let one = one.as_object().ok_or_else(|| format!("cluster {}: it is not a map", index + 1))?;
-        let name = one.get("name").and_then(Value::as_str).filter(|name| !name.is_empty());
-        let name = name.ok_or_else(|| format!("cluster {}: its `name` is missing", index + 1))?;
-        if !names.insert(name) {
-            return Err(format!("two clusters are called {name:?}"));
-        }
-        clusters.push(cluster(name, one, folder, timeout).map_err(|why| format!("cluster {name:?}: {why}"))?);
-    }
-    Ok(clusters)
-}
-
-fn cluster(
-    name: &str,
-    one: &Map<String, Value>,
-    folder: &Path,
-    timeout: Duration,
-) -> Result<Cluster, String> {
-    if let Some(unknown) = one.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        return Err(format!("{unknown:?} is unknown; valid fields are {}", KEYS.join(", ")));
-    }
-    let text = |key: &str| match one.get(key) {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(text)) if text.trim().is_empty() => {
-            Err(format!("`{key}` is empty: give it a value, or remove it"))
-        }
-        Some(Value::String(text)) => Ok(Some(text.as_str())),
-        Some(_) => Err(format!("`{key}` must be a string: put it in quotes")),
-    };
-    let switch = |key: &str| match one.get(key) {
-        None | Some(Value::Null) => Ok(false),
-        Some(value) => {
-            value.as_bool().ok_or_else(|| format!("`{key}` must be true or false, without quotes"))
-        }
-    };
-    // Paths are relative to the directory of this file.
-    let path = |key: &str| text(key).map(|path| path.map(|path| folder.join(path)));
-    let addresses = |key: &str| match one.get(key) {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(list)) => {
-            Ok(Some(list.split(',').map(|one| with_usual_port(one.trim())).collect()))
-        }
-        Some(list) => {
-            let all = list.as_array().and_then(|list| {
-                list.iter().map(|one| one.as_str().map(with_usual_port)).collect::<Option<Vec<_>>>()
-            });
-            all.map(Some).ok_or_else(|| format!("`{key}` must be strings"))
-        }
-    };
-    let endpoints = addresses("endpoints")?.ok_or("`endpoints` are missing")?;
-    let http_endpoints = addresses("http-endpoints")?.unwrap_or_default();
-    if endpoints.is_empty() {
-        return Err("`endpoints` is empty".into());
-    }
+fn cluster(entry: &Entry, timeout: Duration) -> Result<Cluster, String> {
     let mut tls = Tls {
-        ca: path("cacert")?,
-        cert: path("cert")?,
-        key: path("key")?,
-        skip_verify: switch("insecure-skip-tls-verify")?,
+        ca: entry.cacert.clone(),
+        cert: entry.cert.clone(),
+        key: entry.key.clone(),
+        skip_verify: entry.skip_verify,
         server_name: None,
     };
-    if tls.cert.is_some() != tls.key.is_some() {
-        return Err("`cert` and `key` must be given together".into());
-    }
-    let user = text("user")?;
-    let is_certified = match path("certs-dir")? {
-        Some(dir) => certify(&mut tls, &dir, user.unwrap_or_default())
+    let is_certified = match &entry.certs_dir {
+        Some(dir) => certify(&mut tls, dir, entry.user.as_deref().unwrap_or_default())
             .map_err(|why| format!("`certs-dir`: {}", why.replace("--user", "`user`")))?,
         None => false,
     };
-    let secure = tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify;
-    for endpoint in endpoints.iter().chain(&http_endpoints) {
-        Endpoint::parse(endpoint, secure).map_err(|error| error.to_string())?;
-    }
-    let login = match (user, path("password-file")?) {
+    let login = match (&entry.user, &entry.password_file) {
         (None, None) => None,
         (Some(_), None) if is_certified => None,
-        (Some(user), Some(file)) => {
-            let shown = file.display();
-            let bytes = usertext::read_file(&file).map_err(|error| format!("{shown}: {error}"))?;
-            let bytes = usertext::encoding::to_utf8(&bytes);
-            let password = std::str::from_utf8(&bytes).map_err(|_| format!("{shown} is not UTF-8"))?;
-            Some((user.to_owned(), password.trim_end_matches(['\r', '\n']).to_owned()))
-        }
+        (Some(user), Some(file)) => Some((user.clone(), password::read(file)?)),
         _ => return Err("`user` and `password-file` must be given together".into()),
     };
-    let age = |age: &str| {
-        units::parse_duration(age)
-            .ok()
-            .and_then(|nanos| u64::try_from(nanos).ok())
-            .map(Duration::from_nanos)
-            .ok_or_else(|| format!("`backup-age` {age:?} is not a duration such as 26h"))
-    };
-    let backup_age = text("backup-age")?.map(age).transpose()?;
-    let instance_credentials = switch("instance-credentials")?;
-    let open = |location: &str| {
-        let path = folder.join(location);
-        let location = if location.contains("://") { location.into() } else { path.to_string_lossy() };
-        Target::open_with(&location, Access { instance_credentials })
-            .map_err(|error| format!("`backup`: {error}"))
-    };
-    let backup = text("backup")?.map(open).transpose()?.map(|target| Backups::new(target, backup_age));
+    let access = Access { instance_credentials: entry.instance_credentials };
+    let open = |location| Target::open_with(location, access).map_err(|error| format!("`backup`: {error}"));
+    let target = entry.backup.as_deref().map(open).transpose()?;
     let settings = Settings {
-        endpoints,
-        secure,
+        endpoints: entry.endpoints.clone(),
+        secure: tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify,
         tls,
         login,
         dial_timeout: timeout,
@@ -237,22 +78,26 @@ fn cluster(
         ..Settings::default()
     };
     Ok(Cluster {
-        http_endpoints: http_endpoints.join(","),
-        name: name.to_owned(),
+        http_endpoints: entry.http_endpoints.join(","),
+        name: entry.name.clone(),
         settings,
-        backup,
-        backup_age_max: backup_age.unwrap_or(BACKUP_AGE_MAX),
+        backup: target.map(|target| Backups::new(target, entry.backup_age)),
+        backup_age_max: entry.backup_age.unwrap_or(BACKUP_AGE_MAX),
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
     fn parse(one: Value) -> Result<Vec<Cluster>, String> {
-        clusters(&[one], Path::new("/etc/fleet"), Duration::from_secs(1))
+        of_text(&json!({ "clusters": [one] }).to_string())
+    }
+
+    fn of_text(text: &str) -> Result<Vec<Cluster>, String> {
+        clusters(List::parse(text.as_bytes(), Path::new("/etc/fleet"))?, Duration::from_secs(1))
     }
 
     #[test]
@@ -267,7 +112,7 @@ mod tests {
     }
 
     fn names(text: &str) -> Result<String, String> {
-        let all = clusters(&entries(text.as_bytes())?, Path::new("."), Duration::ZERO)?;
+        let all = of_text(text)?;
         Ok(all.into_iter().map(|cluster| cluster.name).collect::<Vec<_>>().join(" "))
     }
 
@@ -318,7 +163,5 @@ mod tests {
             let why = parse(one).unwrap_err();
             assert!(why.contains(reason), "{why}");
         }
-        let twice = [json!({"name": "a", "endpoints": "a"}), json!({"name": "a", "endpoints": "b"})];
-        assert!(clusters(&twice, Path::new("."), Duration::ZERO).unwrap_err().contains("two clusters"));
     }
 }

@@ -30,9 +30,9 @@ const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 );
 const MISLED: &str = "Open this page as localhost or 127.0.0.1. A proxy in front of it must send one of these as the Host header.";
-// The page looks like that of a member. Only these files are shared: the crate `ui` would bring a whole member along.
-const MEMBER_STYLE: &str = include_str!("../../../../../server/ui/assets/style.css");
-const ICON: &str = include_str!("../../../../../server/ui/assets/icon.svg");
+// The page looks like that of a member.
+const MEMBER_STYLE: &str = include_str!("../../../../../server/webpage/assets/style.css");
+const ICON: &str = include_str!("../../../../../server/webpage/assets/icon.svg");
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 

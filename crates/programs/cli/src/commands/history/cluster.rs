@@ -35,6 +35,13 @@ pub(super) async fn read(
     let client = context.connect().await?;
     let reply = client.range(pb::RangeRequest { count_only: true, ..span.request() }).await?;
     let newest = reply.header.map_or(0, |header| header.revision);
+    // From 2001 on, the seconds since 1970 have ten digits.
+    if before > newest && before >= 1_000_000_000 {
+        let since = before + 1;
+        crate::output::eprint_text(&format!(
+            "Warning: there is no revision {since} yet; Unix seconds are written as @{since}\n"
+        ));
+    }
     let mut reader = Reader { client, span, position: Position::default(), visit };
     if before > 0 {
         match reader.jump(before.min(newest)).await {

@@ -13,7 +13,7 @@ use proto::etcdserverpb as pb;
 use serde_json::json;
 
 use self::probe::Prober;
-use super::{all, called, no_member, row};
+use super::{all, called, label, no_member, row};
 use crate::{
     change::Goal,
     commands::{
@@ -22,8 +22,7 @@ use crate::{
     },
     context::Context,
     fail::{Done, Failed, MISUSED, UNHEALTHY},
-    flag,
-    output::{self, shown},
+    flag, output,
 };
 
 /// Pause between two checks of `--wait`.
@@ -56,10 +55,6 @@ impl From<Failed> for Refusal {
 /// A "no", as opposed to a check that has failed.
 fn no(what: String, next: impl Into<String>) -> Failed {
     Failed::quietly(UNHEALTHY).about(what).next(next)
-}
-
-fn label(member: &pb::Member) -> String {
-    if member.name.is_empty() { format!("{:x}", member.id) } else { shown(member.name.as_bytes()) }
 }
 
 pub(crate) async fn run(context: Context) -> Done {
@@ -183,7 +178,10 @@ async fn held<'a>(slot: &Slot, prober: &Prober, members: &'a [pb::Member]) -> Op
 }
 
 fn release_advice(held: &pb::Member) -> String {
-    format!("`mainstay member ok-to-stop {:x} --release` if no tool is going to stop it", held.id)
+    format!(
+        "`mainstay member ok-to-stop {} --release` if no tool is going to stop it",
+        output::quoted(&label(held))
+    )
 }
 
 /// Refuses a change of the voters while the stop of another voter than `changed` is held: its approval has counted on them.

@@ -24,11 +24,15 @@ pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
     let member = find(&client, context.arg(0)).await?;
     let leader = client.status(pb::StatusRequest {}).await?.leader;
+    let name = super::label(&member);
     let mut plain = if leader == member.id {
-        format!("member {:x} is the leader already\n", member.id)
+        format!("member {name} is the leader already\n")
     } else {
+        let former = find(&client, &format!("{leader:x}"))
+            .await
+            .map_or_else(|_| format!("{leader:x}"), |one| super::label(&one));
         transfer(&context, &client, leader, member.id).await?;
-        format!("member {:x} is the leader now, in place of {leader:x}\n", member.id)
+        format!("member {name} is the leader now, in place of {former}\n")
     };
     let mut row = row(&member);
     match hold(&context, &client, &member, duration).await {
@@ -47,18 +51,14 @@ pub(crate) async fn run(context: Context) -> Done {
         // After a transfer, the member holds the leadership for the default time by itself.
         Err(_) if !context.flags.changed(flag::FOR.0) => {}
         Err(failed) => {
-            let what =
-                format!("member {:x} leads, but --for has not taken effect: {}", member.id, failed.what);
+            let what = format!("member {name} leads, but --for has not taken effect: {}", failed.what);
             return Err(failed.about(what));
         }
     }
     let mut goal = Goal::new();
     // With a duration of zero, it may have handed over already, as the user has asked.
     if !duration.is_zero() && leader_by(&client, &member).await? != member.id {
-        goal.left(
-            format!("member {:x} does not lead", member.id),
-            "`mainstay status`, then the same command again",
-        );
+        goal.left(format!("member {name} does not lead"), "`mainstay status`, then the same command again");
     }
     goal.reached()?;
     output::one(context.format, row, plain)

@@ -14,7 +14,7 @@ const LINES_MAX: usize = 8;
 const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The events, oldest first, with member names in their texts. `None` if no member serves the page, as with etcd.
-pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
+pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
     let pages = reports::ask::<Value>(settings, seen, Route::Events).await;
     // A member that is cut off from the others knows only some of the events.
     let page = pages.into_iter().map(|(_, page)| page).max_by_key(|page| page["members"].as_u64())?;

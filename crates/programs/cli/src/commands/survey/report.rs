@@ -172,6 +172,7 @@ fn add_metrics(report: &mut Report, metrics: &Metrics) {
     let start = metrics.value("process_start_time_seconds");
     report.start = start.map(|start| start.to_string());
     report.up_seconds = start.map_or(0, |start| (now() as f64 - start) as u64);
+    report.keys = metrics.value("etcd_debugging_mvcc_keys_total").unwrap_or(0.0) as i64;
     // The status of etcd 3.5 has no quota.
     report.quota_bytes =
         metrics.value("etcd_server_quota_backend_bytes").map_or(report.quota_bytes, |bytes| bytes as i64);

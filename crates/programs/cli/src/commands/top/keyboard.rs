@@ -1,44 +1,42 @@
-//! Lets the `q` key quit `top`.
+//! Reads the keys that are pressed in `top`.
 
 use std::io::{self, Read};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 
 /// Reads keys without waiting for Enter, and without echo. The terminal settings are restored on drop.
 pub(super) struct Keyboard {
     before: Option<Termios>,
-    quit: Option<oneshot::Receiver<()>>,
+    keys: mpsc::Receiver<String>,
 }
 
 impl Keyboard {
     /// Has no effect unless standard input is a terminal.
     pub(super) fn new() -> Keyboard {
-        let Ok(before) = tcgetattr(io::stdin()) else { return Keyboard { before: None, quit: None } };
+        let (pressed, keys) = mpsc::channel(16);
+        let Ok(before) = tcgetattr(io::stdin()) else { return Keyboard { before: None, keys } };
         let mut single = before.clone();
         single.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
         single.special_codes[SpecialCodeIndex::VMIN] = 1;
         // If this fails, the key works after Enter.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &single);
-        let (pressed, quit) = oneshot::channel();
         std::thread::spawn(move || {
-            if io::stdin().lock().bytes().map_while(Result::ok).any(|key| key.eq_ignore_ascii_case(&b'q')) {
-                // The receiver is gone if `top` was interrupted.
-                let _ = pressed.send(());
+            let mut bytes = [0; 256];
+            while let Ok(count @ 1..) = io::stdin().read(&mut bytes)
+                && pressed.blocking_send(String::from_utf8_lossy(&bytes[..count]).into_owned()).is_ok()
+            {
             }
         });
-        Keyboard { before: Some(before), quit: Some(quit) }
+        Keyboard { before: Some(before), keys }
     }
 
-    /// Waits until `q` is pressed. May be dropped and called again.
-    pub(super) async fn quit(&mut self) {
-        if let Some(quit) = &mut self.quit
-            && quit.await.is_ok()
-        {
-            return;
+    /// What has arrived at once, such as the sequence of an arrow key. May be dropped and called again.
+    pub(super) async fn next(&mut self) -> String {
+        match self.keys.recv().await {
+            Some(keys) => keys,
+            None => std::future::pending().await,
         }
-        self.quit = None;
-        std::future::pending::<()>().await;
     }
 }
 

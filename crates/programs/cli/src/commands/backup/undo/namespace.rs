@@ -57,7 +57,14 @@ pub(super) async fn run(context: &Context, server: &ApiServer, actions: &[Action
     let client = context.connect().await?;
     let now = Keys::Cluster(client.clone());
     let live = Reader { keys: &now, revision: 0, layout: &layout };
-    let then = Earlier::open(context, &client, &live, &selection).await?;
+    let mut then = Earlier::open(context, &client, &live, &selection).await;
+    // The deletion may be older than the cluster's history.
+    if then.is_err()
+        && let Some(with_backup) = crate::commands::backup::own::optional(context).await
+    {
+        then = Earlier::open(&with_backup, &client, &live, &selection).await;
+    }
+    let then = then?;
     // The user has not chosen this moment, which may be long ago.
     let is_cautious = then.is_found && !flags.changed(flag::ONLY);
     let actions = if is_cautious { &[Action::BringBack] } else { actions };

@@ -31,6 +31,18 @@ export const LOST = {
   next: ['Check that this member runs, and read its log.', '`mainstay status --endpoints ADDRESS` shows what another member sees.'],
 };
 
+/**
+ * The same for the page of `mainstay ui`.
+ * @param {string} why
+ * @returns {Summary}
+ */
+export const lostLocally = (why) => ({
+  ...LOST,
+  title: 'The cluster cannot be read',
+  detail: why,
+  next: ['Check that `mainstay ui` still runs, and open the whole address that it has printed.', '`mainstay status` says why members do not answer.'],
+});
+
 /** @type {Record<string, [Tone, string]>} */
 const VERDICTS = {
   current: ['good', 'Backup is current'],
@@ -70,9 +82,9 @@ export function judge(self, members, backup, findings = []) {
   const needed = Math.floor(voters.length / 2) + 1;
   const quorum = { voters, down, needed, spare: voters.length - down.length - needed };
   const leader = members.find((member) => member.id === self)?.facts?.leader ?? '';
-  const lost = withoutQuorum(quorum, leader);
+  const lost = members.every((member) => member.unknown) ? null : withoutQuorum(quorum, leader);
   const degraded = impaired(quorum, members, leader);
-  const summary = lost ?? alarmed(members) ?? (backup && unsafe(backup, degraded)) ?? degraded ?? found(findings) ?? complete(quorum, members);
+  const summary = lost ?? alarmed(members) ?? (backup && unsafe(backup, degraded)) ?? degraded ?? found(findings) ?? unchecked(members, findings) ?? complete(quorum, members);
   return { ...summary, leader, hasQuorum: lost === null };
 }
 
@@ -189,6 +201,20 @@ function found(findings) {
   const more = others.length > 0 ? ` Checks has ${counted(others.length, 'more problem')}.` : '';
   const tone = worst.weight === 'fail' ? 'bad' : 'warn';
   return { tone, word: 'Degraded', title: `${sentence(worst.what)}${where}`, detail: `${sentence(worst.why)}.${more}`, next: [`${sentence(worst.next)}.`] };
+}
+
+/**
+ * A member that could not be asked is neither up nor down.
+ * @param {Member[]} members
+ * @param {Finding[]} findings
+ * @returns {Summary | null}
+ */
+function unchecked(members, findings) {
+  const unknown = members.filter((member) => member.unknown);
+  const doubt = findings.find(({ id, weight }) => ['unchecked', 'separate-clusters'].includes(id) && weight !== 'note');
+  if (unknown.length === 0 && !doubt) return null;
+  const title = unknown.length > 0 ? about(unknown, 'cannot be asked from here', 'cannot be asked from here') : 'Not everything could be checked';
+  return { tone: 'warn', word: 'Unknown', title, detail: `${sentence(unknown[0]?.unknown ?? doubt?.what ?? '')}.`, next: [`${sentence(doubt?.next ?? '`mainstay doctor` has the details')}.`] };
 }
 
 /**

@@ -44,6 +44,7 @@ assets! {
     "chart.js" SCRIPT;
     "checks.js" SCRIPT;
     "cluster.js" SCRIPT;
+    "commands.js" SCRIPT;
     "diff.js" SCRIPT;
     "dom.js" SCRIPT;
     "encryption.js" SCRIPT;
@@ -51,6 +52,7 @@ assets! {
     "keys.js" SCRIPT;
     "kubernetes.js" SCRIPT;
     "leases.js" SCRIPT;
+    "member.js" SCRIPT;
     "overview.js" SCRIPT;
     "ranges.js" SCRIPT;
     "rights.js" SCRIPT;
@@ -76,11 +78,11 @@ struct Packed {
 
 /// All files. They are compressed at the first request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Assets(Arc<OnceLock<Vec<Packed>>>);
+pub struct Assets(Arc<OnceLock<Vec<Packed>>>);
 
 impl Assets {
     /// The response for a path below `/ui/`; `None` if there is no such file.
-    pub(crate) fn answer(&self, name: &str, request: &HeaderMap) -> Option<Response<Bytes>> {
+    pub fn answer(&self, name: &str, request: &HeaderMap) -> Option<Response<Bytes>> {
         let name = if name.is_empty() { "index.html" } else { name };
         let packed = self.0.get_or_init(|| FILES.iter().map(pack).collect());
         let file = packed.iter().find(|file| file.name == name)?;
@@ -114,7 +116,7 @@ impl Assets {
 }
 
 /// Adds the security headers of every response.
-pub(crate) fn protect(headers: &mut HeaderMap) {
+pub fn protect(headers: &mut HeaderMap) {
     headers.insert(CONTENT_SECURITY_POLICY, POLICY);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));

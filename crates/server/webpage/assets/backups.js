@@ -1,7 +1,8 @@
 // The state of the backups: how recent they are, what can be restored, and errors.
 
-import { data } from './api.js';
+import { data, isLocal } from './api.js';
 import { news, view } from './cluster.js';
+import { commands, shellWord } from './commands.js';
 import { cards, fact, h, heading, part, repeat, show } from './dom.js';
 import { backupState } from './state.js';
 import { counted, number, plain, prose, sentence, size, time, when } from './text.js';
@@ -110,7 +111,7 @@ function drawStock({ target, schedule, keep, writes, stock }) {
   // A bucket target ends with " on ENDPOINT". That is stripped, because commands read the endpoint from the
   // environment.
   const location = shellWord(place.includes('://') ? place.replace(/ on \S+$/, '') : place);
-  const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), fact('Written by', writes ? 'this member' : 'another member'));
+  const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), !isLocal() && fact('Written by', writes ? 'this member' : 'another member'));
   if (stock.error) return [facts];
   const command = (/** @type {string} */ text) => h('pre', { class: 'value command', tabindex: 0 }, plain(text));
   return [
@@ -118,6 +119,7 @@ function drawStock({ target, schedule, keep, writes, stock }) {
     h('h2', {}, 'What can be restored'),
     stock.spans.length === 0 ? h('p', { class: 'note' }, 'Nothing yet.') : table('What can be restored', ['From', 'Until', 'Revisions'], stock.spans.map(({ from, until, first, last }) => [
       from === null ? '' : when(from), until === null ? '' : when(until), first === last ? number(first) : `${number(first)} to ${number(last)}`])),
+    commands(['To bring deleted keys back, in the running cluster', 'mainstay undo --prefix PREFIX']),
     h('p', { class: 'note' }, 'To restore any point in these periods to a new data directory:'),
     command(`mainstay restore --from ${location} --at "10m ago" --data-dir DIRECTORY`),
     h('h2', {}, 'The last drill'),
@@ -129,9 +131,6 @@ function drawStock({ target, schedule, keep, writes, stock }) {
     ...stock.damaged.map(({ name, reason }) => h('p', { class: 'trouble' }, plain(name), ' is damaged: ', plain(reason))),
   ];
 }
-
-/** @param {string} word */
-const shellWord = (word) => (/^[\w/.:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** @param {Drill} drill */
 function drawDrill({ time: ended, revision, took, equal, compared, failed }) {

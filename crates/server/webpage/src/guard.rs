@@ -20,8 +20,8 @@ use crate::assets::protect;
 /// The prefix of API calls. The rest of the path is the same as after `/v3/`.
 const API: &str = Route::UiCalls.path();
 
-/// The header that the page adds to every call.
-const FROM_PAGE: &str = "x-mainstay-page";
+/// The header that the page adds to every call. For `mainstay ui`, its value is the token.
+pub const FROM_PAGE: &str = "x-mainstay-page";
 
 /// The calls that the page makes. Except for the login, they only read.
 const CALLS: [&str; 11] = [
@@ -80,13 +80,13 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
 }
 
 /// The refusal if a request names a host other than this member.
-pub(crate) fn refuse_name(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
+pub fn refuse_name(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
     let text = "This member does not accept this host name. Use its address, localhost, or a name from --advertise-client-urls.";
     (!names.has(host_of(request), secure)).then(|| refusal(StatusCode::MISDIRECTED_REQUEST, text))
 }
 
 /// The refusal if a request names another host, or comes from another site.
-pub(crate) fn refuse_site(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
+pub fn refuse_site(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
     if let Some(refusal) = refuse_name(names, secure, request) {
         return Some(refusal);
     }
@@ -99,7 +99,7 @@ pub(crate) fn refuse_site(names: &Names, secure: bool, request: &Parts) -> Optio
 }
 
 /// Like [`refuse_site`]; also refuses requests that the page's own scripts have not made.
-pub(crate) fn refuse_script(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
+pub fn refuse_script(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
     if let Some(refusal) = refuse_site(names, secure, request) {
         return Some(refusal);
     }
@@ -108,7 +108,7 @@ pub(crate) fn refuse_script(names: &Names, secure: bool, request: &Parts) -> Opt
 }
 
 /// The refusal of a call below `/ui/api/`; `None` if the call is allowed.
-pub(crate) fn refuse_call(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
+pub fn refuse_call(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
     if let Some(refusal) = refuse_script(names, secure, request) {
         return Some(refusal);
     }

@@ -2,6 +2,7 @@
 
 import { session } from './api.js';
 import { endOf, fromLink, fromTyped, toLink } from './bytes.js';
+import { argument, commands, ifDeleted } from './commands.js';
 import { differences, diff } from './diff.js';
 import { empty, fact, h, put, show, trouble } from './dom.js';
 import { below, common, count, get, level } from './ranges.js';
@@ -108,7 +109,7 @@ async function lookFor(tree, text, signal) {
     if (!signal.aborted) show(tree, error.isDenied ? partlyDenied() : trouble(error));
   });
   if (!list) await inside();
-  else show(tree, h('p', { class: 'note' }, 'Keys that begin with ', keyText(text)), list, h('div', { class: 'row' }, h('button', { type: 'button', click: inside }, 'Search inside all keys')));
+  else show(tree, h('p', { class: 'note' }, 'Keys that begin with ', keyText(text)), list, h('div', { class: 'row' }, h('button', { type: 'button', click: inside }, 'Search all key names')));
 }
 
 /** Shown to users authenticated by a client certificate, because the page does not know their name or permissions. */
@@ -183,7 +184,7 @@ async function branch(prefix, span, signal) {
 function leaf(key, prefix) {
   const name = key.slice(prefix.length);
   return h('li', {}, h('a', { class: 'leaf', href: `#/keys/${toLink(key)}`, title: keyLabel(key) },
-    name === '' ? h('em', {}, 'the key itself') : keyText(name)));
+    name === '' ? keyText(key) : keyText(name)));
 }
 
 /**
@@ -224,13 +225,16 @@ async function openKey(detail, key, signal) {
   const title = h('h2', { class: 'key-title', tabindex: -1 }, keyText(key));
   const pair = await get(key, { keysOnly: true }, signal);
   if (!pair) {
-    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'));
+    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'), key !== '' && ifDeleted(key));
     return;
   }
   const value = h('section', { 'aria-label': 'Value' });
   const past = h('section', { 'aria-label': 'History' });
   const kind = h('p', { class: 'lead' });
-  show(detail, back, title, kind, facts(pair), value, past);
+  const word = argument(key);
+  const change = word !== null && h('section', { 'aria-label': 'Commands' }, h('h3', {}, 'In a terminal'),
+    commands(['Write the value in a file', `mainstay put --if-revision ${pair.modified} ${word} < FILE`], ['Delete the key', `mainstay del ${word}`]));
+  show(detail, back, title, kind, facts(pair), value, past, change);
   title.focus({ preventScroll: window.innerWidth > 800 });
   const open = async () => {
     const full = await get(key, {}, signal);
@@ -313,7 +317,7 @@ function versionRow(now, before, current, why, signal) {
   const details = h('details', {
     toggle: () => { if (details.open && !content.hasChildNodes()) load().catch((error) => show(content, trouble(error))); },
   },
-  h('summary', {}, `Revision ${number(now.modified)}`, h('span', { class: 'count' }, current ? 'now' : `version ${number(now.version)}`)), content);
+  h('summary', {}, `Revision ${number(now.modified)}`, h('span', { class: 'count' }, current ? 'current' : `version ${number(now.version)}`)), content);
   return h('li', {}, details);
 }
 

@@ -5,6 +5,7 @@ const HEADERS = { 'x-mainstay-page': '1', 'content-type': 'application/json', 'g
 /** Status codes of gRPC. */
 const INVALID = 3;
 const DENIED = 7;
+const FAILED_PRECONDITION = 9;
 const UNAVAILABLE = 14;
 const UNAUTHENTICATED = 16;
 
@@ -24,6 +25,11 @@ export class ApiError extends Error {
     return this.code === UNAUTHENTICATED || (this.code === INVALID && /user name is empty|revision of auth store is old/i.test(this.message));
   }
 
+  /** Whether `mainstay ui` has refused the page itself. */
+  get lacksToken() {
+    return this.code === FAILED_PRECONDITION;
+  }
+
   get isDenied() {
     return this.code === DENIED;
   }
@@ -39,6 +45,28 @@ export class ApiError extends Error {
 const SESSION = 'session';
 /** Fires `change` after each login and logout. */
 export const accounts = new EventTarget();
+
+const TOKEN = 'token';
+
+/**
+ * Moves the token of `mainstay ui` out of the address, into storage that only this port can read. Other tabs need it too.
+ * @returns {boolean} whether there was one
+ */
+export function takeToken() {
+  const token = window.location.hash.match(/^#token=([\w-]+)$/)?.[1];
+  if (token === undefined) return false;
+  localStorage.setItem(TOKEN, token);
+  window.history.replaceState(null, '', '#/');
+  return true;
+}
+
+/** Whether `mainstay ui` serves this page, and not a member. */
+export const isLocal = () => localStorage.getItem(TOKEN) !== null;
+
+/** Shows the user of `mainstay ui` as logged in. @param {string} user empty if it is not known */
+export function adoptUser(user) {
+  if (user !== (session()?.user ?? '')) setSession(user === '' ? null : { user, token: '' });
+}
 
 /**
  * The current login. It is stored for this tab only, and there is no cookie that other sites could use.
@@ -70,7 +98,8 @@ export const logout = () => setSession(null);
 /** @param {Session | null} who */
 function headersOf(who) {
   const headers = new Headers(HEADERS);
-  if (who) headers.set('authorization', who.token);
+  if (isLocal()) headers.set('x-mainstay-page', localStorage.getItem(TOKEN) ?? '');
+  if (who?.token) headers.set('authorization', who.token);
   return headers;
 }
 
@@ -88,7 +117,7 @@ async function post(route, body, signal) {
     });
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new ApiError('This member does not answer.', 0);
+    throw new ApiError(isLocal() ? 'The command that serves this page has stopped.' : 'This member does not answer.', 0);
   }
   if (!response.ok) throw refused(await response.text());
   return response;

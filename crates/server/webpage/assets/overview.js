@@ -1,12 +1,12 @@
 // The state of the cluster and its members, and charts of the last half hour.
 
-import { data } from './api.js';
+import { isLocal } from './api.js';
 import { answerLines } from './backups.js';
-import { chart } from './chart.js';
+import { followCharts } from './chart.js';
 import { news, view } from './cluster.js';
-import { cards, h, part, put, repeat, show, trouble } from './dom.js';
+import { cards, h, part, put, show } from './dom.js';
 import { drawKeys, keysOf } from './encryption.js';
-import { backupState, LOST } from './state.js';
+import { backupState } from './state.js';
 import { counted, number, plain, prose, size, time, when } from './text.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
@@ -21,7 +21,6 @@ import { counted, number, plain, prose, size, time, when } from './text.js';
  */
 
 const HEAD = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Uptime', 'Release'];
-const HISTORY_PERIOD = 5000;
 /** A member that is behind by at most this many entries counts as up to date: those entries are still in flight. */
 const BEHIND_SOME = 100;
 /** Maximum number of events that are shown. */
@@ -42,8 +41,8 @@ export async function overview(main, _path, signal) {
   const encryption = h('section', { class: 'sections', 'aria-label': 'Encryption at rest' });
   const charts = h('div', { class: 'charts' });
   const events = h('section', { class: 'sections', 'aria-label': 'Recent events' });
-  const load = h('section', { class: 'sections', 'aria-label': 'History' }, h('h2', {}, 'History of this member'), charts);
-  const figures = h('div', { hidden: true }, members, zones, backup, encryption, load, events);
+  const load = h('section', { class: 'sections', 'aria-label': 'History' }, h('h2', {}, 'The last half hour'), charts);
+  const figures = h('div', { hidden: true }, members, load, zones, backup, encryption, events);
   show(main, headline, figures);
 
   const drawHeadline = part(headline, drawState);
@@ -58,13 +57,16 @@ export async function overview(main, _path, signal) {
     // Old figures would look like current ones.
     figures.hidden = 'lost' in now;
     if ('lost' in now) {
-      drawHeadline({ state: LOST, seats: [], others: addresses(now.others) });
+      drawHeadline({ state: now.lost, seats: [], others: addresses(now.others) });
       return;
     }
     const { state, self } = now;
     const seats = now.members.filter(({ learner }) => !learner).map(({ id, name, error }) => ({ name, role: error !== null ? 'down' : id === state.leader ? 'leader' : 'follower' }));
-    drawHeadline({ state, seats, others: state.hasQuorum ? [] : addresses(now.members.filter(({ id }) => id !== self)) });
+    drawHeadline({ state, seats, others: state.hasQuorum || now.local ? [] : addresses(now.members.filter(({ id }) => id !== self)) });
+    // The table changes every second, and must not take the focus from its links.
+    const focused = members.querySelector(':focus')?.getAttribute('href');
     drawMembers(now);
+    [...members.querySelectorAll('a')].find((link) => link.getAttribute('href') === focused)?.focus({ preventScroll: true });
     drawZones(now.zones);
     drawEvents(now.events.slice(-EVENTS_MAX).reverse());
     drawEncryption(keysOf(now.members));
@@ -73,21 +75,7 @@ export async function overview(main, _path, signal) {
   news.addEventListener('view', draw, { signal });
   draw();
 
-  const history = async () => {
-    try {
-      const { step, series } = await data('history', signal);
-      const rate = (/** @type {number} */ value) => `${number(Math.round(value))}/s`;
-      show(charts,
-        chart('Writes', { step, values: series.writes }, rate),
-        chart('Reads', { step, values: series.reads }, rate),
-        chart('Disk sync, p99', { step, values: series.sync_seconds }, time, 0.001),
-        chart('Database', { step, values: series.db_bytes }, size, 1 << 20));
-    } catch (error) {
-      if (!signal.aborted) show(charts, trouble(error));
-    }
-  };
-  repeat(HISTORY_PERIOD, signal, history);
-  await history();
+  await followCharts(charts, signal);
 }
 
 /**
@@ -147,7 +135,7 @@ function drawTable(cluster) {
   const table = cards('Members', HEAD, h('tbody', {}, ...members.map((member) => row(member, cluster))));
   const facts = members.find((member) => member.id === self)?.facts;
   const sum = h('p', { class: 'note' });
-  if (facts) put(sum, `${counted(facts.keys, 'key')}, revision ${number(facts.revision)}, term ${number(facts.term)}`);
+  if (facts) put(sum, facts.release !== '' && `${counted(facts.keys, 'key')}, `, `revision ${number(facts.revision)}, term ${number(facts.term)}`);
   return [h('h2', {}, 'Members'), table, sum];
 }
 
@@ -155,7 +143,7 @@ function drawTable(cluster) {
  * @param {Member} member
  * @param {Cluster} cluster
  */
-function row(member, { self, members, state, now }) {
+function row(member, { self, members, state, now, local }) {
   const { facts, error, downSince } = member;
   const role = roleOf(member, state.leader);
   /** @type {(cells: Child[]) => HTMLElement[]} */
@@ -166,16 +154,17 @@ function row(member, { self, members, state, now }) {
   if (facts) {
     const behind = Math.max(...members.map((one) => one.facts?.committed ?? 0)) - facts.applied;
     cells = columns([
-      behind > BEHIND_SOME ? h('span', { class: 'warn' }, counted(behind, 'entry', 'entries')) : state.hasQuorum ? 'no' : 'unknown',
+      behind > BEHIND_SOME ? h('span', { class: 'warn' }, counted(behind, 'entry', 'entries')) : state.hasQuorum ? 'up to date' : 'unknown',
       usage(facts.db_bytes, facts.quota_bytes),
       facts.disk_stalled ? h('span', { class: 'bad' }, 'stalled') : facts.sync_seconds > 0 ? h('span', { class: syncTone(facts.sync_seconds) }, time(facts.sync_seconds)) : 'idle',
-      time(facts.up_seconds),
-      h('span', { title: `answers as etcd ${facts.version}` }, facts.release || '0.1'),
+      facts.release === '' && local ? 'unknown' : time(facts.up_seconds),
+      h('span', { title: `answers as etcd ${facts.version}` }, releaseOf(facts)),
     ]);
-  } else if (error === null) cells = remark('It answers, but reports no statistics. This is normal for etcd.');
+  } else if (member.unknown) cells = remark(plain(member.unknown));
+  else if (error === null) cells = remark('It answers, but reports no statistics. This is normal for etcd.');
   else if (downSince === null) cells = remark(plain(error));
   else cells = remark(`for ${time(Math.max((now - downSince) / 1000, 1))}, since `, when(downSince), ': ', plain(error));
-  return h('tr', {}, h('th', { scope: 'row' }, h('strong', {}, plain(member.name)), member.id === self && h('span', { class: 'tag' }, 'this one')),
+  return h('tr', {}, h('th', { scope: 'row' }, h('a', { href: `#/member/${member.id}` }, h('strong', {}, plain(member.name))), member.id === self && !local && h('span', { class: 'tag' }, 'this one')),
     h('td', { 'data-head': HEAD[1] }, h('span', { class: `role ${role.toLowerCase().replace(' ', '-')}` }, role)), ...cells);
 }
 
@@ -183,7 +172,8 @@ function row(member, { self, members, state, now }) {
  * @param {Member} member
  * @param {string} leader
  */
-function roleOf({ id, learner, facts, error }, leader) {
+export function roleOf({ id, learner, facts, error, unknown }, leader) {
+  if (unknown) return 'Unknown';
   if (error !== null) return 'Down';
   if (id === leader) return 'Leader';
   if (learner) return 'Learner';
@@ -208,4 +198,9 @@ function usage(bytes, quota) {
 function syncTone(seconds) {
   if (seconds > 0.025) return 'bad';
   return seconds > 0.01 ? 'warn' : null;
+}
+
+/** @param {import('./cluster.js').Facts} facts */
+export function releaseOf({ release, version }) {
+  return release === 'etcd' ? `etcd ${version}` : release || (isLocal() ? 'unknown' : '0.1');
 }

@@ -1,6 +1,6 @@
 // The frame of all pages: navigation, login, and the state of the cluster.
 
-import { accounts, login, logout, session } from './api.js';
+import { accounts, isLocal, login, logout, session, takeToken } from './api.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
 import { badge, checks, runChecks } from './checks.js';
@@ -8,10 +8,10 @@ import { follow, forgetNames, news, view, whileQuorum } from './cluster.js';
 import { h, heading, part, repeat, show, trouble } from './dom.js';
 import { keys } from './keys.js';
 import { leases } from './leases.js';
+import { member as memberPage } from './member.js';
 import { overview } from './overview.js';
 import { reads } from './ranges.js';
 import { space } from './space.js';
-import { LOST } from './state.js';
 import { plain } from './text.js';
 import { watch } from './watch.js';
 
@@ -28,6 +28,8 @@ const PAGES = [
   ['access', 'Access', access],
   ['backups', 'Backups', backups],
 ];
+/** Pages without a link in the navigation. @type {typeof PAGES} */
+const DETAILS = [['member', 'Member', memberPage]];
 /** The pages whose API calls need a quorum. */
 const NEED_QUORUM = ['Leases', 'Access'];
 /** Interval between badge updates. The badge is also updated when the state of the cluster changes. */
@@ -39,7 +41,7 @@ const find = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 let shown = new AbortController();
 /** The title of the open page. Following a link within the same page does not clear the page. */
 let current = '';
-/** The names of this member and its cluster, as they were last seen. @type {{ member: string, cluster: string } | null} */
+/** The name of this member or context, and the text about its cluster, as they were last seen. @type {{ member: string, cluster: string } | null} */
 let where = null;
 
 const links = PAGES.map(([name, title]) => h('a', { href: `#/${name}` }, title, name === 'checks' && badge()));
@@ -60,7 +62,7 @@ function markLinks() {
 /** Shows the page that the URL names. */
 async function open() {
   const [name = '', ...path] = window.location.hash.replace(/^#\/?/, '').split('/');
-  const [, title, page] = PAGES.find(([known]) => known === name) ?? PAGES[0];
+  const [, title, page] = [...PAGES, ...DETAILS].find(([known]) => known === name) ?? PAGES[0];
   shown.abort();
   shown = new AbortController();
   const { signal } = shown;
@@ -115,7 +117,7 @@ reads.addEventListener('stale', () => { stale.hidden = current !== 'Keys' && cur
 
 const drawAccount = part(find('account'), (/** @type {{ user: string | null, authEnabled: boolean }} */ { user, authEnabled }) => (user === null
   ? [authEnabled && h('button', { type: 'button', class: 'quiet', click: askWho }, 'Log in')]
-  : [h('span', { class: 'who' }, plain(user)), h('button', { type: 'button', class: 'quiet', click: logout }, 'Log out')]));
+  : [h('span', { class: 'who' }, plain(user)), !isLocal() && h('button', { type: 'button', class: 'quiet', click: logout }, 'Log out')]));
 
 function askWho() {
   if (document.querySelector('dialog[open]')) return;
@@ -150,21 +152,22 @@ const drawPulse = part(find('pulse'), (/** @type {{ tone: string, word: string, 
   h('span', { class: `dot ${tone}`, 'aria-hidden': 'true' }), h('strong', {}, word), h('span', { class: 'pulse-more' }, plain(title)),
 ]);
 const drawWhere = part(find('where'), (/** @type {{ member: string, cluster: string }} */ { member, cluster }) => [
-  h('strong', {}, plain(member)), ` in cluster ${cluster}`,
+  h('strong', {}, plain(member)), cluster,
 ]);
 
 /** Updates the header, the navigation and the title of the tab. */
 function drawFrame() {
   const now = view();
   const cluster = now && 'members' in now ? now : null;
-  const state = now && (cluster?.state ?? LOST);
-  if (cluster) where = { member: cluster.members.find(({ id }) => id === cluster.self)?.name ?? cluster.self, cluster: cluster.id };
+  const state = now && ('lost' in now ? now.lost : now.state);
+  if (cluster?.local) where = { member: cluster.local.context ?? '', cluster: `${cluster.local.context ? ', ' : ''}cluster ${cluster.id}` };
+  else if (cluster) where = { member: cluster.members.find(({ id }) => id === cluster.self)?.name ?? cluster.self, cluster: ` in cluster ${cluster.id}` };
   if (state) drawPulse({ tone: state.tone, word: state.word, title: state.title });
   if (where) drawWhere(where);
   drawAccount({ user: session()?.user ?? null, authEnabled: cluster?.authEnabled ?? false });
   markLinks();
   // A narrow tab shows only the beginning of the title.
-  const parts = [state && state.tone !== 'good' && state.word, where && `${where.member} in cluster ${where.cluster}`, current, 'Mainstay'];
+  const parts = [state && state.tone !== 'good' && state.word, where && where.member + where.cluster, current, 'Mainstay'];
   document.title = parts.filter(Boolean).join(' · ');
 }
 
@@ -188,10 +191,13 @@ find('skip').addEventListener('click', (event) => {
   find('main').focus();
 });
 window.addEventListener('hashchange', () => {
+  if (takeToken()) window.location.reload();
   open();
   if (!find('main').contains(document.activeElement) && document.activeElement !== document.body) return;
   window.scrollTo(0, 0);
 });
 
-follow();
-open();
+takeToken();
+// Commands to copy need to know their cluster.
+follow().then(() => { if (isLocal()) open(); });
+if (!isLocal()) open();

@@ -2,6 +2,7 @@
 
 import { session } from './api.js';
 import { toLink } from './bytes.js';
+import { ifDeleted } from './commands.js';
 import { h, put, show, trouble } from './dom.js';
 import { below, names } from './ranges.js';
 import { readable } from './rights.js';
@@ -91,7 +92,7 @@ export async function search(place, text, signal) {
     put(list, ...matches.map((key) => h('li', {}, h('a', { class: 'leaf', href: `#/keys/${toLink(key)}` }, keyText(key)))));
     const count = list.childElementCount;
     show(said, count === 0 ? 'No key contains ' : `${counted(count, 'key contains', 'keys contain')} `, keyText(text), isDone ? '.' : `, among the first ${counted(searched, 'key')}.`);
-    show(more, !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
+    show(more, isDone && count === 0 && ifDeleted(text), !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
   };
   await grow();
 }

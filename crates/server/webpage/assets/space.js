@@ -1,6 +1,6 @@
 // The size of keys by prefix, the busiest prefixes and clients, and slow watchers.
 
-import { busy, session, usage } from './api.js';
+import { busy, isLocal, session, usage } from './api.js';
 import { fromBase64, fromLink, toLink } from './bytes.js';
 import { empty, h, heading, repeat, show } from './dom.js';
 import { counted, keyText, number, plain, size, spanText } from './text.js';
@@ -68,7 +68,7 @@ function inUse(signal) {
     if (!prefixes || !clients) return;
     const slow = watchers.slowest ?? [];
     const lead = 'Estimated from a sample of the last 5 seconds. Requests to other members are not counted.';
-    show(place, h('h2', {}, 'Requests to this member'), h('p', { class: 'lead' }, lead), h('div', { class: 'columns' },
+    show(place, h('h2', {}, isLocal() ? 'Requests to the leader' : 'Requests to this member'), h('p', { class: 'lead' }, lead), h('div', { class: 'columns' },
       list('Busiest prefixes', prefixes.map((one) => [keyText(fromBase64(one.prefix)), rate(one)])),
       list('Busiest clients', clients.map((one) => [h('span', {}, plain(one.client)), rate(one)])),
       slow.length > 0 && list('Slow watchers', slow.map((one) => [

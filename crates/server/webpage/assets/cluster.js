@@ -1,7 +1,7 @@
 // Polls the figures of all members.
 
-import { call, data } from './api.js';
-import { judge } from './state.js';
+import { adoptUser, call, data, isLocal } from './api.js';
+import { judge, LOST, lostLocally } from './state.js';
 
 /**
  * The figures of a member.
@@ -23,11 +23,15 @@ import { judge } from './state.js';
  * @property {boolean} [disk_stalled]
  * @property {number} up_seconds
  * @property {{ member: string, kind: string }[]} alarms
+ * @property {string} [storage_version]
+ * @property {{ max_request_bytes: number | null, max_txn_ops: number | null }} [settings]
+ * @property {{ members: Record<string, { zone: string, leader_priority: number, quorum_round_trip_ms: number | null }> } | null} [placement]
+ * @property {{ writes: boolean } | null} [backup]
  * @property {{ key: import('./encryption.js').Key | null } | null} [encryption]
  */
 
-/** @typedef {{ id: string, facts: Facts | null, error: string | null }} Asked the answer of a member; `facts` is null if it reports none */
-/** @typedef {Asked & { name: string, learner: boolean, urls: string[], downSince: number | null }} Member */
+/** @typedef {{ id: string, facts: Facts | null, error: string | null, unknown?: string | null }} Asked the answer of a member; `facts` is null if it reports none, and `unknown` says why it could not be asked */
+/** @typedef {Asked & { name: string, learner: boolean, urls: string[], peers: string[], downSince: number | null }} Member */
 /** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
 /** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
 /** @typedef {Happening & { member: string, seen_by: string[] }} Report an event as members report it, with ids */
@@ -39,6 +43,8 @@ import { judge } from './state.js';
  * @property {string} self
  * @property {number} now milliseconds since 1970, by the member's clock
  * @property {boolean} authEnabled
+ * @property {{ context: string | null, program: string } | null} local set if `mainstay ui` serves the page; `self` is then the leader, if there is one
+ * @property {import('./checks.js').Finding[]} findings
  * @property {Member[]} members
  * @property {Happening[]} events
  * @property {Zone[]} zones
@@ -46,7 +52,7 @@ import { judge } from './state.js';
  * @property {Answer | null} backup
  * @property {import('./state.js').State} state
  */
-/** @typedef {Cluster | { lost: string, others: Member[] }} View `others` are the other members as they were last seen */
+/** @typedef {Cluster | { lost: import('./state.js').Summary, others: Member[] }} View `others` are the other members as they were last seen */
 
 const PERIOD = 1000;
 /** The polling interval while the page is hidden. */
@@ -58,7 +64,7 @@ const NAMES_PERIOD = 10000;
 export const news = new EventTarget();
 /** @type {View | null} */
 let latest = null;
-/** @type {Map<string, { name: string, learner: boolean, urls: string[] }>} */
+/** @type {Map<string, { name: string, learner: boolean, urls: string[], peers: string[] }>} */
 let known = new Map();
 let namesAt = -Infinity;
 /** Whether the names of some members are still unknown. */
@@ -110,15 +116,17 @@ async function look() {
     members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
     const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
     const zones = /** @type {Zone[]} */ (said.zones ?? []).map((zone) => ({ ...zone, members: zone.members.map(named) }));
-    const { self, backups, backup } = said;
+    const { self, backups, backup, local = null } = said;
     const findings = /** @type {import('./checks.js').Finding[]} */ (said.findings ?? []).map((one) => ({ ...one, what: named(one.what), at: one.at.map(named) }));
     const state = judge(self, members, backup, findings);
-    latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, members, events, zones, backups, backup, state };
-    others = members.filter(({ id }) => id !== self);
+    latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, local, findings, members, events, zones, backups, backup, state };
+    others = local ? [] : members.filter(({ id }) => id !== self);
+    if (local) adoptUser(local.user);
     if (!state.hasQuorum) quorum.abort();
     else if (quorum.signal.aborted) quorum = new AbortController();
   } catch (error) {
-    latest = { lost: error instanceof Error ? error.message : String(error), others };
+    const why = error instanceof Error ? error.message : String(error);
+    latest = { lost: isLocal() || /** @type {any} */ (error).lacksToken ? lostLocally(why) : LOST, others };
   }
   news.dispatchEvent(new Event('view'));
 }
@@ -131,7 +139,7 @@ async function learnNames() {
     const reply = await call('cluster/member/list', { linearizable: false }, AbortSignal.timeout(2000));
     known = new Map((reply.members ?? []).map((/** @type {any} */ member) => [
       BigInt(member.ID).toString(16),
-      { name: member.name ?? '', learner: member.isLearner ?? false, urls: member.clientURLs ?? [] },
+      { name: member.name ?? '', learner: member.isLearner ?? false, urls: member.clientURLs ?? [], peers: member.peerURLs ?? [] },
     ]));
   } catch {
     // Without permission to read the names, ids are shown.
@@ -143,9 +151,9 @@ async function learnNames() {
  * @param {number | null} since
  * @returns {Member}
  */
-function described({ id, facts, error }, since) {
+function described({ id, facts, error, unknown }, since) {
   const names = known.get(id);
-  return { id, facts, error, name: names?.name || id, learner: facts?.learner ?? names?.learner ?? false, urls: names?.urls ?? [], downSince: since };
+  return { id, facts, error, unknown, name: names?.name || id, learner: facts?.learner ?? names?.learner ?? false, urls: names?.urls ?? [], peers: names?.peers ?? [], downSince: since };
 }
 
 /**

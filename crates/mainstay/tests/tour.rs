@@ -1,0 +1,98 @@
+//! Follows the demo as a newcomer does, and then makes the mistakes that an operator has to undo.
+
+use std::{fs, time::Duration};
+
+use starter::{Process, poll_every};
+
+use crate::home::Home;
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Starts the demo, and pastes its variables.
+fn demo() -> (Process, Home) {
+    let home = Home::new();
+    let mut demo = Process::start(&mut home.shell("exec mainstay demo --stay >&2")).unwrap();
+    demo.wait_for_line(TIMEOUT, "Ctrl-C").unwrap();
+    let log = demo.log();
+    let exports: String =
+        log.lines().filter(|line| line.starts_with("export ")).flat_map(|line| [line, "\n"]).collect();
+    fs::write(home.path("profile"), exports + "export MAINSTAY_CONTEXT=demo MAINSTAY_TIMEOUT=30\n").unwrap();
+    fs::remove_dir_all(home.path("bin")).unwrap();
+    wait_for_backup(&home);
+    (demo, home)
+}
+
+/// Waits until the backup has the next full second.
+fn wait_for_backup(home: &Home) {
+    let next = backup::Time(backup::clock().0 + 1000);
+    let line = format!(
+        "[[ $(mainstay backup show -o jsonl) =~ safe_until...([^\\\"]*) && ${{BASH_REMATCH[1]}} > {next} ]]"
+    );
+    let passed =
+        poll_every(Duration::from_millis(300), TIMEOUT, || (home.run(&line).0 == Some(0)).then_some(()));
+    assert!(passed.is_some(), "{}", home.run("mainstay backup show").1);
+}
+
+#[test]
+fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
+    let (demo, home) = demo();
+    let log = demo.log();
+    let steps: Vec<&str> =
+        log.lines().filter(|line| line.starts_with("  mainstay") && !line.ends_with(" ui")).collect();
+    let expected =
+        ["context demo: ", "3", "deleted  app/users", "3 keys brought back", "revision", "watcher"];
+    assert_eq!(steps.len(), expected.len());
+    for (step, part) in steps.into_iter().zip(expected) {
+        let asks = step.contains(" del ") || step.contains(" undo ");
+        if asks {
+            home.says(step, 2, "In context demo, cluster ");
+        }
+        home.says(&[step, if asks { " --yes" } else { "" }].concat(), 0, part);
+    }
+    home.says("mainstay del app/orders -y && mainstay del --prefix app/ -y", 0, "");
+    let hint = home.says("mainstay get --prefix app/", 0, "if keys were deleted: ");
+    let undo = hint.lines().next().unwrap().split_once(": ").unwrap().1;
+    home.says("mainstay put app/new 1 && mainstay put app/settings better", 0, "");
+    home.says(&format!("{undo} --yes"), 0, "1 key brought back, 0 changed back, 0 deleted");
+    home.says(&format!("{undo} --yes"), 0, "Nothing to undo");
+    home.says("mainstay get app/orders", 1, "mainstay history app/orders");
+    home.says(
+        "mainstay get app/new && mainstay get app/settings && mainstay get app/users",
+        0,
+        "1\nbetter\nann,ben\n",
+    );
+    home.says("mainstay undo other/ --yes", 2, "no deletion is known");
+    home.says("mainstay __complete member lead :", 0, "m1\t");
+}
+
+#[test]
+fn what_history_prints_can_be_undone_after_a_compaction() {
+    let (_demo, home) = demo();
+    home.says("mainstay del --prefix app/ -y && mainstay put other 1", 0, "");
+    wait_for_backup(&home);
+    home.says("mainstay compact -y", 0, "");
+    let line = home.says("mainstay history app/users --since 1h 2> /dev/null | grep ^deleted", 0, "Z");
+    let (revision, time) = line.trim().split_once("at revision ").unwrap().1.split_once(", ").unwrap();
+    home.says("mainstay undo app/ --no-backup -y", 2, "compacted");
+    home.says(&format!("mainstay undo app/ --rev {revision} -y"), 0, &format!("use --before {revision}"));
+    home.says(&format!("mainstay undo app/ --before {revision} --dry-run"), 0, "3 to bring back");
+    // After a stall of the backup's writer, the time is only an upper bound.
+    if !time.starts_with("before") {
+        home.says(&format!("mainstay undo app/ --before {time} --dry-run"), 0, "3 to bring back");
+    }
+    home.says(&format!("mainstay get app/users --revision $(({revision} - 1))"), 0, "ann,ben");
+    home.says("mainstay undo app/ -y", 0, "3 keys brought back");
+
+    let users = "for line in 'user add root:r' 'user grant-role root root' 'user add ann:secret' 'role add app' \
+                 'role grant-permission app readwrite --prefix app/' 'user grant-role ann app' 'auth enable'; \
+                 do mainstay etcdctl $line || exit; done";
+    home.says(users, 0, "");
+    home.says(
+        "echo secret > password && mainstay context add demo --overwrite --user ann --password-file password",
+        0,
+        "",
+    );
+    let refusal = home.says("mainstay backup show", 2, "only to users who may read every key");
+    assert!(!refusal.contains("/backup"));
+    home.says("mainstay etcdctl del app/users && mainstay undo app/ -y", 0, "1 key brought back");
+}

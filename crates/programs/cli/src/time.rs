@@ -1,0 +1,151 @@
+//! Times as people type them. `jiff` reads periods, and `parse_datetime` the dates of GNU's `date`.
+
+use backup::Time;
+use jiff::{Span, Timestamp, ZonedDateTime, tz::TimeZone};
+
+use crate::{
+    fail::{Done, Failed},
+    output,
+};
+
+const TEXT_BYTES_MAX: usize = 100;
+
+/// Reads a time, and says on standard error how it was understood, unless it is in the form that commands print.
+pub(crate) fn read(text: &str) -> Done<Time> {
+    let zone = TimeZone::system();
+    let time = parse(text, backup::clock(), &zone).map_err(|why| {
+        Failed::misused(format!("{text:?} is not a time{why}")).next(
+            "2h, \"1 week ago\", 09:48, \"yesterday 14:00\", 2026-12-21T04:05:06Z, or @ with Unix seconds",
+        )
+    })?;
+    if !text.ends_with('Z') {
+        output::eprint_text(&format!("{text:?} is {}\n", echo(time, &zone)));
+    }
+    Ok(time)
+}
+
+fn in_zone(time: Time, zone: &TimeZone) -> Option<ZonedDateTime> {
+    Some(Timestamp::from_millisecond(time.0.try_into().ok()?).ok()?.to_zoned_datetime(zone.clone()))
+}
+
+fn echo(time: Time, zone: &TimeZone) -> String {
+    let utc = time.to_string().replace('T', " ").replace('Z', " UTC");
+    match in_zone(time, zone).filter(|local| local.offset().seconds() != 0) {
+        Some(local) => format!("{utc}, or {} in your zone", local.strftime("%Y-%m-%d %H:%M:%S %:z")),
+        None => utc,
+    }
+}
+
+/// The error continues "is not a time".
+fn parse(text: &str, now: Time, zone: &TimeZone) -> Result<Time, String> {
+    let text = text.trim();
+    // The spellings of 1.0 come first. In them, a date without a zone is in UTC.
+    if let Ok(time) = Time::parse(text, now) {
+        return Ok(time);
+    }
+    let here = in_zone(now, zone).filter(|_| text.len() <= TEXT_BYTES_MAX).ok_or("")?;
+    let moment = if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        // A shorter number is more likely a revision, a year or an hour.
+        text.parse()
+            .ok()
+            .filter(|_| text.len() == 10)
+            .and_then(|seconds| Timestamp::from_second(seconds).ok())
+    } else if let Some(span) = text.parse::<Span>().ok().filter(|_| !text.contains([':', '+'])) {
+        here.checked_sub(span.abs()).ok().map(|then| then.timestamp())
+    } else {
+        date(text, here)
+    };
+    let time = Time(moment.and_then(|moment| moment.as_millisecond().try_into().ok()).ok_or("")?);
+    if time > now { Err(format!(" in the past: it is {}", echo(time, zone))) } else { Ok(time) }
+}
+
+fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
+    let own_zone = here.strftime("%Z").to_string();
+    let mut words = Vec::new();
+    for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
+        // To GNU, a single letter is a military zone: `2x` would be two o'clock somewhere.
+        let letters = word.trim_start_matches(|c: char| c.is_ascii_digit() || ".:+-".contains(c));
+        if letters.len() == 1 && letters != "Z" {
+            return None;
+        }
+        // Abbreviations such as CST and IST stand for several zones. `date` has printed the user's own.
+        words.extend((word != own_zone || ["UTC", "GMT"].contains(&word)).then_some(word));
+    }
+    let text = Some(words.join(" "))
+        .filter(|text| text.contains(char::is_alphanumeric) && !text.contains(['/', '(']))?;
+    Some(parse_datetime::parse_datetime_at_date(here, text).ok()?.into_zoned()?.timestamp())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at_noon_in(zone: &str, text: &str) -> Result<String, String> {
+        let now = Time::parse("2027-01-03T12:00:00Z", Time(0)).unwrap();
+        parse(text, now, &TimeZone::posix(zone).unwrap()).map(|time| time.to_string())
+    }
+
+    const BERLIN: &str = "CET-1CEST,M3.5.0,M10.5.0/3";
+
+    #[test]
+    fn typed_and_printed_times_are_read() {
+        let cases = [
+            ("now", "2027-01-03T12:00:00Z"),
+            ("2h", "2027-01-03T10:00:00Z"),
+            ("-2h", "2027-01-03T10:00:00Z"),
+            ("1m30s ago", "2027-01-03T11:58:30Z"),
+            ("1.5m ago", "2027-01-03T11:58:30Z"),
+            ("9.1 s ago", "2027-01-03T11:59:50Z"),
+            ("1 hr ago", "2027-01-03T11:00:00Z"),
+            ("1 hour 30 minutes ago", "2027-01-03T10:30:00Z"),
+            ("1 week ago", "2026-12-27T12:00:00Z"),
+            ("09:48", "2027-01-03T08:48:00Z"),
+            ("09:48:08Z", "2027-01-03T09:48:08Z"),
+            ("09:48:08 UTC", "2027-01-03T09:48:08Z"),
+            ("yesterday 14:00", "2027-01-02T13:00:00Z"),
+            ("1798969680", "2027-01-03T09:48:00Z"),
+            ("@1798969680", "2027-01-03T09:48:00Z"),
+            ("Sun Jan  3 10:48:00 CET 2027", "2027-01-03T09:48:00Z"),
+            ("Sun Jan  3 09:48:00 UTC 2027", "2027-01-03T09:48:00Z"),
+            ("3 Jan 2027, 09:48:00 UTC", "2027-01-03T09:48:00Z"),
+            ("3 Sept 2026, 09:48:00 UTC", "2026-09-03T09:48:00Z"),
+            ("2027-01-03 09:48:00 UTC", "2027-01-03T09:48:00Z"),
+            ("2027-01-03 10:48:00 +01:00", "2027-01-03T09:48:00Z"),
+            ("2027-01-03 09:48", "2027-01-03T09:48:00Z"),
+        ];
+        let read = cases.map(|(text, time)| (text, time, at_noon_in(BERLIN, text)));
+        let wrong: Vec<_> = read.iter().filter(|(_, time, read)| read.as_deref() != Ok(time)).collect();
+        assert!(wrong.is_empty(), "{wrong:?}");
+        assert_eq!(at_noon_in("CST-8", "Sun Jan  3 01:00:00 CST 2027").unwrap(), "2027-01-02T17:00:00Z");
+    }
+
+    #[test]
+    fn what_could_be_misread_is_refused() {
+        for text in [
+            "",
+            ",",
+            "CET",
+            "47",
+            "2027",
+            "2x",
+            "1 a",
+            "1/2/2026",
+            "14:00",
+            "tomorrow",
+            "+2h",
+            "soon",
+            "é ago",
+            "2001-02-29",
+            "1969-01-01",
+            "99999999999 years ago",
+        ] {
+            assert!(at_noon_in(BERLIN, text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_echo_has_both_zones() {
+        let text = echo(Time(1_798_969_680_000), &TimeZone::posix(BERLIN).unwrap());
+        assert_eq!(text, "2027-01-03 09:48:00 UTC, or 2027-01-03 10:48:00 +01:00 in your zone");
+    }
+}

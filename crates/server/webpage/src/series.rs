@@ -1,0 +1,171 @@
+//! The figures of a member over the last half hour, in bounded memory.
+
+use std::{collections::VecDeque, time::Duration};
+
+use serde_json::{Value, json};
+
+/// Time between two samples.
+pub const STEP: Duration = Duration::from_secs(5);
+/// The methods whose latency is charted. Others, such as locks, wait on purpose.
+pub const KEY_METHODS: [&str; 4] = ["Range", "Put", "DeleteRange", "Txn"];
+/// Number of samples in half an hour.
+const SAMPLES_MAX: usize = 360;
+
+/// Counts since the process started.
+#[derive(Clone, Debug, Default)]
+pub struct Totals {
+    /// Puts and deletions.
+    pub writes: u64,
+    /// Ranges.
+    pub reads: u64,
+    /// Calls of [`KEY_METHODS`].
+    pub requests: u64,
+    /// Their total duration.
+    pub request_seconds: f64,
+    /// The histogram of log syncs: the cumulative count for each upper bound in seconds, and the total count.
+    pub syncs: (Vec<(f64, u64)>, u64),
+    /// The present size of the database.
+    pub db_bytes: i64,
+}
+
+/// The figures of one step.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    /// Per second.
+    writes: f64,
+    /// Per second.
+    reads: f64,
+    /// The mean, because etcd's histogram begins at 5 ms, above most requests. `None` without requests.
+    request_seconds: Option<f64>,
+    /// 99th percentile of the duration of log syncs; 0 if there were none.
+    sync_seconds: f64,
+    db_bytes: i64,
+}
+
+/// The samples, oldest first.
+#[derive(Debug, Default)]
+pub struct Ring {
+    before: Option<Totals>,
+    samples: VecDeque<Option<Sample>>,
+}
+
+impl Ring {
+    /// A ring whose first step begins with these counts.
+    pub fn after(totals: Totals) -> Ring {
+        Ring { before: Some(totals), ..Ring::default() }
+    }
+
+    /// Ends a step. `None` if the member did not answer.
+    pub fn push(&mut self, now: Option<Totals>) {
+        let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / STEP.as_secs_f64();
+        let sample = now.as_ref().zip(self.before.as_ref()).map(|(now, before)| Sample {
+            writes: rate(now.writes, before.writes),
+            reads: rate(now.reads, before.reads),
+            request_seconds: (now.requests > before.requests).then(|| {
+                (now.request_seconds - before.request_seconds).max(0.0)
+                    / (now.requests - before.requests) as f64
+            }),
+            sync_seconds: slowest_of_100(&before.syncs, &now.syncs),
+            db_bytes: now.db_bytes,
+        });
+        if self.samples.len() == SAMPLES_MAX {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(sample);
+        self.before = now;
+    }
+
+    /// The 99th percentile of the duration of log syncs in the last step; 0 if there were none.
+    pub fn sync_seconds(&self) -> f64 {
+        self.samples.back().copied().flatten().map_or(0.0, |sample| sample.sync_seconds)
+    }
+
+    /// All series by name, of equal length. Values that are not known are null.
+    pub fn series(&self) -> Value {
+        let missing = SAMPLES_MAX - self.samples.len();
+        let series = |of: fn(Sample) -> Option<f64>| -> Value {
+            let values = self
+                .samples
+                .iter()
+                .map(|sample| sample.and_then(of).map(|value| (value * 1e6).round() / 1e6));
+            std::iter::repeat_n(None, missing).chain(values).collect()
+        };
+        json!({
+            "writes": series(|sample| Some(sample.writes)),
+            "reads": series(|sample| Some(sample.reads)),
+            "request_seconds": series(|sample| sample.request_seconds),
+            "sync_seconds": series(|sample| Some(sample.sync_seconds)),
+            "db_bytes": series(|sample| Some(sample.db_bytes as f64)),
+        })
+    }
+}
+
+/// The 99th percentile, in seconds, of the observations between two snapshots of a histogram. Like
+/// Prometheus, it interpolates linearly within a bucket.
+pub fn slowest_of_100(before: &(Vec<(f64, u64)>, u64), now: &(Vec<(f64, u64)>, u64)) -> f64 {
+    let all = now.1.saturating_sub(before.1);
+    if all == 0 {
+        return 0.0;
+    }
+    let rank = 0.99 * all as f64;
+    let mut bound_below = 0.0;
+    let mut count_below = 0.0;
+    for (index, (bound, count)) in now.0.iter().enumerate() {
+        let earlier = before.0.get(index).map_or(0, |(_, count)| *count);
+        let count = count.saturating_sub(earlier) as f64;
+        if count >= rank {
+            return bound_below
+                + (bound - bound_below) * (rank - count_below) / (count - count_below).max(1.0);
+        }
+        (bound_below, count_below) = (*bound, count);
+    }
+    bound_below
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn totals(n: u64) -> Totals {
+        let syncs = (vec![(0.001, 90 * n), (0.002, 100 * n)], 100 * n);
+        Totals {
+            writes: 10 * n,
+            reads: 50 * n,
+            requests: 4 * n,
+            request_seconds: n as f64,
+            syncs,
+            db_bytes: n as i64,
+        }
+    }
+
+    #[test]
+    fn samples_are_rates_within_a_bound() {
+        let mut ring = Ring::default();
+        (1..=400).for_each(|n| ring.push(Some(totals(n))));
+        assert_eq!(ring.samples.len(), SAMPLES_MAX);
+        let last = ["writes", "reads", "request_seconds", "sync_seconds", "db_bytes"]
+            .map(|name| ring.series()[name][SAMPLES_MAX - 1].take());
+        assert_eq!(last, [2.0, 10.0, 0.25, 0.0019, 400.0]);
+    }
+
+    #[test]
+    fn a_missed_step_is_a_gap_and_not_a_peak() {
+        let mut ring = Ring::after(totals(0));
+        [Some(1), None, Some(3), Some(4)].into_iter().for_each(|n| ring.push(n.map(totals)));
+        assert_eq!(
+            json!(ring.series()["writes"].as_array().unwrap()[SAMPLES_MAX - 5..]),
+            json!([null, 2.0, null, null, 2.0])
+        );
+    }
+
+    #[test]
+    fn a_quiet_disk_has_no_slowest_sync() {
+        assert_eq!(slowest_of_100(&totals(3).syncs, &totals(3).syncs), 0.0);
+        let beyond = (vec![(0.001, 0)], 10);
+        assert_eq!(
+            slowest_of_100(&(vec![(0.001, 0)], 0), &beyond),
+            0.001,
+            "there is no end to the last bucket"
+        );
+    }
+}
