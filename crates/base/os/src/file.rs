@@ -122,6 +122,15 @@ pub fn read_cached_at(_: &File, _buf: &mut [u8], _offset: u64) -> Option<bool> {
     None
 }
 
+/// Drops the first `len` bytes of a file from the page cache, or all of it if `len` is 0. Data that is not synced stays.
+/// This is only advice, and only Linux takes it.
+pub fn forget_cached(file: &File, len: u64) {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(file, 0, std::num::NonZeroU64::new(len), rustix::fs::Advice::DontNeed);
+    #[cfg(not(target_os = "linux"))]
+    let _ = (file, len);
+}
+
 /// Preallocates disk space for a byte range, and extends the file to cover that range. Returns whether the space is
 /// reserved.
 ///

@@ -113,7 +113,9 @@ pub(crate) fn checking_options() -> bolt::Options {
 pub fn check_received(disk: Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), String> {
     let options = checking_options();
     let db = Db::open(disk, path, options).map_err(|e| e.to_string())?;
-    if let Some(problem) = bolt::check(&db.snapshot()).into_iter().next() {
+    let swept =
+        bolt::sweep(&db.snapshot(), types::bucket::KEY, None, &mut |_| {}).map_err(|e| e.to_string())?;
+    if let Some(problem) = swept.err().unwrap_or_default().first() {
         return Err(format!("page {}: {}", problem.page, problem.what));
     }
     let row = db.snapshot().get(types::bucket::META, types::bucket::meta::CONSISTENT_INDEX);

@@ -1,5 +1,7 @@
 //! Checks the complete structure of a file, like `bbolt check`.
 
+pub(crate) mod sweep;
+
 use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
@@ -41,13 +43,7 @@ pub fn check(snapshot: &Snapshot) -> Vec<Problem> {
 
 /// Like [`check`], for the state `meta`. Also returns for each page whether the state refers to it.
 pub(crate) fn check_state(store: &Store, meta: &Meta) -> (Vec<Problem>, Vec<bool>) {
-    let mut check = Check {
-        store,
-        high_water: meta.high_water,
-        seen: vec![false; meta.high_water as usize],
-        buckets: vec![meta.root],
-        problems: Vec::new(),
-    };
+    let mut check = Check::of(store, meta);
     while let Some(root) = check.buckets.pop() {
         check.subtree(root, None, None, 0);
     }
@@ -80,13 +76,7 @@ pub fn check_metas(snapshot: &Snapshot) -> Vec<Problem> {
 /// Like [`check`], only for the page `from` and those below it. The freelist is not checked.
 pub fn check_from(snapshot: &Snapshot, from: PageId) -> Vec<Problem> {
     let high_water = snapshot.meta().high_water;
-    let mut check = Check {
-        store: snapshot.store(),
-        high_water,
-        seen: vec![false; high_water as usize],
-        buckets: Vec::new(),
-        problems: Vec::new(),
-    };
+    let mut check = Check { buckets: Vec::new(), ..Check::of(snapshot.store(), snapshot.meta()) };
     if (FIRST_DATA_PAGE..high_water).contains(&from) {
         check.subtree(from, None, None, 0);
         while let Some(root) = check.buckets.pop() {
@@ -118,7 +108,17 @@ struct Check<'a> {
     problems: Vec<Problem>,
 }
 
-impl Check<'_> {
+impl<'a> Check<'a> {
+    fn of(store: &'a Store, meta: &Meta) -> Check<'a> {
+        Check {
+            store,
+            high_water: meta.high_water,
+            seen: vec![false; meta.high_water as usize],
+            buckets: vec![meta.root],
+            problems: Vec::new(),
+        }
+    }
+
     fn report(&mut self, page: PageId, what: impl Into<String>) {
         if self.problems.len() < PROBLEMS_MAX {
             self.problems.push(Problem { page, what: what.into() });
@@ -127,27 +127,36 @@ impl Check<'_> {
 
     /// Checks the pages below `id`. All keys must be `>= low` and `< high`.
     fn subtree(&mut self, id: PageId, low: Option<&Bytes>, high: Option<&Bytes>, level: usize) {
-        let page = match self.store.load(id, self.high_water) {
-            Ok(page) => page,
-            Err(error) => return self.report(id, error.to_string()),
-        };
-        if !self.mark(page.run(self.store.page_size)) {
+        let Some(page) = self.load(id) else { return };
+        if !self.page(&page, low.map(|key| &key[..]), high.map(|key| &key[..]), level) || page.is_leaf() {
             return;
-        }
-        if level > TREE_DEPTH_MAX {
-            return self.report(id, "tree is too deep");
-        }
-        self.key_range(&page, low, high);
-        if page.is_leaf() {
-            return self.nested(&page);
-        }
-        if page.count() < 2 {
-            self.report(id, "branch has fewer than two children");
         }
         let keys: Vec<Bytes> = (0..page.count()).map(|index| page.key_bytes(index)).collect();
         for (index, key) in keys.iter().enumerate() {
             self.subtree(page.child(index), Some(key), keys.get(index + 1).or(high), level + 1);
         }
+    }
+
+    fn load(&mut self, id: PageId) -> Option<Page> {
+        self.store.load(id, self.high_water).map_err(|error| self.report(id, error.to_string())).ok()
+    }
+
+    /// Checks one page. Returns whether its elements may be followed.
+    fn page(&mut self, page: &Page, low: Option<&[u8]>, high: Option<&[u8]>, level: usize) -> bool {
+        if !self.mark(page.run(self.store.page_size)) {
+            return false;
+        }
+        if level > TREE_DEPTH_MAX {
+            self.report(page.id(), "tree is too deep");
+            return false;
+        }
+        self.key_range(page, low, high);
+        if page.is_leaf() {
+            self.nested(page);
+        } else if page.count() < 2 {
+            self.report(page.id(), "branch has fewer than two children");
+        }
+        true
     }
 
     fn mark(&mut self, run: Run) -> bool {
@@ -160,7 +169,7 @@ impl Check<'_> {
         true
     }
 
-    fn key_range(&mut self, page: &Page, low: Option<&Bytes>, high: Option<&Bytes>) {
+    fn key_range(&mut self, page: &Page, low: Option<&[u8]>, high: Option<&[u8]>) {
         let Some(last) = page.count().checked_sub(1) else {
             if low.is_some() {
                 self.report(page.id(), "leaf below a branch is empty");
@@ -170,7 +179,7 @@ impl Check<'_> {
         if low.is_some_and(|low| page.key(0) != low) {
             self.report(page.id(), "first key differs from the key in the parent");
         }
-        if high.is_some_and(|high| page.key(last) >= &high[..]) {
+        if high.is_some_and(|high| page.key(last) >= high) {
             self.report(page.id(), "last key belongs to a later page");
         }
     }

@@ -76,15 +76,6 @@ impl Image {
             return Ok(self.metas[start as usize * page_size..].to_vec());
         }
         let high_water = self.meta.high_water;
-        let (used, len) = self.kind(start, high_water.min(start + max))?;
-        let run = Run { start, len: len as u64 };
-        if used { store.read_verified(run, high_water) } else { Ok(vec![0; len * page_size]) }
-    }
-
-    /// Whether page `start` is used, and for how many consecutive pages, up to `end` (exclusive), the answer
-    /// is the same.
-    fn kind(&self, start: PageId, end: PageId) -> Result<(bool, usize), BoltError> {
-        let store = self.snapshot.store();
         let mut found = self.usage.lock().ignore_poison();
         // Take the value out of `self.usage`, so that an error cannot leave it there half updated.
         let mut usage = match found.take() {
@@ -94,11 +85,17 @@ impl Image {
                 usage_but_overflows(store, &self.meta, depth)?
             }
         };
-        usage.find_overflows(store, end)?;
+        usage.find_overflows(store, start)?;
         let used = usage.is_used(start);
-        let len = (start..end).take_while(|id| usage.is_used(*id) == used).count();
+        let len = (start..high_water.min(start + max)).take_while(|id| usage.is_used(*id) == used).count();
+        let run = Run { start, len: len as u64 };
+        let bytes = if used { store.read_verified(run, high_water)? } else { vec![0; len * page_size] };
+        // The run may end with a leaf whose overflow pages are not known yet. That leaf need not be read again.
+        usage.find_overflows_by(store, run.end(), |id| {
+            Ok(&bytes[(id - start) as usize * page_size..][..page_size])
+        })?;
         *found = Some(usage);
-        Ok((used, len))
+        Ok(bytes)
     }
 }
 

@@ -20,7 +20,8 @@
 //!   with a new key.
 //! - `inspect`, `inspect_pages`: tools for examining any bbolt file, including nested buckets and single
 //!   pages.
-//! - `open`, `walk`: finding the state and the free pages of any file. `check` verifies a whole file.
+//! - `open`, `walk`: finding the state and the free pages of any file. `check` verifies a whole file, and
+//!   `check::sweep` does so in the order of the file.
 //!
 //! Intentionally missing: bbolt's freelist page (free pages are found by walking over the trees, as in etcd),
 //! changes of nested buckets (they are preserved), and several writers. This crate does not know the meaning
@@ -56,6 +57,7 @@ mod sums;
 mod tree;
 mod walk;
 
+pub use check::sweep::{ByteSink, Layout, SweptEntry, sweep};
 pub use check::{Problem, check, check_file, check_from, check_metas};
 pub use cursor::{Cursor, EntryRef};
 pub use db::reencrypt::Reencryption;

@@ -6,7 +6,7 @@ use cipher::Unauthentic;
 use vfs::{Disk, File, LockKind, OpenMode};
 
 use crate::{
-    check::check_state,
+    check::{check_state, sweep::Layout},
     db::{Db, Lock, Options, reencrypt::Sweep, shrink::Progress},
     error::BoltError,
     format::{
@@ -40,6 +40,20 @@ impl Db {
     /// file. A complete older copy of the file is not an error, but the caller must be able to restore later
     /// changes.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Db, BoltError> {
+        Db::open_swept(disk, path, options, None)
+    }
+
+    /// Like [`Db::open`], for a file that was just [swept](crate::sweep), or an exact copy of it. It is not read again to
+    /// find its free pages, unless it has another state, or checksums are kept.
+    ///
+    /// # Errors
+    /// Like [`Db::open`].
+    pub fn open_swept(
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        options: Options,
+        layout: Option<Layout>,
+    ) -> Result<Db, BoltError> {
         let file = open_locked(&*disk, path, &options)?;
         let file = PageFile::new(&*disk, file, path, !options.read_only)?;
         if !options.read_only {
@@ -65,7 +79,10 @@ impl Db {
         let mut space = Space::default();
         let mut side = side;
         if !options.read_only {
-            let usage = usage(&store, &newest.meta, depth)?;
+            let usage = match layout.filter(|layout| layout.meta == newest.meta && store.sums.is_none()) {
+                Some(layout) => layout.usage,
+                None => usage(&store, &newest.meta, depth)?,
+            };
             space = Space::new(usage.free_runs(), newest.meta.high_water);
             store.plain = usage.plain;
             if let Some(side) = &mut side {

@@ -176,8 +176,14 @@ impl Store {
                 });
             }
         };
+        self.verify(run.start, &bytes, &versions)?;
+        Ok(bytes)
+    }
+
+    /// Compares the pages from `start` on with their checksums where these are known. Encrypted pages have `versions`.
+    pub(crate) fn verify(&self, start: PageId, bytes: &[u8], versions: &[u32]) -> Result<(), BoltError> {
         if let Some(sums) = &self.sums {
-            for (position, (page, id)) in bytes.chunks_exact(self.page_size).zip(run.start..).enumerate() {
+            for (position, (page, id)) in bytes.chunks_exact(self.page_size).zip(start..).enumerate() {
                 let verdict = match versions.get(position) {
                     // The page is authentic, so its version can be recorded without inspecting its content.
                     Some(version) => sums.verify_or_learn(id, *version),
@@ -188,7 +194,7 @@ impl Store {
                 }
             }
         }
-        Ok(bytes)
+        Ok(())
     }
 
     /// Records unknown checksums, after the page was found to be valid.

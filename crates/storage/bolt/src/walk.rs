@@ -38,6 +38,14 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
+    /// From a complete check, which says for each page whether a tree or the freelist occupies it.
+    pub(crate) fn of_checked(seen: &[bool]) -> Usage {
+        let high_water = seen.len() as u64;
+        let mut used = Bitmap::new(high_water);
+        (0..high_water).filter(|id| *id < FIRST_DATA_PAGE || seen[*id as usize]).for_each(|id| used.set(id));
+        Usage { used, leaves: Bitmap::new(high_water), overflows_end: high_water, plain: false }
+    }
+
     /// The unused runs.
     pub(crate) fn free_runs(&self) -> Vec<Run> {
         let mut runs = Vec::new();
@@ -67,15 +75,26 @@ impl Usage {
     /// Like [`usage`]. After an error, the incomplete result must not be used.
     pub(crate) fn find_overflows(&mut self, store: &Store, end: PageId) -> Result<(), BoltError> {
         let high_water = self.used.len;
+        self.find_overflows_by(store, end, |id| store.read_verified(Run { start: id, len: 1 }, high_water))
+    }
+
+    /// Like [`Usage::find_overflows`]. `read` returns a verified page.
+    pub(crate) fn find_overflows_by<P: AsRef<[u8]>>(
+        &mut self,
+        store: &Store,
+        end: PageId,
+        read: impl Fn(PageId) -> Result<P, BoltError>,
+    ) -> Result<(), BoltError> {
+        let high_water = self.used.len;
         for id in self.overflows_end..end {
             if !self.leaves.has(id) || id + 1 == high_water || self.used.has(id + 1) {
                 continue;
             }
-            let head = store.read_verified(Run { start: id, len: 1 }, high_water)?;
-            if PageHeader::read(&head).flags != LEAF_FLAG {
+            let head = read(id)?;
+            if PageHeader::read(head.as_ref()).flags != LEAF_FLAG {
                 return Err(BoltError::corrupt(id, "leaves of one bucket are at different depths"));
             }
-            let len = store.run_len(id, &head, high_water)?;
+            let len = store.run_len(id, head.as_ref(), high_water)?;
             if len > 1 {
                 self.used.mark(Run { start: id + 1, len: len - 1 })?;
             }

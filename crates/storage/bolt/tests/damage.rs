@@ -76,6 +76,58 @@ fn no_flipped_bit_gives_a_wrong_answer() {
 }
 
 #[test]
+fn a_sweep_finds_the_flipped_bits_that_a_check_finds() {
+    let (disk, _) = sample();
+    let len = disk.contents(Path::new(DB_PATH)).unwrap().len() as u64;
+    for has_sums in [false, true] {
+        let mut verdicts = [0, 0];
+        for bit in (0..len * 8).step_by(211) {
+            let copy = copy_of(&disk);
+            copy.flip_bit(Path::new(DB_PATH), bit).unwrap();
+            let reading = Options { read_only: true, ..options(PAGE_SIZE, 0, has_sums) };
+            if let Ok(db) = Db::open(Arc::new(copy), Path::new(DB_PATH), reading) {
+                verdicts[usize::from(sweep_agrees(&db.snapshot()))] += 1;
+            }
+        }
+        assert!(verdicts.iter().all(|count| *count > 20), "{verdicts:?}");
+    }
+}
+
+#[test]
+fn a_sweep_passes_on_every_byte_and_knows_the_free_pages() {
+    let disk = disk();
+    let plain = options(PAGE_SIZE, 0, false);
+    let mut db = open(&disk, &plain);
+    let mut model = Model::new();
+    // Later leaves fill the gaps of earlier ones, and some are longer than one read.
+    for round in 0..4 {
+        for n in round * 200..(round + 1) * 200 {
+            put(
+                &mut db,
+                &mut model,
+                "key",
+                &appended_key(n),
+                &value(n, if n % 190 == 7 { 600_000 } else { 1500 }),
+            );
+        }
+        (round * 100..round * 100 + 90).for_each(|n| delete(&mut db, &mut model, "key", &appended_key(n)));
+        db.commit().unwrap();
+    }
+    assert!(sweep_agrees(&db.snapshot()));
+    let mut bytes = Vec::new();
+    let mut sink = |piece: &[u8]| std::io::Write::write_all(&mut bytes, piece);
+    let layout = bolt::sweep(&db.snapshot(), "key", Some(&mut sink), &mut |_| {}).unwrap().unwrap();
+    assert!(bytes == disk.contents(Path::new(DB_PATH)).unwrap()[..db.size() as usize]);
+    drop(db);
+    let in_use = open(&disk, &plain).size_in_use();
+    let mut db = Db::open_swept(Arc::new(disk), Path::new(DB_PATH), plain, Some(layout)).unwrap();
+    assert_eq!(db.size_in_use(), in_use);
+    (800..1600).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 700)));
+    db.commit().unwrap();
+    assert!(try_contents(&db.snapshot()).unwrap() == model);
+}
+
+#[test]
 fn no_zeroed_sector_gives_a_wrong_answer() {
     let (disk, [before, last]) = sample();
     let sectors = disk.contents(Path::new(DB_PATH)).unwrap().len() as u64 / 512;
@@ -340,7 +392,7 @@ proptest! {
         if let Ok(mut db) = Db::open(Arc::new(disk.clone()), Path::new(DB_PATH), options) {
             let snapshot = db.snapshot();
             let _ = try_contents(&snapshot);
-            let _ = bolt::check(&snapshot);
+            sweep_agrees(&snapshot);
             let image = snapshot.image();
             let _ = image.read_at(image.len() - 1, &mut [0]);
             for n in 0..40 {

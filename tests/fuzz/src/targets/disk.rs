@@ -279,6 +279,7 @@ fn run_db(input: &[u8]) {
     let _ = node::check_received(Arc::clone(&disk), path, 3);
     if let Ok(db) = Db::open(Arc::clone(&disk), path, options(true)) {
         let _ = bolt::check(&db.snapshot());
+        let _ = bolt::sweep(&db.snapshot(), "key", Some(&mut |_| Ok(())), &mut |_| {});
         walk(&db.snapshot());
         let image = db.snapshot().image();
         let _ = image.read_at(image.len() - 1, &mut [0]);

@@ -93,6 +93,7 @@ pub fn try_contents(snapshot: &Snapshot) -> Result<Model, bolt::BoltError> {
 
 pub fn assert_clean(snapshot: &Snapshot) {
     assert_eq!(bolt::check(snapshot), []);
+    assert!(sweep_agrees(snapshot));
 }
 
 /// Every read method must return the content of the model.
@@ -258,4 +259,22 @@ pub fn change(db: &mut Db, model: &mut Model, appended: &mut u64, step: &Step) -
         _ => return false,
     }
     true
+}
+
+/// Asserts that a sweep judges like `check`, and sees the entries that a cursor sees. Returns whether the file is intact.
+pub(crate) fn sweep_agrees(snapshot: &bolt::Snapshot) -> bool {
+    let mut entries = Vec::new();
+    let swept = bolt::sweep(snapshot, "key", None, &mut |entry| {
+        entries.push((entry.key.to_vec(), entry.value.to_vec()));
+    })
+    .unwrap();
+    assert_eq!(swept.is_ok(), bolt::check(snapshot).is_empty(), "{swept:?}");
+    if swept.is_ok() {
+        let mut cursor = snapshot.cursor("key").unwrap();
+        let read =
+            std::iter::from_fn(|| cursor.next().unwrap()).map(|(key, value)| (key.to_vec(), value.to_vec()));
+        entries.sort();
+        assert!(read.eq(entries));
+    }
+    swept.is_ok()
 }
