@@ -107,21 +107,11 @@ impl Mirror {
 
     /// Copies the current keys, and returns their revision.
     async fn copy(&self, source: &Client, to: &Client) -> Result<i64, Failed> {
-        let (mut key, range_end) = self.range();
-        let mut revision = 0;
-        loop {
-            let request = pb::RangeRequest {
-                key: key.clone().into(),
-                range_end: range_end.clone().into(),
-                limit: PAGE,
-                revision,
-                ..Default::default()
-            };
-            let reply = source.range(request).await?;
-            if revision == 0 {
-                revision = reply.header.as_ref().map_or(0, |header| header.revision);
-            }
-            for kv in reply.kvs.iter().filter(|kv| self.is_copied(&kv.key)) {
+        let (key, range_end) = self.range();
+        let all = pb::RangeRequest { key: key.into(), range_end: range_end.into(), ..Default::default() };
+        let mut pages = client::Pages::new(all, PAGE);
+        while let Some(request) = pages.request() {
+            for kv in pages.hear(source.range(request).await?).iter().filter(|kv| self.is_copied(&kv.key)) {
                 let request = pb::PutRequest {
                     key: self.rename(&kv.key).into(),
                     value: kv.value.clone(),
@@ -130,9 +120,8 @@ impl Mirror {
                 to.put(request).await?;
                 self.copied.set(self.copied.get() + 1);
             }
-            let Some(last) = reply.kvs.last().filter(|_| reply.more) else { return Ok(revision) };
-            key = [&last.key[..], b"\0"].concat();
         }
+        Ok(pages.revision())
     }
 
     /// Writes the events of one revision in one transaction, or in several if there are too many.
