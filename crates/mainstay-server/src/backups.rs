@@ -1,5 +1,6 @@
-//! `--backup-to`: a member that writes backups of its cluster. It reads the data like any other client.
+//! `--backup-to`: a member that writes backups of its cluster. It reads the keys like any other client.
 
+mod database;
 mod known;
 
 use std::{
@@ -87,6 +88,7 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
         schedule: Schedule::parse(&wanted.schedule).map_err(|error| anyhow!("--backup-schedule: {error}"))?,
         retention: Retention::parse(&wanted.keep).map_err(|error| anyhow!("--backup-keep: {error}"))?,
         check_every: CHECK_EVERY,
+        member: None,
     };
     planned.check()?;
     let known = Known::new(&settings.member.name, planned.target.url(), wanted);
@@ -122,7 +124,11 @@ impl Backup {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub(crate) fn start(Plan { settings, known, publishes }: Plan) -> Result<Backup> {
+    pub(crate) fn start(
+        Plan { mut settings, known, publishes }: Plan,
+        member: node::NodeHandle,
+    ) -> Result<Backup> {
+        settings.member = Some(database::of(member));
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         let (ends, ended) = channel::<()>();

@@ -168,7 +168,7 @@ impl Helpers {
         if joins && promotion.is_none() {
             join::ignored::check(node, settings, summary.member_id, &running.ignored_join)?;
         }
-        let backup = backup.map(Backup::start).transpose()?;
+        let backup = backup.map(|plan| Backup::start(plan, running.member.handle())).transpose()?;
         maintenance::start(running, settings)?;
         Ok(Helpers { promotion, backup })
     }

@@ -105,7 +105,7 @@ impl Running {
         let Some(mut running) = Running::alone_on(config, false, storage, known, stop)? else {
             return Ok(None);
         };
-        running.backup = backup.map(Backup::start).transpose()?;
+        running.backup = backup.map(|plan| Backup::start(plan, running.member.handle())).transpose()?;
         Ok(Some(running))
     }
 

@@ -335,7 +335,7 @@ impl Archive {
         }
         // The file gets its final name once it is complete.
         let draft = Draft(snapshots::LocalFile::clear(to).beside("part"));
-        crate::full::fetch(&self.target, &full, &draft.0)?;
+        crate::full::fetch(&self.target, &full, &draft.0, &mut |_| {})?;
         std::fs::rename(&draft.0.path, to).map_err(file(to))?;
         Ok(full)
     }

@@ -3,14 +3,19 @@
 pub(crate) mod compact;
 pub(crate) mod compare;
 pub(crate) mod shrink;
+pub(crate) mod users;
 
 use std::{path::Path, sync::Arc};
 
-use bolt::{BoltError, Db, Lock, Options};
+use bolt::{BoltError, Db, Layout, Lock, Options};
 use bytes::Bytes;
-use mvcc::{KeyValue, MvccError, Store};
-use snapshots::LocalFile;
-use types::{KeyRange, LeaseId, Revision, bucket};
+use mvcc::{KeyValue, Store};
+use snapshots::{
+    LocalFile,
+    ledger::{self, Ledger},
+    walk::Row,
+};
+use types::{KeyRange, Revision, bucket};
 
 use crate::{
     decide::follow::RevisionSum,
@@ -27,55 +32,43 @@ fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
 
 /// Opens a file that no other process writes.
 pub(crate) fn open(file: &LocalFile, write: bool) -> Result<Db> {
+    open_checked(file, write, None)
+}
+
+/// Like [`open`]. With the layout that a walk has found, the file is not read again.
+pub(crate) fn open_checked(file: &LocalFile, write: bool, layout: Option<Layout>) -> Result<Db> {
     let lock = if write { Lock::Exclusive } else { Lock::Unlocked };
     let options = Options { cache_bytes: CACHE_BYTES, read_only: !write, lock, ..Options::default() };
-    Db::open(Arc::clone(file.disk()), &file.path, options).map_err(damaged(&file.path))
+    Db::open_swept(Arc::clone(file.disk()), &file.path, options, layout).map_err(damaged(&file.path))
 }
 
-/// All keys of a database.
-pub(crate) struct Keys {
-    store: Store,
-    /// Leases that are attached to existing keys.
-    pub(crate) leases: Vec<(LeaseId, Bytes)>,
+/// The value of a key; `None` if it does not exist.
+pub(crate) fn value(db: &Db, keys: &Ledger, key: &[u8]) -> Result<Option<Vec<u8>>> {
+    let Some(at) = keys.written_at(key) else { return Ok(None) };
+    let value = |row: &[u8]| KeyValue::decode(row).unwrap_or_default().value.to_vec();
+    db.snapshot().read(bucket::KEY, &at.encode(), value).map_err(broken)
 }
 
-impl Keys {
-    pub(crate) fn read(db: &Db) -> Result<Keys> {
-        let (store, leases) = Store::open(db.snapshot()).map_err(broken)?;
-        Ok(Keys { store, leases })
+/// The rows of a database that has no file to walk over.
+pub(crate) fn rows(db: &Db) -> Result<ledger::Builder> {
+    let mut rows = ledger::Builder::default();
+    let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(broken)?;
+    while let Some((name, row)) = cursor.next_ref().map_err(broken)? {
+        let (at, is_tombstone) = compare::row_key(name)?;
+        rows.add(&Row::new(at, is_tombstone, row).map_err(broken)?);
     }
-
-    pub(crate) fn has(&self, key: &[u8]) -> bool {
-        self.store.current(key).is_some()
-    }
-
-    /// The revision of the current row of a key.
-    pub(crate) fn written_at(&self, key: &[u8]) -> Option<Revision> {
-        self.store.current(key).map(|row| row.rev)
-    }
-
-    pub(crate) fn value(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let row = self.store.current(key).map(|row| self.store.fetch(&row)).transpose().map_err(broken)?;
-        Ok(row.map(|row| KeyValue::decode(&row).unwrap_or_default().value.to_vec()))
-    }
-
-    /// The keys that have a lease, each with only its lease and its create revision.
-    pub(crate) fn leased(&self) -> impl Iterator<Item = KeyValue<'_>> {
-        self.leases.iter().map(|(lease, key)| {
-            let create_revision = self.store.current(key).map_or(0, |row| row.create_revision);
-            KeyValue { key, lease: lease.0, create_revision, ..KeyValue::default() }
-        })
-    }
-
-    /// The current rows of all existing keys, in key order.
-    pub(crate) fn rows(&self) -> Result<Vec<Bytes>> {
-        let all = KeyRange::new(Bytes::new(), "\0");
-        let listing = self.store.range(&all, 0, 0, mvcc::Keys::Skip).map_err(broken)?;
-        listing.rows.iter().map(|row| self.store.fetch(row).map_err(broken)).collect()
-    }
+    Ok(rows)
 }
 
-fn broken(error: MvccError) -> Error {
+/// The current rows of all existing keys as a member finds them, in key order.
+pub(crate) fn served_rows(db: &Db) -> Result<Vec<Bytes>> {
+    let (store, _) = Store::open(db.snapshot()).map_err(broken)?;
+    let all = KeyRange::new(Bytes::new(), "\0");
+    let listing = store.range(&all, 0, 0, mvcc::Keys::Skip).map_err(broken)?;
+    listing.rows.iter().map(|row| store.fetch(row).map_err(broken)).collect()
+}
+
+fn broken(error: impl std::fmt::Display) -> Error {
     Error::Damaged(format!("the keys of the database: {error}"))
 }
 

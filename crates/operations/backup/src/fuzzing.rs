@@ -8,9 +8,10 @@ use types::ClusterId;
 use crate::{
     Archive, Coverage, Identity, Lineage, Packing, Retention, Row, Target, Time, age,
     archive::Listing,
+    database::users::Users,
     decide::{
         coverage::CoverageInputs,
-        delta::{Builder, HashRecord, Moments, check},
+        delta::{Builder, HashRecord, Moments, check, users_copy},
         names::{DeltaName, Name},
         thin::{Limits, Thinner},
         users::{Changes, UsersVersion},
@@ -44,6 +45,10 @@ pub fn deltas() -> Vec<Vec<u8>> {
     delta.lease(3, 60);
     delta.users(7, 2);
     delta.users_change(Time(5), UsersVersion { revision: 2, is_enabled: true });
+    delta.users_copy(
+        UsersVersion { revision: 2, is_enabled: true },
+        &Users::default().pack().unwrap_or_default(),
+    );
     let packed = |target: Target| target.pack_delta(delta.finish_stamped(target.stamp(&Name::Delta(NAME))));
     [false, true].into_iter().filter_map(|is_compressed| packed(target(is_compressed)).ok()).collect()
 }
@@ -65,7 +70,10 @@ pub fn delta(object: &[u8]) {
     let mut users = Changes::default();
     for record in &records {
         thinner.hear(record);
-        users.add(record);
+        users.add(NAME, record);
+        if let crate::Record::UsersCopy { version, .. } = record {
+            let _ = users_copy(&records, *version).map(|copy| Users::unpack(&copy));
+        }
     }
 }
 

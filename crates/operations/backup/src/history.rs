@@ -139,7 +139,9 @@ pub fn read<E: From<Error>>(
     let (target, lineage) = match (source, since) {
         (Source::Backup { target, lineage }, _) => (target, lineage),
         (Source::Snapshot(path), Since::Time(_)) => return Err(past::no_times(path).into()),
-        (Source::Snapshot(path), _) => return reader.scan(&past::open_snapshot(path)?, 0, When::Unknown),
+        (Source::Snapshot(path), _) => {
+            return reader.scan(&past::open_snapshot(path, &mut |_| {})?, 0, When::Unknown);
+        }
     };
     let archive = Archive::read(target)?.without_noted_damage();
     let mut histories: Vec<&History> = match lineage {

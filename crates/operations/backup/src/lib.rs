@@ -15,7 +15,7 @@
 //!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
 //!   `backup::restore` builds a database from a full backup and deltas; `decide::later` says which keys the later
 //!   changes take out or carry forward; `snapshots::NewMember` makes the directory, and `Restored::check` opens it.
-//! - **the past**: `backup::past` builds the database of a moment in a temporary file, or loads its keys into memory.
+//! - **the past**: `backup::past` walks over the full backup and the deltas of a moment, and keeps the wanted keys.
 //!   `backup::history` scans full backups and deltas for the versions of some keys, and builds nothing.
 //! - **undo**: `backup::undo` compares such a state, or one from the cluster's own history, with the cluster, lists the
 //!   differences in a journal, and writes them by compare-and-put.
@@ -48,6 +48,7 @@ pub mod simulated;
 #[cfg(test)]
 mod situations;
 mod source;
+mod spill;
 pub mod undo;
 
 pub use age::{Identity, Recipient};
@@ -70,5 +71,6 @@ pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Doubt, Packing, Target};
 pub use published::{publish, published};
 pub use restore::{Amendment, Restore, Restored, Until, restore};
-pub use run::{Event, Report, Settings, now, run};
+pub use run::{Event, MemberDatabase, Report, Settings, now, run};
 pub use source::now as clock;
+pub use spill::{Spill, Spilled};

@@ -11,6 +11,7 @@ mod spelling;
 
 use std::{
     fmt, fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{
         Arc, OnceLock,
@@ -66,6 +67,25 @@ impl Drop for Draft {
     fn drop(&mut self) {
         // If the file was stored, it no longer exists.
         let _ = os::removal::remove_in_steps(&self.0.path);
+    }
+}
+
+/// Changes when a file is written or replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileVersion {
+    inode: u64,
+    bytes: u64,
+    changed: (i64, i64),
+}
+
+impl FileVersion {
+    pub(crate) fn of(path: &Path) -> Option<FileVersion> {
+        let about = path.metadata().ok()?;
+        Some(FileVersion {
+            inode: about.ino(),
+            bytes: about.len(),
+            changed: (about.ctime(), about.ctime_nsec()),
+        })
     }
 }
 
@@ -150,6 +170,8 @@ pub struct Target {
     pub(crate) claim: Arc<OnceLock<String>>,
     /// The owner's key as this process has last seen it in the cluster.
     pub(crate) seen_key: Arc<std::sync::Mutex<Option<SeenKey>>>,
+    /// The full backup that this process has just read back from the directory, as it was then.
+    pub(crate) read_back: Arc<std::sync::Mutex<Option<FileVersion>>>,
     /// The origin with which new objects are stamped.
     pub(crate) origin: Option<Origin>,
     /// See [`Target::on_side`].
@@ -266,6 +288,7 @@ impl Target {
             scratch: Scratch::new().into(),
             claim: Arc::default(),
             seen_key: Arc::default(),
+            read_back: Arc::default(),
             origin: None,
             side: None,
             slip: None,
@@ -402,7 +425,9 @@ impl Target {
     pub(crate) fn open_object(&self, name: &str) -> Result<Stream> {
         let action = format!("{name} cannot be read");
         if let Some(directory) = self.directory() {
-            return self.call(Operation::Read, &action, |_| LocalFile::clear(directory.join(name)).open());
+            return self.call(Operation::Read, &action, |_| {
+                LocalFile::clear(directory.join(name)).in_background().open()
+            });
         }
         let copy = self.scratch()?;
         self.fetch(name, &copy.0)?;
@@ -437,7 +462,9 @@ impl Target {
     }
 
     pub(crate) fn draft(&self) -> Result<Draft> {
-        self.call(Operation::Write, "cannot create a temporary file", |store| store.draft().map(Draft))
+        self.call(Operation::Write, "cannot create a temporary file", |store| {
+            store.draft().map(|file| Draft(file.in_background()))
+        })
     }
 
     /// Like [`Target::draft`], but for the plaintext snapshot. If `form` is encrypted, the file is kept outside the
@@ -448,7 +475,9 @@ impl Target {
 
     /// An unused, encrypted file outside the target, which may be read-only.
     pub(crate) fn scratch(&self) -> Result<Draft> {
-        self.call(Operation::Write, "cannot create a temporary file", |_| self.scratch.draft().map(Draft))
+        self.call(Operation::Write, "cannot create a temporary file", |_| {
+            self.scratch.draft().map(|file| Draft(file.in_background()))
+        })
     }
 
     pub(crate) fn tidy(&self) -> Result<()> {

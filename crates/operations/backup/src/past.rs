@@ -1,37 +1,41 @@
-//! An earlier state of all keys, from a backup or a snapshot file. Nothing is left on disk: the state of a backup is an
-//! encrypted file without a name, and a snapshot is read in place.
+//! An earlier state of some keys, from a backup or a snapshot file. One walk finds their rows, and no database is built.
+//! Nothing is left on disk: a full backup that must be downloaded or unpacked is an encrypted file without a name.
 
+mod index;
 mod loaded;
 
 use std::{
-    cell::OnceCell,
     path::{Path, PathBuf},
-    sync::mpsc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+        mpsc,
+    },
     time::Duration,
 };
 
 use bolt::Db;
 use bytes::Bytes;
-use mvcc::{Keys, RowRef, Store};
+
 use prost::Message;
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use snapshots::{
     LocalFile,
     dbfile::{self, For},
-    digest::SnapshotFile,
-    intact,
+    walk::{self, Digest, Visit},
 };
-use types::{KeyRange, Revision, bucket};
+pub use types::KeyRange;
+use types::{Revision, bucket};
 
+use self::index::{Index, Slot};
 pub use self::loaded::Loaded;
 use crate::{
     Full, Target, Time, Until,
-    database::{self, compare::Extent},
-    decide::names::Form,
+    database::compare::Extent,
     error::{Error, Result, file},
     full,
     private::Private,
-    restore,
+    restore::view::{self, Collect, View},
 };
 
 /// The interval between two reports of progress.
@@ -62,7 +66,7 @@ pub enum Progress {
     Warning(String),
 }
 
-/// All keys at one revision.
+/// The keys of some ranges at one revision.
 pub struct State {
     /// The revision.
     pub revision: i64,
@@ -71,24 +75,75 @@ pub struct State {
     /// `None` for a snapshot file.
     pub(crate) lineage: Option<String>,
     db: Db,
-    /// The revision at which `db` is read; 0 for its newest.
-    read_at: i64,
-    /// Built on first use.
-    index: OnceCell<Store>,
+    index: Index,
 }
 
 impl Source {
-    /// Reads a state. The work runs on another thread, so that the caller can be interrupted.
+    /// Reads the keys of these ranges in a state. The work runs on another thread, so that the caller can be interrupted.
     ///
     /// # Errors
     /// The errors of a restore. `Missing` names the nearest states that the source has.
-    pub async fn state(&self, until: Until, report: &dyn Fn(Progress)) -> Result<State> {
-        match self.clone() {
-            Source::Backup { target, lineage } => of_backup(target, until, lineage, report).await,
+    pub async fn state(
+        &self,
+        until: Until,
+        ranges: Vec<KeyRange>,
+        report: &dyn Fn(Progress),
+    ) -> Result<State> {
+        let View { collected: mut index, db, lineage, revision, time } =
+            self.view::<Index>(until, ranges, report).await?;
+        index.settle();
+        Ok(State { revision, time, lineage, db, index })
+    }
+
+    async fn view<C: Collect + Default + Send + 'static>(
+        &self,
+        until: Until,
+        ranges: Vec<KeyRange>,
+        report: &dyn Fn(Progress),
+    ) -> Result<View<C>> {
+        let read = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&read);
+        let new = move || Filter { ranges: ranges.clone(), read: Arc::clone(&counter), wanted: C::default() };
+        let report = |progress| {
+            report(match progress {
+                Progress::Read(fetched) => Progress::Read(fetched.max(read.load(Ordering::Relaxed))),
+                warning @ Progress::Warning(_) => warning,
+            });
+        };
+        let View { collected, db, lineage, revision, time } = match self.clone() {
+            Source::Backup { target, lineage } => of_backup(target, until, lineage, new, &report).await?,
             Source::Snapshot(path) => {
-                blocking(move || of_snapshot(&path, until), &|| report(Progress::Read(0))).await
+                blocking(move || of_snapshot(&path, until, new()), &|| report(Progress::Read(0))).await?
             }
+        };
+        Ok(View { collected: collected.wanted, db, lineage, revision, time })
+    }
+}
+
+/// Passes on the rows of the keys in some ranges.
+struct Filter<C> {
+    ranges: Vec<KeyRange>,
+    /// The size of all rows so far.
+    read: Arc<AtomicU64>,
+    wanted: C,
+}
+
+impl<C> Filter<C> {
+    fn passes(&self, row: &walk::Row<'_>) -> bool {
+        self.read.fetch_add(row.bytes.len() as u64, Ordering::Relaxed);
+        self.ranges.iter().any(|range| range.contains(row.pair.key))
+    }
+}
+
+impl<C: Collect> Collect for Filter<C> {
+    fn stored(&mut self, row: &walk::Row<'_>) {
+        if self.passes(row) {
+            self.wanted.stored(row);
         }
+    }
+
+    fn later(&mut self, row: &walk::Row<'_>) -> Result<()> {
+        if self.passes(row) { self.wanted.later(row) } else { Ok(()) }
     }
 }
 
@@ -106,14 +161,16 @@ pub(crate) async fn blocking<T: Send + 'static>(
     }
 }
 
-async fn of_backup(
+async fn of_backup<C: Collect + Send + 'static>(
     target: Target,
     until: Until,
     lineage: Option<String>,
+    new: impl Fn() -> C + Send + 'static,
     report: &dyn Fn(Progress),
-) -> Result<State> {
-    let scratch = Private::open()?.scratch()?.guarded();
-    let staging = scratch.path.clone();
+) -> Result<View<C>> {
+    // A backup that is read in place needs no temporary directory.
+    let scratch = Private::open().and_then(|private| Ok(private.scratch()?.guarded()));
+    let staging = scratch.as_ref().map(|scratch| scratch.path.clone()).map_err(ToString::to_string);
     let (sender, warnings) = mpsc::channel();
     let build = move || {
         let warn = |line: &str| {
@@ -122,18 +179,27 @@ async fn of_backup(
                 let _ = sender.send(warning.to_owned());
             }
         };
-        restore::database(target, until, lineage, &staging, &warn)
+        view::read(
+            target,
+            until,
+            lineage,
+            &|| spare_in(&staging.clone().map_err(Error::Misused)?),
+            &new,
+            &warn,
+        )
     };
     let pass_warnings = || warnings.try_iter().for_each(|warning| report(Progress::Warning(warning)));
     let tick = || {
         pass_warnings();
-        report(Progress::Read(size_of_files(&scratch.path)));
+        report(Progress::Read(scratch.as_ref().map_or(0, |scratch| size_of_files(&scratch.path))));
     };
     let built = blocking(build, &tick).await;
     pass_warnings();
-    let restore::Database { file: local, lineage, revision, time } = built?;
-    let db = database::open(&local, false)?;
-    Ok(State { revision, time, lineage: Some(lineage), db, read_at: 0, index: OnceCell::new() })
+    built
+}
+
+fn spare_in(dir: &Path) -> Result<LocalFile> {
+    LocalFile::scratch(dir.join("db")).map_err(file(dir))
 }
 
 fn size_of_files(dir: &Path) -> u64 {
@@ -141,13 +207,17 @@ fn size_of_files(dir: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|about| about.len()).sum()
 }
 
-fn of_snapshot(path: &Path, until: Until) -> Result<State> {
+fn of_snapshot<C: Collect>(path: &Path, until: Until, mut collected: C) -> Result<View<C>> {
     let wanted = match until {
         Until::Newest => None,
         Until::Revision(revision) => Some(revision),
         Until::Time(_) => return Err(no_times(path)),
     };
-    let db = open_snapshot(path)?;
+    let db = open_snapshot(path, &mut |row| {
+        if wanted.is_none_or(|last| row.at.main <= last) {
+            collected.stored(row);
+        }
+    })?;
     let extent = Extent::of(&db)?;
     let oldest = extent.compacted.max(1);
     let revision = wanted.unwrap_or(extent.revision);
@@ -158,14 +228,7 @@ fn of_snapshot(path: &Path, until: Until) -> Result<State> {
             extent.revision
         )));
     }
-    Ok(State {
-        revision,
-        time: None,
-        lineage: None,
-        db,
-        read_at: wanted.unwrap_or(0),
-        index: OnceCell::new(),
-    })
+    Ok(View { collected, db, lineage: None, revision, time: None })
 }
 
 pub(crate) fn no_times(path: &Path) -> Error {
@@ -173,35 +236,25 @@ pub(crate) fn no_times(path: &Path) -> Error {
 }
 
 /// Opens a snapshot file, and checks all of it.
-pub(crate) fn open_snapshot(path: &Path) -> Result<Db> {
+pub(crate) fn open_snapshot(path: &Path, visit: Visit<'_>) -> Result<Db> {
     let file = LocalFile::clear(path);
-    let checked = || -> std::result::Result<Db, snapshots::Failure> {
-        let db = dbfile::open(&file, For::Reading, Some(LOCK_TIMEOUT))?;
-        if SnapshotFile::open(&file)?.has_digest {
-            snapshots::check_whole(&file)?;
-        } else {
-            intact::check_pages(&db.snapshot())?;
-            intact::check_rows(&db.snapshot())?;
-        }
-        Ok(db)
-    };
-    checked().map_err(|failure| {
+    let check =
+        |db: Db| Ok(walk::findings(&file, &db.snapshot(), Digest::IfPresent, None, visit)?.intact(db)?.db);
+    dbfile::open(&file, For::Reading, Some(LOCK_TIMEOUT)).and_then(check).map_err(|failure| {
         Error::Missing(format!("{} cannot be read as a snapshot: {}", path.display(), failure.text))
     })
 }
 
-/// Opens a full backup after comparing it with its seal. A plain file is read in place.
+/// Opens a full backup, and checks all of it.
 pub(crate) fn open_full(target: &Target, full: &Full) -> Result<Db> {
-    let name = full.object().to_string();
-    if let Some(directory) = target.directory().filter(|_| full.form == Form::default()) {
-        full::compare(target, full, target.open_object(&name)?)?;
-        return database::open(&LocalFile::clear(directory.join(name)), false);
-    }
     // The open file outlives its directory.
-    let scratch = Private::open()?.scratch()?.guarded();
-    let copy = LocalFile::scratch(scratch.path.join("db")).map_err(file(&scratch.path))?;
-    full::fetch(target, full, &copy)?;
-    database::open(&copy, false)
+    let mut scratch = None;
+    full::open(
+        target,
+        full,
+        || spare_in(&scratch.insert(Private::open()?.scratch()?.guarded()).path),
+        &mut |_| {},
+    )
 }
 
 fn damaged(error: impl std::fmt::Display) -> Error {
@@ -247,37 +300,37 @@ impl State {
     /// `Damaged`.
     pub fn range(&self, request: &pb::RangeRequest) -> Result<pb::RangeResponse> {
         let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-        let limit = if request.count_only { 1 } else { usize::try_from(request.limit).unwrap_or(0) };
-        let listing = self.index()?.range(&range, self.read_at, limit, Keys::Include).map_err(damaged)?;
-        let pair = |row: &RowRef| {
-            let pair = self.pair(row.rev)?;
-            Ok(if request.keys_only { KeyValue { value: Bytes::new(), ..pair } } else { pair })
+        let all = self.index.range(&range);
+        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let pair = |row: &Slot| {
+            let pair = self.pair(row.at)?;
+            // A copy, because the key would keep its whole page in memory.
+            Ok(if request.keys_only {
+                KeyValue { key: Bytes::copy_from_slice(&pair.key), value: Bytes::new(), ..pair }
+            } else {
+                pair
+            })
         };
-        let rows = if request.count_only { &[][..] } else { &listing.rows[..] };
+        let rows = if request.count_only { &[][..] } else { &all[..limit.min(all.len())] };
         Ok(pb::RangeResponse {
             header: Some(pb::ResponseHeader { revision: self.revision, ..Default::default() }),
             kvs: rows.iter().map(pair).collect::<Result<_>>()?,
-            more: !request.count_only && (rows.len() as u64) < listing.count,
-            count: i64::try_from(listing.count).unwrap_or(i64::MAX),
+            more: !request.count_only && rows.len() < all.len(),
+            count: i64::try_from(all.len()).unwrap_or(i64::MAX),
         })
     }
 
-    fn index(&self) -> Result<&Store> {
-        if let Some(index) = self.index.get() {
-            return Ok(index);
-        }
-        let (index, _) = Store::open(self.db.snapshot()).map_err(damaged)?;
-        Ok(self.index.get_or_init(|| index))
-    }
-
-    /// The first `limit` keys of a range.
-    pub(crate) fn rows(&self, range: &KeyRange, limit: usize) -> Result<Vec<RowRef>> {
-        Ok(self.index()?.first_rows(range, self.read_at, limit, Keys::Include).map_err(damaged)?.rows)
+    /// The keys of a range, each with the revision and the size of its row.
+    pub(crate) fn rows(&self, range: &KeyRange) -> impl Iterator<Item = (&[u8], Revision, usize)> {
+        self.index.range(range).iter().map(|slot| (self.index.key(slot), slot.at, slot.bytes as usize))
     }
 
     /// The key and the value that a revision has written.
     pub(crate) fn pair(&self, row: Revision) -> Result<KeyValue> {
-        let found = self.db.snapshot().get(bucket::KEY, &row.encode()).map_err(damaged)?;
+        let found = match self.index.later_row(row)? {
+            Some(later) => Some(later.into()),
+            None => self.db.snapshot().get(bucket::KEY, &row.encode()).map_err(damaged)?,
+        };
         let bytes = found.ok_or_else(|| damaged(format!("revision {} is missing", row.main)))?;
         KeyValue::decode(bytes).map_err(damaged)
     }

@@ -10,13 +10,14 @@ pub(crate) mod rows;
 #[cfg(test)]
 mod tests;
 mod users;
+pub(crate) mod view;
 
 use std::path::{Path, PathBuf};
 
-use snapshots::{LocalFile, NewMember};
+use snapshots::{LocalFile, NewMember, ledger::Contents};
 
 pub use self::amend::Amendment;
-use self::{build::Built, check::Contents, fit::OldRevisions, plan::Chosen};
+use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
     Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
@@ -93,14 +94,6 @@ pub struct Restored {
     contents: Contents,
 }
 
-/// What a database is built for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
-    Member,
-    /// To read its keys.
-    View,
-}
-
 /// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
 const STAGING_DIR: &str = "backup.restore.tmp";
 /// Name of the database file in that directory.
@@ -117,9 +110,10 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let staging = StagingDir::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
-    let (mut chosen, built) = gather(restore, Purpose::Member, &database, report)?;
+    let (mut chosen, built) =
+        gather(restore, report, |archive, chosen| build(archive, chosen, &database, report))?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
-    let fitted = fit::fit(built.file, built.settled, old, built.quota, report)?;
+    let fitted = fit::fit(built.staged, built.settled, old, built.quota, report)?;
     let plan_id = chosen.finish(restore, built.users_time, built.amendment.as_ref());
     let raised_by = match chosen.plan.raised_to {
         None => 0,
@@ -133,7 +127,7 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         }
     };
     let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
-    member.start_from(&fitted.file, raised_by).map_err(misused)?;
+    member.start_from_open(&fitted.file, Some(fitted.db), raised_by).map_err(misused)?;
     Ok(Restored {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
         plan: chosen.plan,
@@ -151,39 +145,31 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     })
 }
 
-/// A database with the keys of a stored state.
-pub(crate) struct Database {
-    pub(crate) file: LocalFile,
-    pub(crate) lineage: String,
-    pub(crate) revision: i64,
-    /// See [`Restored::time`].
-    pub(crate) time: Option<Time>,
+impl Restore {
+    /// The settings for the keys of a moment as they were, without a member.
+    fn of_moment(target: Target, until: Until, lineage: Option<String>) -> Restore {
+        let member = NewMember::default();
+        Restore { target, until, lineage, keep_revisions: true, exact: true, plan: None, member }
+    }
 }
 
-/// Builds the database of a state in `staging`, as a restore does, so that its keys can be read. The file is encrypted.
-/// Only reads the target.
-pub(crate) fn database(
-    target: Target,
-    until: Until,
-    lineage: Option<String>,
-    staging: &Path,
-    report: &dyn Fn(&str),
-) -> Result<Database> {
-    let member = NewMember::default();
-    let restore = Restore { target, until, lineage, keep_revisions: true, exact: true, plan: None, member };
+/// Builds the database of the newest state in `staging`, and returns it with its revision.
+#[cfg(test)]
+pub(crate) fn newest(target: Target, staging: &Path) -> Result<(fit::Staged, i64)> {
     let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
-    let (Chosen { plan, time, .. }, built) = gather(&restore, Purpose::View, &database, report)?;
-    Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
+    let restore = Restore::of_moment(target, Until::Newest, None);
+    let (chosen, built) =
+        gather(&restore, &|_| {}, |archive, chosen| build(archive, chosen, &database, &|_| {}))?;
+    Ok((built.staged, chosen.plan.revision))
 }
 
-/// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
+/// Chooses the state, and lets `read` read it. Starts over if a writer merges or removes files meanwhile, or if an
 /// object is damaged and other objects can restore the same state.
-fn gather(
+fn gather<T>(
     restore: &Restore,
-    purpose: Purpose,
-    database: &LocalFile,
     report: &dyn Fn(&str),
-) -> Result<(Chosen, Built)> {
+    read: impl Fn(&Archive, &Chosen) -> Result<T>,
+) -> Result<(Chosen, T)> {
     let mut tries = 1;
     let mut damaged = Vec::new();
     // The revision that was chosen before any damage was found, and the damage that was found last.
@@ -202,7 +188,10 @@ fn gather(
                 Some(_) => {}
                 None => wanted = state,
             }
-            build(restore, purpose, &archive, chosen?, database, report).map_err(|error| match error {
+            let chosen = chosen?;
+            let read =
+                announce(restore, &archive, &chosen.choice, report).and_then(|()| read(&archive, &chosen));
+            read.map(|read| (chosen, read)).map_err(|error| match error {
                 Error::Forked(fork) => archive.ask_for_side(*fork),
                 error => error,
             })
@@ -239,15 +228,9 @@ fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> E
     })
 }
 
-fn build(
-    restore: &Restore,
-    purpose: Purpose,
-    archive: &Archive,
-    chosen: Chosen,
-    database: &LocalFile,
-    report: &dyn Fn(&str),
-) -> Result<(Chosen, Built)> {
-    let Choice { full, revision, .. } = &chosen.choice;
+/// Refuses a state of a forked history, and says what the user must know about any other.
+fn announce(restore: &Restore, archive: &Archive, choice: &Choice, report: &dyn Fn(&str)) -> Result<()> {
+    let Choice { full, revision, .. } = choice;
     // The chosen objects may all be of one history, but not of the one that the operator wants.
     archive.check_unforked(full.name.lineage, *revision)?;
     report(&format!(
@@ -269,14 +252,19 @@ fn build(
             ));
         }
     }
+    Ok(())
+}
+
+fn build(archive: &Archive, chosen: &Chosen, database: &LocalFile, report: &dyn Fn(&str)) -> Result<Built> {
+    let Choice { full, revision, .. } = &chosen.choice;
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
-    let mut built = build::build(archive, &chosen, purpose, database, report)?;
+    let mut built = build::build(archive, chosen, database, report)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
     built.time = built.time.max(recorded).max(taken);
-    Ok((chosen, built))
+    Ok(built)
 }
 
 /// A temporary directory on the same file system as the data directory, so that the finished database can be moved.

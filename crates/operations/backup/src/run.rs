@@ -1,5 +1,6 @@
 //! Runs a continuous backup. A lock in etcd ensures that each cluster has only one writer per target.
 
+mod ask;
 mod elections;
 mod feed;
 mod holder;
@@ -27,6 +28,7 @@ use std::{
 use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
 
+pub use self::ask::MemberDatabase;
 use self::{lock::lock_name, monitor::Monitor, rival::Role};
 use crate::{
     Inspection, Time,
@@ -55,6 +57,8 @@ pub struct Settings {
     pub retention: Retention,
     /// How often a member's hash is recorded. The member reads all keys to compute it.
     pub check_every: Duration,
+    /// The database of the member that `client` talks to, if the backup runs inside it.
+    pub member: Option<MemberDatabase>,
 }
 
 impl Settings {

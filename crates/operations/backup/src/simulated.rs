@@ -11,7 +11,7 @@ pub use snapshots::LocalFile;
 
 use crate::{
     Archive, Full, History, Inspector, Lineage, Seal, Time,
-    database::{self, Keys, compare::Extent},
+    database::{self, compare::Extent},
     decide::{
         catalogue::FORMAT,
         feed::PROOF,
@@ -111,7 +111,8 @@ pub fn restore(
         crate::full::compare(&archive.target, &choice.full, &file[..])?;
         file.truncate(file.len().saturating_sub(crate::full::DIGEST_LEN as usize));
         let mut db = open(file);
-        crate::restore::rows::add(archive, &choice, &mut db).map(|_| db)
+        let rows = database::rows(&db)?;
+        crate::restore::rows::add(archive, &choice, &mut db, rows).map(|_| db)
     };
     let db = match attempt() {
         // Like a real restore, it tries again without a damaged object.
@@ -121,7 +122,7 @@ pub fn restore(
         }
         db => db?,
     };
-    let rows = Keys::read(&db)?.rows()?;
+    let rows = database::served_rows(&db)?;
     let pairs = rows.iter().map(|row: &Bytes| mvccpb::KeyValue::decode(&row[..]));
     pairs.collect::<std::result::Result<_, _>>().map_err(|error| crate::Error::Damaged(error.to_string()))
 }

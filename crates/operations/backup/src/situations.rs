@@ -15,8 +15,7 @@ use self::{
     disk::Disk,
 };
 use crate::{
-    Archive, Coverage, Depth, Inspector, Lineage, MemberAnswer, Retention, Target, Time, Until, Verdict,
-    database::{self, Keys},
+    Archive, Coverage, Depth, Inspector, Lineage, MemberAnswer, Retention, Target, Time, Verdict, database,
     decide::time::{DAY, MINUTE},
     error::Result,
     restore::{self, fit},
@@ -206,14 +205,13 @@ impl World {
     /// The rows of the newest state, and the size of the restored file.
     fn restore(&self, target: Target) -> Result<(i64, Vec<Vec<u8>>, u64)> {
         let staging = tempfile::tempdir().unwrap();
-        let restored = restore::database(target, Until::Newest, None, staging.path(), &|_| {})?;
-        let mut file = restored.file;
-        if self.mutant != Some(Mutant::Bloated) {
-            let quota = Some(QUOTA as i64);
-            file = fit::fit(file, restored.revision, fit::OldRevisions::Kept, quota, &|_| {})?.file;
-        }
-        let db = database::open(&file, false)?;
-        Ok((restored.revision, Keys::read(&db)?.rows()?.iter().map(|row| row.to_vec()).collect(), db.size()))
+        let (staged, revision) = restore::newest(target, staging.path())?;
+        let db = if self.mutant == Some(Mutant::Bloated) {
+            staged.db
+        } else {
+            fit::fit(staged, revision, fit::OldRevisions::Kept, Some(QUOTA as i64), &|_| {})?.db
+        };
+        Ok((revision, database::served_rows(&db)?.iter().map(|row| row.to_vec()).collect(), db.size()))
     }
 
     /// A green answer restores the cluster's newest state. Any other restore fails, or gives a state that has existed.

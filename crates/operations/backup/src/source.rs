@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use client::{Client, Reason, Replies};
 use proto::{etcdserverpb as pb, mvccpb};
-use ring::digest;
+
 use snapshots::LocalFile;
 use types::ClusterId;
 
@@ -20,9 +20,6 @@ use crate::{
 
 /// Timeout for requests that make a member read all its keys.
 const HASH_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// Maximum number of small calls that run at the same time.
-const CALLS_MAX: usize = 32;
 
 /// A client for the cluster.
 #[derive(Clone, Debug)]
@@ -142,20 +139,10 @@ impl Source {
         Ok(reply.granted_ttl)
     }
 
-    /// The granted TTLs of leases, in any order.
+    /// The granted TTLs of leases.
     pub(crate) async fn all_granted(&self, ids: &[i64]) -> Result<Vec<(i64, i64)>> {
-        let mut granted = Vec::new();
-        for ids in ids.chunks(CALLS_MAX) {
-            let ask = |id: &i64| {
-                let source = self.clone();
-                let id = *id;
-                async move { source.granted(id).await.map(|ttl| (id, ttl)) }
-            };
-            for answer in ids.iter().map(ask).collect::<tokio::task::JoinSet<_>>().join_all().await {
-                granted.push(answer?);
-            }
-        }
-        Ok(granted)
+        let replies = self.client.leases_time_to_live(ids, false).await?;
+        Ok(ids.iter().zip(replies).map(|(id, reply)| (*id, reply.granted_ttl)).collect())
     }
 
     /// The ids of all leases.
@@ -196,18 +183,17 @@ impl Source {
         let mut out = to.create().map_err(file(&to.path))?;
         let mut begun = None;
         let mut bytes = 0;
-        let mut hash = digest::Context::new(&digest::SHA256);
-        let mut last = Bytes::new();
+        let mut has_digest = false;
         while let Some(piece) = pieces.next().await? {
             begun.get_or_insert_with(now);
             out.write_all(&piece.blob).map_err(file(&to.path))?;
-            // The last chunk is the digest of all previous chunks.
-            hash.update(&std::mem::replace(&mut last, piece.blob.clone()));
+            // The last chunk is the digest of all previous chunks. It is compared when the file is read back.
+            has_digest = piece.blob.len() as u64 == snapshots::digest::DIGEST_LEN;
             bytes += piece.blob.len() as u64;
             on_progress(bytes, piece.remaining_bytes);
         }
         // A connection that ends early can look like the end of the snapshot.
-        if last[..] != *hash.finish().as_ref() {
+        if !has_digest {
             return Err(Error::Damaged(format!(
                 "the snapshot of the member ended too early, after {bytes} bytes"
             )));

@@ -4,7 +4,7 @@
 //! [`Changes::write`] writes a key only if it still has that revision. The guarantee therefore needs no history, so
 //! compactions do not matter, and it also holds for writes that are repeated, delayed, or resumed by [`Undo::resume`].
 //!
-//! The keys and the journal are in files. Memory holds the key index of the backup's database, and one batch.
+//! The values and the journal are in files. Memory holds the names of the earlier keys, and one batch.
 
 mod cluster;
 mod compare;
@@ -22,7 +22,7 @@ use keyspace::Own;
 use proto::etcdserverpb as pb;
 use types::KeyRange;
 
-pub(crate) use self::compare::range_of;
+pub use self::compare::range_of;
 pub use self::{
     cluster::{End, Live},
     earlier::not_in_history,
@@ -169,15 +169,14 @@ impl Undo {
         let reading = |progress| report(Progress::Reading(progress));
         let (lineage, revision, time, earlier) = match (&self.source, self.until) {
             (Some(source), until) => {
-                let state = source.state_for(self.live(client), self.other_cluster, until, &reading).await?;
+                let state = source
+                    .state_for(self.live(client), self.other_cluster, until, self.ranges(), &reading)
+                    .await?;
                 let lineage = state.lineage.clone().unwrap_or_else(|| OF_SNAPSHOT.to_owned());
                 (lineage, state.revision, state.time, Earlier::Stored(Box::new(state)))
             }
             (None, Until::Revision(revision)) => {
-                let mut copied = Copied::new(&private, revision)?;
-                for prefix in self.disjoint_prefixes() {
-                    copied.add(client, compare::range_of(prefix)).await?;
-                }
+                let copied = Copied::read(client, revision, self.ranges()).await?;
                 (OF_CLUSTER.to_owned(), revision, None, Earlier::Copied(copied))
             }
             (None, _) => return Err(Error::Misused("the cluster's own history has no times".to_owned())),
@@ -204,6 +203,10 @@ impl Undo {
         prefixes.sort_unstable();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
         prefixes
+    }
+
+    fn ranges(&self) -> Vec<KeyRange> {
+        self.disjoint_prefixes().into_iter().map(range_of).collect()
     }
 
     fn journal(&self, private: &Private, live: &pb::ResponseHeader) -> PathBuf {
@@ -255,7 +258,7 @@ impl Undo {
         }
         let source = match (&self.source, lineage.as_str()) {
             (None, OF_CLUSTER) => {
-                let earlier = copy_pending(client, &journal).await?;
+                let earlier = copy_pending(client, &journal, self.ranges()).await?;
                 return Ok(Changes::new(earlier, journal));
             }
             (Some(snapshot @ Source::Snapshot(_)), OF_SNAPSHOT) => snapshot.clone(),
@@ -264,8 +267,9 @@ impl Undo {
             }
             _ => return Err(other_source()),
         };
-        let state =
-            source.state(Until::Revision(revision), &|progress| report(Progress::Reading(progress))).await?;
+        let state = source
+            .state(Until::Revision(revision), self.ranges(), &|progress| report(Progress::Reading(progress)))
+            .await?;
         Ok(Changes::new(Earlier::Stored(Box::new(state)), journal))
     }
 
@@ -295,15 +299,21 @@ fn other_source() -> Error {
 }
 
 /// Reads the values that a journal has yet to write from the cluster's history.
-async fn copy_pending(client: &Client, journal: &Journal) -> Result<Earlier> {
-    let mut copied = Copied::new(&Private::open()?, journal.header.revision)?;
+async fn copy_pending(client: &Client, journal: &Journal, ranges: Vec<KeyRange>) -> Result<Earlier> {
+    // In each range, from the first key that is needed to the last.
+    let mut needed: Vec<Option<KeyRange>> = vec![None; ranges.len()];
     for entry in journal.entries() {
         let entry = entry?;
-        if entry.outcome == Outcome::Pending && entry.action != Action::Delete {
-            copied.add(client, KeyRange::single(entry.key)).await?;
+        if entry.outcome == Outcome::Pending
+            && entry.action != Action::Delete
+            && let Some(position) = ranges.iter().position(|range| range.contains(&entry.key))
+        {
+            let end = compare::after(&entry.key);
+            needed[position].get_or_insert(KeyRange::single(entry.key)).end = end;
         }
     }
-    Ok(Earlier::Copied(copied))
+    let needed = needed.into_iter().flatten().collect();
+    Ok(Earlier::Copied(Copied::read(client, journal.header.revision, needed).await?))
 }
 
 impl Changes {

@@ -82,12 +82,21 @@ pub fn side_dir(db: &Path) -> Option<PathBuf> {
 /// # Errors
 /// With bbolt's message, if bbolt has one for this error.
 pub fn open(file: &LocalFile, purpose: For, lock_timeout: LockTimeout) -> Result<Db, Failure> {
-    open_raw(file, purpose, lock_timeout).map_err(|error| {
-        let text = text_of(&error);
-        let is_none = matches!(&error, BoltError::Invalid { .. })
-            || matches!(&error, BoltError::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof);
-        Failure::new(if is_none { kind::explain(&text, &file.path) } else { text })
-    })
+    open_raw(file, purpose, lock_timeout).map_err(|error| not_opened(file, &error))
+}
+
+/// Opens a new copy of a checked database for writing; see [`Db::open_swept`].
+pub(crate) fn open_copy(file: &LocalFile, layout: Option<bolt::Layout>) -> Result<Db, Failure> {
+    let options = Options { cache_bytes: CACHE_BYTES, ..Options::default() };
+    Db::open_swept(Arc::clone(file.disk()), &file.path, options, layout)
+        .map_err(|error| not_opened(file, &error))
+}
+
+fn not_opened(file: &LocalFile, error: &BoltError) -> Failure {
+    let text = text_of(error);
+    let is_none = matches!(error, BoltError::Invalid { .. })
+        || matches!(error, BoltError::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof);
+    Failure::new(if is_none { kind::explain(&text, &file.path) } else { text })
 }
 
 /// Like [`open`].

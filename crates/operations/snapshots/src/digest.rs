@@ -3,14 +3,13 @@
 use std::{io, path::Path, sync::Arc};
 
 use golang::{byte_list, path_error};
-use ring::digest::{Context, SHA256};
+use ring::digest::Context;
 use vfs::{File, OpenMode};
 
 use crate::{
     dbfile::{self, For},
     failure::Failure,
     local::LocalFile,
-    progress::Progress,
 };
 
 /// Length of the digest in bytes.
@@ -18,7 +17,7 @@ pub const DIGEST_LEN: u64 = 32;
 /// Size of a sector in bytes. A snapshot from a server consists of whole sectors, followed by the digest.
 const SECTOR: u64 = 512;
 /// Number of bytes per read.
-const PIECE: usize = 1 << 20;
+const PIECE: usize = 256 << 10;
 
 /// An open snapshot file.
 pub struct SnapshotFile {
@@ -78,45 +77,32 @@ impl SnapshotFile {
         Ok(SnapshotFile { contents: Contents::File(file), db_len, has_digest })
     }
 
-    /// Reads the database, passes each chunk to `each`, and returns the digest.
+    /// Reads the database from an offset on, and passes each chunk to `each`.
     ///
     /// # Errors
     /// When the file cannot be read, or `each` fails.
-    pub fn read_db(
+    pub(crate) fn read_db(
         &self,
-        progress: &mut Progress,
-        mut each: impl FnMut(&[u8], u64) -> io::Result<()>,
-    ) -> io::Result<[u8; 32]> {
-        let mut hash = Context::new(&SHA256);
+        mut at: u64,
+        mut each: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
         let mut piece = vec![0; PIECE];
-        let mut at = 0;
         while at < self.db_len {
             let wanted = (self.db_len - at).min(PIECE as u64) as usize;
             self.contents.read_exact_at(&mut piece[..wanted], at)?;
-            hash.update(&piece[..wanted]);
-            each(&piece[..wanted], at)?;
+            each(&piece[..wanted])?;
             at += wanted as u64;
-            progress.moved_to(at);
         }
-        let mut digest = [0; 32];
-        digest.copy_from_slice(hash.finish().as_ref());
-        Ok(digest)
+        Ok(())
     }
 
-    /// Computes the digest of the database, without comparing it with the digest stored in the file.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
-    pub fn digest(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
-        self.read_db(progress, |_, _| Ok(())).map_err(|e| Failure::new(path_error("read", path, &e)))
-    }
-
-    /// Compares the stored digest with the computed digest of the database, and returns the digest.
+    /// Compares the stored digest with the hash of the database, and returns the digest.
     ///
     /// # Errors
     /// With etcdutl's message if they differ, or when the file cannot be read.
-    pub fn verify(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
-        let found = self.digest(path, progress)?;
+    pub(crate) fn compare(&self, path: &Path, hash: Context) -> Result<[u8; 32], Failure> {
+        let mut found = [0; 32];
+        found.copy_from_slice(hash.finish().as_ref());
         let mut expected = [0; 32];
         self.contents
             .read_exact_at(&mut expected, self.db_len)

@@ -1,27 +1,19 @@
-//! Checks a database file that has no checksum: its structure, and that etcd can read its rows.
+//! What an intact database must have besides its checksum: valid pages, and rows that etcd can read.
 
-use bolt::{Problem, Snapshot};
+use bolt::{Problem, SweptEntry};
 use mvcc::KeyValue;
-use types::{Revision, bucket};
+use types::Revision;
 
-use crate::{dbfile::text_of, failure::Failure};
+use crate::failure::Failure;
 
-/// Checks both meta pages and every page in use.
-///
-/// # Errors
-/// With etcdutl's message and all problems found.
-pub fn check_pages(snapshot: &Snapshot) -> Result<(), Failure> {
-    let mut problems = bolt::check_metas(snapshot);
-    problems.extend(bolt::check(snapshot));
-    if problems.is_empty() {
-        return Ok(());
-    }
+/// etcdutl's message for invalid pages.
+pub(crate) fn bad_pages(problems: &[Problem]) -> Failure {
     let lines: Vec<String> = problems.iter().map(line_of).collect();
-    Err(Failure::new(format!(
+    Failure::new(format!(
         "snapshot file integrity check failed. {} errors found.\n{}",
         lines.len(),
         lines.join("\n")
-    )))
+    ))
 }
 
 /// Formats a problem as one line.
@@ -31,34 +23,41 @@ pub fn line_of(problem: &Problem) -> String {
     if what.starts_with(&prefix) || what.starts_with("page ID (") { what.clone() } else { prefix + what }
 }
 
-/// Checks that each row can be read: keys and their history in order, members, users, leases.
-///
-/// # Errors
-/// Names the row that cannot be read.
-pub fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
-    check_and_visit_rows(snapshot, |_| {})
+/// A change of a key, as the bucket `key` stores it.
+#[derive(Clone, Copy, Debug)]
+pub struct Row<'a> {
+    /// Its revision.
+    pub at: Revision,
+    /// Whether the key was deleted. The pair then has only its key.
+    pub is_tombstone: bool,
+    /// The encoded pair.
+    pub bytes: &'a [u8],
+    /// The decoded pair.
+    pub pair: KeyValue<'a>,
 }
 
-/// Like [`check_rows`], and shows each row of a key to `visit`, the oldest first. A tombstone has only its key.
-pub(crate) fn check_and_visit_rows(
-    snapshot: &Snapshot,
-    mut visit: impl FnMut(&KeyValue<'_>),
-) -> Result<(), Failure> {
-    let broken = |what: String| Failure::new(format!("snapshot file integrity check failed: {what}"));
-    let mut cursor = snapshot.cursor(bucket::KEY).map_err(|e| broken(text_of(&e)))?;
-    let mut last = None;
-    while let Some((key, row)) = cursor.next_ref().map_err(|e| broken(text_of(&e)))? {
-        let Some((revision, _)) = Revision::decode(key) else {
-            return Err(broken(format!("bucket key: {} is not a revision", golang::hex(key))));
-        };
-        if last.is_some_and(|last| revision <= last) {
-            return Err(broken(format!("bucket key: revision {revision} is repeated or out of order")));
+impl<'a> Row<'a> {
+    /// Decodes a row.
+    ///
+    /// # Errors
+    /// If a member could not start with it.
+    pub fn new(at: Revision, is_tombstone: bool, bytes: &'a [u8]) -> Result<Row<'a>, String> {
+        let fits = u32::try_from(at.sub).is_ok() && bytes.len() < i32::MAX as usize;
+        match KeyValue::decode(bytes) {
+            Some(pair) if fits => Ok(Row { at, is_tombstone, bytes, pair }),
+            _ => Err(format!("bucket key: the row of revision {at} cannot be read")),
         }
-        let Some(pair) = KeyValue::decode(row) else {
-            return Err(broken(format!("bucket key: the row of revision {revision} cannot be read")));
-        };
-        visit(&pair);
-        last = Some(revision);
     }
-    crate::small_state::small_state(snapshot).map(drop).map_err(broken)
+
+    pub(crate) fn of(entry: SweptEntry<'a>) -> Result<Row<'a>, String> {
+        let Some((at, is_tombstone)) = Revision::decode(entry.key) else {
+            return Err(format!("bucket key: {} is not a revision", golang::hex(entry.key)));
+        };
+        // The pages keep the keys in order, but a put and a tombstone of one revision have different keys.
+        if entry.next_key.is_some_and(|next| next.starts_with(entry.key) && Revision::decode(next).is_some())
+        {
+            return Err(format!("bucket key: revision {at} is repeated or out of order"));
+        }
+        Row::new(at, is_tombstone, entry.value)
+    }
 }

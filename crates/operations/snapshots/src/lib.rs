@@ -3,21 +3,22 @@
 //! Backups and the commands of `etcdutl` share this crate. Errors have etcdutl's texts. Nothing here starts a member,
 //! so the tests that start a member from restored files are in `etcdutl`.
 
+mod background;
 pub mod dbfile;
 pub mod digest;
 mod failure;
 pub mod intact;
 pub mod keys;
 pub mod kind;
+pub mod ledger;
 mod local;
 pub mod logs;
 pub mod progress;
 pub mod restore;
 pub mod small_state;
-mod whole;
+pub mod walk;
 
 pub use failure::{Code, Failure};
 pub use keys::Key;
 pub use local::{LocalFile, Stream};
 pub use restore::NewMember;
-pub use whole::{Whole, check_whole};

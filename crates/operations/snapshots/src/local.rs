@@ -5,9 +5,12 @@ use std::{
     io::{self, Read, Write},
     path::PathBuf,
     sync::Arc,
+    time::Instant,
 };
 
 use vfs::{Disk, File, OpenMode, RealDisk};
+
+use crate::background::Background;
 
 /// A file is synced after this many bytes. Otherwise the kernel would write gigabytes at once, and the syncs of a member
 /// on the same disk would wait for seconds.
@@ -19,6 +22,7 @@ pub struct LocalFile {
     /// Its path.
     pub path: PathBuf,
     disk: Arc<dyn Disk>,
+    is_background: bool,
 }
 
 impl fmt::Debug for LocalFile {
@@ -35,7 +39,7 @@ impl LocalFile {
 
     /// A file that is encrypted if the disk has keys.
     pub fn on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> LocalFile {
-        LocalFile { path: path.into(), disk }
+        LocalFile { path: path.into(), disk, is_background: false }
     }
 
     /// A temporary file encrypted with a random key. The key is only in memory, so a file left behind by a killed
@@ -51,6 +55,17 @@ impl LocalFile {
     #[must_use]
     pub fn beside(&self, extension: &str) -> LocalFile {
         LocalFile { path: self.path.with_added_extension(extension), ..self.clone() }
+    }
+
+    /// The same file, for work beside a running member: its streams and walks leave nothing in the page cache, and its
+    /// writes use the disk for half of the time.
+    #[must_use]
+    pub fn in_background(&self) -> LocalFile {
+        LocalFile { is_background: true, ..self.clone() }
+    }
+
+    pub(crate) fn background(&self) -> Option<Background> {
+        self.is_background.then(|| Background::of(&self.path)).flatten()
     }
 
     /// Whether the file is unencrypted, so that other processes can read it directly.
@@ -76,7 +91,7 @@ impl LocalFile {
     /// # Errors
     /// Any disk error.
     pub fn open(&self) -> io::Result<Stream> {
-        Ok(Stream { file: self.open_as(OpenMode::Read)?, at: 0 })
+        Ok(Stream { file: self.open_as(OpenMode::Read)?, at: 0, background: self.background() })
     }
 
     /// Creates or truncates the file. A new file is readable only by its owner.
@@ -86,7 +101,7 @@ impl LocalFile {
     pub fn create(&self) -> io::Result<Stream> {
         // Truncates first, because an existing file may be encrypted with a different key.
         self.disk.open(&self.path, OpenMode::Create)?.set_len(0)?;
-        Ok(Stream { file: self.open_as(OpenMode::Create)?, at: 0 })
+        Ok(Stream { file: self.open_as(OpenMode::Create)?, at: 0, background: self.background() })
     }
 }
 
@@ -94,6 +109,7 @@ impl LocalFile {
 pub struct Stream {
     file: Arc<dyn File>,
     at: u64,
+    background: Option<Background>,
 }
 
 impl Stream {
@@ -110,6 +126,9 @@ impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.file.read_at(buffer, self.at)?;
         self.at += length as u64;
+        if let Some(background) = &mut self.background {
+            background.passed(self.at);
+        }
         Ok(length)
     }
 }
@@ -120,7 +139,11 @@ impl Write for Stream {
         let before = self.at;
         self.at += bytes.len() as u64;
         if before / UNSYNCED_BYTES_MAX != self.at / UNSYNCED_BYTES_MAX {
+            let begun = Instant::now();
             self.file.sync_data()?;
+            if let Some(background) = &mut self.background {
+                background.synced(self.at, begun.elapsed());
+            }
         }
         Ok(bytes.len())
     }

@@ -12,22 +12,20 @@ mod resolve;
 
 pub use member::NewMember;
 
-use std::{collections::BTreeSet, fs, io, path::Path};
+use std::{fs, io, path::Path};
 
 use cluster::{InitialCluster, Member, parse_urls};
 use golang::{join, quote_bytes};
 use keyspace::Class;
-use mvcc::KeyValue;
 
 use crate::{
     digest::SnapshotFile,
     failure::Failure,
     keys::{self, Key},
-    kind,
+    kind, ledger,
     local::LocalFile,
     logs::Log,
-    progress::Progress,
-    whole::check_database,
+    walk::{self, Digest},
 };
 
 /// The settings of `snapshot restore`, by flag.
@@ -88,19 +86,13 @@ impl Restore {
         let snapshot = keys::file(Path::new(&self.snapshot), key)?;
         let disk =
             keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
-        let mut claims = BTreeSet::new();
-        let checked = self.check_and_visit(&snapshot, |pair| {
-            if Class::of(pair.key, pair.lease != 0) == Class::Claim {
-                claims.insert(pair.key.to_vec());
-            } else {
-                claims.remove(pair.key);
-            }
-        })?;
-        build::build(self, &members, Some((&snapshot, checked)), &disk, log)?;
-        if !claims.is_empty() {
+        let checked = self.check_snapshot(&snapshot)?;
+        let claims = checked.claims;
+        build::build(self, &members, build::Database::Copied(checked), &disk, log)?;
+        if claims > 0 {
             log.warn(
                 "restored keys with leases; a lock among them returns to its former holder, unless its lease is revoked before clients connect",
-                &[("leased-keys", claims.len().into())],
+                &[("leased-keys", claims.into())],
             );
         }
         self.log_step(log, "restored snapshot");
@@ -165,26 +157,42 @@ impl Restore {
         Ok(())
     }
 
-    /// Checks the snapshot and returns the digest of its database.
-    pub fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
-        self.check_and_visit(snapshot, |_| {})
-    }
-
-    fn check_and_visit(
-        &self,
-        snapshot: &LocalFile,
-        visit: impl FnMut(&KeyValue<'_>),
-    ) -> Result<[u8; 32], Failure> {
+    /// Checks all of the snapshot.
+    pub fn check_snapshot(&self, snapshot: &LocalFile) -> Result<Checked, Failure> {
         let path = &snapshot.path;
         let file = SnapshotFile::open_to_restore(snapshot)?;
         if !file.has_digest && !self.skip_hash_check {
             let text = "snapshot missing hash but --skip-hash-check=false";
             return Err(Failure::new(kind::explain(text, path)));
         }
-        let progress = &mut Progress::new("checking", file.db_len);
-        let digest =
-            if self.skip_hash_check { file.digest(path, progress)? } else { file.verify(path, progress)? };
-        check_database(snapshot, file.db_len, visit)?;
-        Ok(digest)
+        let digest = if self.skip_hash_check { Digest::Ignored } else { Digest::Required };
+        let mut rows = ledger::Builder::default();
+        let mut sum = 0;
+        let mut add = |piece: &[u8]| {
+            sum = crc32c::crc32c_append(sum, piece);
+            Ok(())
+        };
+        let layout = if snapshot.is_clear() {
+            Some(walk::check(snapshot, digest, Some(&mut add), &mut |row| rows.add(row))?.layout)
+        } else {
+            // What is copied is an image of the pages in use, not the file.
+            walk::check(snapshot, digest, None, &mut |row| rows.add(row))?;
+            file.read_db(0, add).map_err(|error| Failure::new(golang::path_error("read", path, &error)))?;
+            None
+        };
+        let is_claim = |pair: &mvcc::KeyValue<'_>| Class::of(pair.key, true) == Class::Claim;
+        let claims = if rows.has_leases() { rows.finish().leased().filter(is_claim).count() } else { 0 };
+        Ok(Checked { file: snapshot.clone(), sum, layout, claims })
     }
+}
+
+/// A snapshot that was found intact.
+#[derive(Debug)]
+pub struct Checked {
+    file: LocalFile,
+    /// The CRC32C of its database.
+    sum: u32,
+    layout: Option<bolt::Layout>,
+    /// The number of users' keys that have a lease.
+    claims: usize,
 }

@@ -1,7 +1,7 @@
 //! Key-value pairs as rows, and ranges of keys.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use client::{Client, prefix_end};
+use client::{Client, Pages, prefix_end};
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use serde_json::{Map, Value, json};
 
@@ -115,7 +115,7 @@ impl Span {
 }
 
 /// Reads a range page by page at one revision, up to `limit` keys; 0 means all. Calls `page` with each page and the
-/// number of keys from the start of that page to the end of the range. Returns the revision.
+/// number of keys in the range. Returns the revision.
 pub(crate) async fn pages(
     client: &Client,
     request: pb::RangeRequest,
@@ -128,28 +128,15 @@ pub(crate) async fn pages(
 /// Like [`pages`], with a function that answers the requests.
 pub(crate) async fn pages_of(
     range: impl AsyncFn(pb::RangeRequest) -> Done<pb::RangeResponse>,
-    mut request: pb::RangeRequest,
+    request: pb::RangeRequest,
     limit: i64,
     mut page: impl FnMut(Vec<KeyValue>, i64) -> Done,
 ) -> Done<i64> {
-    let mut left = if limit > 0 { limit } else { i64::MAX };
-    loop {
-        request.limit = left.min(PAGE);
-        let reply = range(request.clone()).await?;
-        if request.revision == 0 {
-            request.revision = reply.header.as_ref().map_or(0, |header| header.revision);
-        }
-        left -= reply.kvs.len() as i64;
-        let last = reply.kvs.last().map(|kv| kv.key.to_vec());
-        page(reply.kvs, reply.count)?;
-        match last {
-            Some(mut next) if reply.more && left > 0 => {
-                next.push(0);
-                request.key = next.into();
-            }
-            _ => return Ok(request.revision),
-        }
+    let mut pages = Pages::new(pb::RangeRequest { limit, ..request }, PAGE);
+    while let Some(request) = pages.request() {
+        page(pages.hear(range(request).await?), pages.total())?;
     }
+    Ok(pages.revision())
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Prints rows in the selected format.
 
+mod long_list;
+
 use std::io::{self, Write};
 
 use cmdline::words;
@@ -10,6 +12,7 @@ use crate::{
     table::{self, Row},
 };
 
+pub(crate) use self::long_list::LongList;
 pub(crate) use cmdline::text::{shown, size};
 
 /// An output format.

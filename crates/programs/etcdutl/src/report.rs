@@ -15,8 +15,7 @@ use std::path::{Path, PathBuf};
 use snapshots::{
     Failure, Key, LocalFile,
     dbfile::{self, For},
-    digest::SnapshotFile,
-    progress::Progress,
+    walk::{self, Digest, Findings},
 };
 
 /// The severity of a remark.
@@ -99,13 +98,16 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     let db = dbfile::open(&database, For::Reading, Some(std::time::Duration::ZERO)).map_err(with_cure)?;
     let snapshot = db.snapshot();
     let mut remarks = remarks::Remarks::default();
-    let mut groups = vec![origin(path, is_dir, &database, &mut remarks)?];
+    let mut keys = keys::Counter::default();
+    let digest = if is_dir { Digest::Ignored } else { Digest::IfPresent };
+    let found = walk::findings(&database, &snapshot, digest, None, &mut |row| keys.add(row))?;
+    let mut groups = vec![origin(path, is_dir, &found, &mut remarks)];
     if !database.is_clear() {
         remarks.note(
             "it is encrypted, so etcd cannot open it until you run `mainstay encryption disable DIRECTORY`",
         );
     }
-    let facts = db::read(&snapshot, &mut remarks);
+    let facts = db::read(&snapshot, &found, &keys.finish(), &mut remarks);
     groups.extend(facts.groups());
     if is_dir {
         groups.extend(log::read(database.disk(), &member, &facts, &mut remarks));
@@ -113,27 +115,22 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     Ok(Report { groups, remarks: remarks.sorted() })
 }
 
-fn origin(
-    path: &Path,
-    is_dir: bool,
-    database: &LocalFile,
-    remarks: &mut remarks::Remarks,
-) -> Result<Group, Failure> {
+fn origin(path: &Path, is_dir: bool, found: &Findings, remarks: &mut remarks::Remarks) -> Group {
     let mut facts = vec![("path", path.display().to_string().into())];
     if is_dir {
         let served = PathBuf::from(path).join("member/mainstay").exists();
         let by = if served { "etcd or Mainstay; Mainstay has served it" } else { "etcd" };
         facts.extend([("kind", "data directory".into()), ("written by", by.into())]);
-        return Ok(Group { name: "origin", facts });
+        return Group { name: "origin", facts };
     }
-    let file = SnapshotFile::open(database)?;
-    facts.push(("kind", if file.has_digest { "snapshot" } else { "database file" }.into()));
-    let digest = if !file.has_digest {
+    let has_digest = found.digest != Ok(None);
+    facts.push(("kind", if has_digest { "snapshot" } else { "database file" }.into()));
+    let digest = if !has_digest {
         remarks.note(
             "the file has no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
         );
         "none"
-    } else if let Err(error) = file.verify(&database.path, &mut Progress::new("reading", file.db_len)) {
+    } else if let Err(error) = &found.digest {
         remarks
             .blocks(format!("the SHA-256 at the end of the snapshot does not match its contents: {error}"));
         "wrong"
@@ -141,5 +138,5 @@ fn origin(
         "right"
     };
     facts.push(("SHA-256", digest.into()));
-    Ok(Group { name: "origin", facts })
+    Group { name: "origin", facts }
 }

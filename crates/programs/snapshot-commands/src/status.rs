@@ -9,10 +9,8 @@ use golang::quote_bytes;
 use snapshots::{
     Failure, Key,
     dbfile::{self, For, LockTimeout, text_of},
-    digest::SnapshotFile,
-    intact::check_pages,
     keys,
-    progress::Progress,
+    walk::{self, Digest},
 };
 use types::{Revision, bucket, bucket::meta};
 
@@ -40,11 +38,8 @@ pub fn status(path: &Path, lock_timeout: LockTimeout, key: Key<'_>) -> Result<St
     let database = keys::file(path, key)?;
     let db = dbfile::open(&database, For::Reading, lock_timeout)?;
     let snapshot = db.snapshot();
-    check_pages(&snapshot)?;
-    let file = SnapshotFile::open(&database)?;
-    if file.has_digest {
-        file.verify(path, &mut Progress::new("reading", file.db_len))?;
-    }
+    let found = walk::findings(&database, &snapshot, Digest::IfPresent, None, &mut |_| {})?;
+    found.pages.and(found.digest)?;
     of(&snapshot)
 }
 

@@ -1,16 +1,10 @@
-//! Compares all keys of a database with a hash that a member returned for `HashKV`. The hash leaves out superseded
-//! changes. To save memory, only keys that changed since the database's last compaction are tracked: every superseded
-//! row belongs to such a key.
+//! Compares all keys of a database with a hash that a member returned for `HashKV`.
 
-use std::{
-    collections::HashSet,
-    hash::{BuildHasher, RandomState},
-};
-
-use bolt::{BoltError, Db, Snapshot};
-use mvcc::KeyValue;
+use bolt::Db;
+use snapshots::ledger::Ledger;
 use types::{Revision, bucket, bucket::meta};
 
+use super::broken;
 use crate::{
     HashRecord,
     error::{Error, Result},
@@ -25,12 +19,6 @@ pub(crate) struct Extent {
     pub(crate) compacted: i64,
     /// The last revision that has a row; 0 if there are no rows.
     pub(crate) last_row: i64,
-    /// Revision of the last finished compaction. Below it, each key has at most one row.
-    finished: i64,
-}
-
-fn broken(error: BoltError) -> Error {
-    Error::Damaged(format!("the keys of the database: {error}"))
 }
 
 pub(super) fn row_key(key: &[u8]) -> Result<(Revision, bool)> {
@@ -52,113 +40,19 @@ impl Extent {
         let last = cursor.prev().map_err(broken)?;
         let last_row = last.map_or(Ok(0), |(key, _)| row_key(&key).map(|(revision, _)| revision.main))?;
         // Compaction may have removed the newest rows. An empty store is at revision 1.
-        Ok(Extent { revision: last_row.max(compacted).max(1), compacted, last_row, finished })
+        Ok(Extent { revision: last_row.max(compacted).max(1), compacted, last_row })
     }
 
     /// Whether a database has the same keys as the member that returned the hash. `None` if they cannot be compared:
     /// the database is compacted further than the member was, does not reach the revision, or had no key left.
-    pub(crate) fn compare(self, db: &Db, record: &HashRecord) -> Result<Option<bool>> {
-        Ok(self.hash(db, record)?.map(|hash| hash == record.hash))
+    pub(crate) fn compare(self, keys: &Ledger, record: &HashRecord) -> Option<bool> {
+        self.hash(keys, record).map(|hash| hash == record.hash)
     }
 
     /// The hash that a member with the keys of this database would have returned. `None` as in [`Extent::compare`].
-    pub(crate) fn hash(self, db: &Db, record: &HashRecord) -> Result<Option<u32>> {
-        if record.compacted < self.compacted || record.revision > self.revision {
-            return Ok(None);
-        }
-        let snapshot = db.snapshot();
-        let mut superseded = Superseded::find(&snapshot, self.finished, record)?;
-        let mut cursor = snapshot.cursor(bucket::KEY).map_err(broken)?;
-        let mut hash = crc32c::crc32c(bucket::KEY.as_bytes());
-        while let Some((key, row)) = cursor.next_ref().map_err(broken)? {
-            let (revision, tombstone) = row_key(key)?;
-            if revision.main > record.revision {
-                break;
-            }
-            if superseded.counts(revision, tombstone, row) {
-                hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), row);
-            }
-        }
-        // If no live key exists, etcd's hash also covers rows that a compaction left behind, which this database may
-        // not have.
-        Ok((superseded.lives || record.compacted < 0).then_some(hash))
-    }
-}
-
-/// Finds rows up to the compacted revision that the hash leaves out because their keys have newer rows.
-struct Superseded {
-    compacted: i64,
-    /// `rows` lists the superseded rows from this revision on. Below this revision, a row is superseded if its key is
-    /// in `keys`.
-    from: i64,
-    /// Hashes of the keys that changed at `from` or later.
-    keys: HashSet<u64>,
-    /// Superseded rows, in descending order.
-    rows: Vec<Revision>,
-    hasher: RandomState,
-    /// Whether a live key was found.
-    lives: bool,
-}
-
-impl Superseded {
-    fn find(snapshot: &Snapshot, finished: i64, record: &HashRecord) -> Result<Superseded> {
-        let HashRecord { revision: newest, compacted, .. } = *record;
-        let mut found = Superseded {
-            compacted,
-            from: finished.max(0),
-            keys: HashSet::new(),
-            rows: Vec::new(),
-            hasher: RandomState::new(),
-            lives: false,
-        };
-        if compacted < 0 {
-            return Ok(found);
-        }
-        let mut cursor = snapshot.cursor(bucket::KEY).map_err(broken)?;
-        cursor.seek(&Revision::new(newest.saturating_add(1), 0).encode()).map_err(broken)?;
-        // If the newest revision deletes a key, etcd treats it as deleted, even if the same revision writes it again.
-        let mut ended = HashSet::new();
-        while let Some((key, row)) = cursor.prev().map_err(broken)? {
-            let (revision, tombstone) = row_key(&key)?;
-            if revision.main < newest {
-                break;
-            }
-            if tombstone {
-                ended.insert(found.fingerprint(&row));
-            }
-        }
-        cursor.seek(&Revision::new(newest.saturating_add(1), 0).encode()).map_err(broken)?;
-        while let Some((key, row)) = cursor.prev().map_err(broken)? {
-            let (revision, tombstone) = row_key(&key)?;
-            if revision.main < found.from {
-                break;
-            }
-            let key = found.fingerprint(&row);
-            let is_live = found.keys.insert(key) && !tombstone && !ended.contains(&key);
-            found.lives |= is_live;
-            if revision.main <= compacted && !is_live {
-                found.rows.push(revision);
-            }
-        }
-        Ok(found)
-    }
-
-    fn fingerprint(&self, row: &[u8]) -> u64 {
-        self.hasher.hash_one(KeyValue::decode(row).unwrap_or_default().key)
-    }
-
-    /// Whether the hash includes a row. Must be called for all rows in ascending order.
-    fn counts(&mut self, revision: Revision, tombstone: bool, row: &[u8]) -> bool {
-        if revision.main > self.compacted {
-            return true;
-        }
-        if revision.main >= self.from {
-            let is_superseded = self.rows.pop_if(|lowest| *lowest == revision).is_some();
-            return !(is_superseded || tombstone && revision.main == self.compacted);
-        }
-        let is_live = !tombstone && !self.keys.contains(&self.fingerprint(row));
-        self.lives |= is_live;
-        is_live
+    pub(crate) fn hash(self, keys: &Ledger, record: &HashRecord) -> Option<u32> {
+        let is_covered = self.compacted <= record.compacted && record.revision <= self.revision;
+        is_covered.then(|| keys.hash(record.revision, record.compacted)).flatten()
     }
 }
 
@@ -167,7 +61,7 @@ mod tests {
     use std::{collections::BTreeMap, path::Path, sync::Arc};
 
     use bolt::Options;
-    use mvcc::Store;
+    use mvcc::{KeyValue, Store};
     use proptest::prelude::*;
     use types::Write;
     use vfs::SimDisk;
@@ -267,10 +161,24 @@ mod tests {
             let db = database(&compacted(&all, finished), finished);
             let record = |hash| HashRecord { time: Time(0), revision: newest, compacted: target, hash };
             let extent = Extent::of(&db).unwrap();
+            let keys = crate::database::rows(&db).unwrap().finish();
+            // Neither the order of the rows nor a repetition matters.
+            let mut backwards = snapshots::ledger::Builder::default();
+            for ((at, is_tombstone), row) in all.iter().rev().chain(&all) {
+                backwards.add(&snapshots::walk::Row::new(*at, *is_tombstone, row).unwrap());
+            }
+            let mut backwards = backwards.finish();
+            prop_assert!(backwards.hash(newest, target).is_none_or(|hash| hash == right));
+            prop_assert_eq!(backwards.contents(), keys.contents());
+            backwards.compact(target);
+            let kept = compacted(&all, target);
+            let kept = all.keys().filter(|row| kept.contains_key(row) || row.0.main == target);
+            let names = kept.map(|(at, is_tombstone)| snapshots::ledger::row_name(*at, *is_tombstone));
+            prop_assert!(backwards.into_rows().iter().map(|row| row.name()).eq(names));
             // After the rows are removed, the newest revision is unknown.
             if extent.revision >= newest {
-                prop_assert!(matches!(extent.compare(&db, &record(right)).unwrap(), None | Some(true)));
-                prop_assert!(matches!(extent.compare(&db, &record(right ^ 1)).unwrap(), None | Some(false)));
+                prop_assert!(matches!(extent.compare(&keys, &record(right)), None | Some(true)));
+                prop_assert!(matches!(extent.compare(&keys, &record(right ^ 1)), None | Some(false)));
             }
         }
     }
@@ -280,10 +188,11 @@ mod tests {
         let all = rows(&[vec![(0, true)], vec![(0, true)], vec![(1, true)]]);
         let db = database(&compacted(&all, 3), 3);
         let extent = Extent::of(&db).unwrap();
+        let keys = crate::database::rows(&db).unwrap().finish();
         assert_eq!((extent.revision, extent.compacted), (4, 3));
         let record = |revision, compacted| HashRecord { time: Time(0), revision, compacted, hash: 0 };
-        assert_eq!(extent.compare(&db, &record(4, 2)).unwrap(), None);
-        assert_eq!(extent.compare(&db, &record(5, 3)).unwrap(), None);
-        assert_eq!(extent.compare(&db, &record(4, 3)).unwrap(), Some(false));
+        assert_eq!(extent.compare(&keys, &record(4, 2)), None);
+        assert_eq!(extent.compare(&keys, &record(5, 3)), None);
+        assert_eq!(extent.compare(&keys, &record(4, 3)), Some(false));
     }
 }

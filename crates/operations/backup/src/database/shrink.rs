@@ -3,7 +3,8 @@
 
 use bolt::{BoltError, Db, Element};
 use bytes::Bytes;
-use snapshots::LocalFile;
+use snapshots::{LocalFile, ledger::Entry};
+use types::bucket;
 
 use super::compact::broken;
 use crate::error::{Result, file};
@@ -15,20 +16,24 @@ const STEP_PAGES: u64 = 1024;
 /// A file is rewritten if more than one part in this many is free.
 const FREE_SHARE: u64 = 16;
 
-/// Rewrites the database without its free pages, if that is worth the time. Returns the file, and the database in it.
-pub(crate) fn shrink(db: Db, at: LocalFile) -> Result<(Db, LocalFile)> {
-    if db.size().saturating_sub(db.size_in_use()) <= db.size() / FREE_SHARE {
-        return Ok((db, at));
-    }
+/// Whether a rewrite is worth the time, if this share of the pages in use is not needed either.
+pub(crate) fn is_bloated(db: &Db, superseded: f64) -> bool {
+    let needed = (db.size_in_use() as f64 * (1.0 - superseded)) as u64;
+    db.size().saturating_sub(needed) > db.size() / FREE_SHARE
+}
+
+/// Rewrites the database without its free pages, and with only these rows of keys, which are in their order. Returns the
+/// file, and the database in it.
+pub(crate) fn shrink(db: Db, at: &LocalFile, kept: &[Entry]) -> Result<(Db, LocalFile)> {
     let to = at.beside("shrunk");
     let mut new = super::open(&to, true)?;
-    copy(&db, &mut new).map_err(broken)?;
+    copy(&db, &mut new, kept).map_err(broken)?;
     drop(db);
     std::fs::remove_file(&at.path).map_err(file(&at.path))?;
     Ok((new, to))
 }
 
-fn copy(old: &Db, new: &mut Db) -> std::result::Result<(), BoltError> {
+fn copy(old: &Db, new: &mut Db, kept: &[Entry]) -> std::result::Result<(), BoltError> {
     let mut waiting = 0;
     let mut buckets = old.snapshot().top().elements();
     while let Some(element) = buckets.next()? {
@@ -36,7 +41,14 @@ fn copy(old: &Db, new: &mut Db) -> std::result::Result<(), BoltError> {
         let Element::Bucket(name, _) = element else { continue };
         new.create_bucket_named(&name)?;
         let mut rows = old.snapshot().cursor(&String::from_utf8_lossy(&name))?;
-        while let Some((key, value)) = rows.next_ref()? {
+        let mut kept = kept.iter();
+        loop {
+            if name == bucket::KEY {
+                // Leaves that have only superseded rows are not read.
+                let Some(row) = kept.next() else { break };
+                rows.seek(&row.name())?;
+            }
+            let Some((key, value)) = rows.next_ref()? else { break };
             waiting += key.len() + value.len();
             new.change(&name, Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value)))?;
             if waiting >= COMMIT_BYTES {

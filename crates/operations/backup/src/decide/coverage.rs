@@ -84,8 +84,7 @@ pub struct Coverage {
     pub forks: Vec<Fork>,
     /// Number of overlapping pairs of deltas that could not be compared without the private key.
     pub uncompared: usize,
-    /// The last time at which users were known to match a full backup; `None` if they have not changed since the newest
-    /// full backup.
+    /// The last time at which users were known to match the backup; `None` if it has their last change.
     pub users_until: Option<Time>,
     /// The last drill.
     pub drill: Option<Drill>,
@@ -247,7 +246,8 @@ impl Coverage {
 
 /// See [`Coverage::users_until`].
 fn users_until(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Option<Time> {
-    let stored = history.fulls.iter().map(super::catalogue::Full::users).max()?;
+    let copied = history.deltas.iter().filter_map(|delta| contents.get(delta)?.users_copied);
+    let stored = history.fulls.iter().map(super::catalogue::Full::users).chain(copied).max()?;
     let changes = history.deltas.iter().filter_map(|delta| contents.get(delta)?.users);
     changes.filter(|(_, version)| *version > stored).map(|(unchanged, _)| unchanged).min()
 }

@@ -39,6 +39,10 @@ const NOTES: u64 = 1 << 63;
 const NOTE_STAMP: u64 = u64::MAX;
 const NOTE_USERS: u64 = u64::MAX - 1;
 const NOTE_LINK: u64 = u64::MAX - 2;
+const NOTE_USERS_COPY: u64 = u64::MAX - 3;
+const NOTE_PIECE: u64 = u64::MAX - 4;
+/// The bytes that one note can carry.
+const PIECE_BYTES: usize = 15;
 
 /// One change of a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +121,15 @@ pub enum Record<'a> {
         /// The version of users after the change.
         version: UsersVersion,
     },
+    /// The delta has all users, roles and permissions of a version, in the pieces that follow.
+    UsersCopy {
+        /// That version.
+        version: UsersVersion,
+        /// The size of the copy.
+        bytes: u64,
+    },
+    /// The next bytes of a copy. The last piece is filled with zeros.
+    Piece([u8; PIECE_BYTES]),
     /// The name and the backup for which the delta was written.
     Stamp(Stamp),
     /// The hash of the history up to a revision.
@@ -222,7 +235,22 @@ impl Builder {
 
     /// Must follow [`Builder::users`].
     pub(crate) fn users_change(&mut self, unchanged: Time, version: UsersVersion) {
-        self.note(NOTE_USERS, unchanged.0, version.revision << 1 | u64::from(version.is_enabled));
+        self.note(NOTE_USERS, unchanged.0, version.number());
+    }
+
+    /// The copy consists of notes, so that earlier releases still read the delta.
+    pub(crate) fn users_copy(&mut self, version: UsersVersion, copy: &[u8]) {
+        self.users_copy_head(version, copy.len() as u64);
+        for piece in copy.chunks(PIECE_BYTES) {
+            let mut number = [0; 16];
+            number[..piece.len()].copy_from_slice(piece);
+            let number = u128::from_le_bytes(number);
+            self.note(NOTE_PIECE, number as u64, (number >> 64) as u64);
+        }
+    }
+
+    fn users_copy_head(&mut self, version: UsersVersion, bytes: u64) {
+        self.note(NOTE_USERS_COPY, bytes, version.number());
     }
 
     pub(crate) fn link(&mut self, Link { revision, chain, hash }: Link) {
@@ -300,6 +328,18 @@ pub fn read(file: &[u8]) -> Result<Vec<Record<'_>>, String> {
     records(file, HEAD[7])?.into_iter().map(parsed).collect()
 }
 
+/// The copy of a version of users; `None` if the records have none, or only a part of it.
+pub(crate) fn users_copy(records: &[Record<'_>], wanted: UsersVersion) -> Option<Vec<u8>> {
+    let mut records = records.iter();
+    let bytes = records.find_map(|record| match *record {
+        Record::UsersCopy { version, bytes } if version == wanted => usize::try_from(bytes).ok(),
+        _ => None,
+    })?;
+    let pieces =
+        records.map_while(|record| if let Record::Piece(piece) = record { Some(*piece) } else { None });
+    Some(Vec::from_iter(pieces.flatten().take(bytes))).filter(|copy| copy.len() == bytes)
+}
+
 /// Kinds and payloads of all records except the end record, which holds the record count.
 fn records(file: &[u8], version: u8) -> Result<Vec<(u8, &[u8])>, String> {
     let mut rest = match file.split_at_checked(HEAD.len()) {
@@ -354,9 +394,10 @@ fn parse_moments(payload: &[u8]) -> Option<Record<'static>> {
             Record::Stamp(Stamp { origin, name: u32::try_from(second).ok()? })
         }
         NOTE_USERS => {
-            let version = UsersVersion { revision: second >> 1, is_enabled: second & 1 == 1 };
-            Record::UsersChange { unchanged: Time(first), version }
+            Record::UsersChange { unchanged: Time(first), version: UsersVersion::from_number(second) }
         }
+        NOTE_USERS_COPY => Record::UsersCopy { version: UsersVersion::from_number(second), bytes: first },
+        NOTE_PIECE => Record::Piece(*payload[8..].first_chunk()?),
         NOTE_LINK => Record::Link(Link {
             revision: first.cast_signed(),
             chain: (second >> 32) as u32,
@@ -448,6 +489,27 @@ mod tests {
             ]
         );
         assert_eq!(read(&Builder::default().finish()), Ok(vec![]));
+    }
+
+    #[test]
+    fn a_copy_of_users_consists_of_notes_and_stays_inside_a_packed_delta() {
+        let version = UsersVersion { revision: 9, is_enabled: true };
+        for length in [1, 14, 15, 16, 255] {
+            let copy = Vec::from_iter((0..length).map(|byte: u8| !byte));
+            let mut delta = Builder::default();
+            delta.users_copy(version, &copy);
+            let file = delta.finish();
+            let is_note = |(kind, payload): &(u8, &[u8])| {
+                *kind == MOMENTS && numbers(payload).is_some_and(|[first, _, last]| first.min(last) >= NOTES)
+            };
+            assert!(records(&file, 1).unwrap().iter().all(is_note));
+            let all = read(&file).unwrap();
+            assert_eq!(users_copy(&all, version), Some(copy));
+            assert_eq!(users_copy(&all[..all.len() - 1], version), None);
+            assert_eq!(users_copy(&all, UsersVersion::default()), None);
+            let packed = packed::write(&file, Default::default(), b"", None).unwrap();
+            assert_eq!(packed::open(&packed).unwrap().unwrap().records, all[..1]);
+        }
     }
 
     #[test]

@@ -3,8 +3,12 @@
 use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of leases whose TTL is read each time the cluster is queried. The others wait for the next query.
-const ASKED_MAX: usize = 1000;
-/// Maximum number of leases that wait, and of leases that are remembered as recorded.
+const ASKED_MAX: usize = 4096;
+/// If this many wait after a query, the next one follows at once. Each query adds an entry to the log of the cluster.
+const BURST: usize = 256;
+/// Maximum number of leases that wait.
+const WAITING_MAX: usize = 1_000_000;
+/// Maximum number of leases that are remembered as recorded.
 const LEASES_MAX: usize = 100_000;
 
 /// See the module.
@@ -15,12 +19,15 @@ pub(crate) struct Leases {
     /// The oldest first. The first `asked` are in the running query.
     waiting: VecDeque<i64>,
     asked: usize,
+    has_overflowed: bool,
 }
 
 impl Leases {
     pub(crate) fn add(&mut self, ids: impl IntoIterator<Item = i64>) {
         for id in ids {
-            if self.waiting.len() < LEASES_MAX && self.seen.insert(id) {
+            if self.waiting.len() >= WAITING_MAX {
+                self.has_overflowed = true;
+            } else if self.seen.insert(id) {
                 self.waiting.push_back(id);
             }
         }
@@ -35,6 +42,16 @@ impl Leases {
         self.waiting.iter().take(self.asked).copied().collect()
     }
 
+    /// Whether the next query must not wait for the next tick.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.waiting.len() >= BURST
+    }
+
+    /// Whether leases were dropped, so that only a full backup gets their TTLs. It is true once, when the burst is over.
+    pub(crate) fn take_overflow(&mut self) -> bool {
+        self.waiting.len() < WAITING_MAX / 2 && std::mem::take(&mut self.has_overflowed)
+    }
+
     pub(crate) fn answered(&mut self) {
         self.waiting.drain(..std::mem::take(&mut self.asked));
     }
@@ -47,12 +64,12 @@ mod tests {
     #[test]
     fn every_lease_is_asked_for_until_its_ttl_has_arrived() {
         let mut leases = Leases::default();
-        leases.add((1..=1500).chain(1..=3));
+        leases.add((1..=5500).chain(1..=3));
         let first = leases.ask();
         assert_eq!(leases.ask(), first, "the query has failed");
         leases.answered();
-        leases.add([1, 1501]);
-        assert_eq!([first, leases.ask()].concat(), Vec::from_iter(1..=1501));
+        leases.add([1, 5501]);
+        assert_eq!([first, leases.ask()].concat(), Vec::from_iter(1..=5501));
         leases.answered();
         assert!(leases.ask().is_empty());
     }

@@ -10,11 +10,12 @@ use super::{
     chain::Link,
     delta::{Builder, Moments, Record},
     time::Time,
+    users::UsersVersion,
 };
 
 /// Maximum size of the rows in memory. An hour with more changes gets several states.
 const KEPT_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of leases whose TTL is kept. Any further leases get the default TTL in a restore.
+/// Maximum number of leases whose TTL is repeated in later states. Each is in the state of its own time.
 const LEASES_MAX: usize = 100_000;
 
 /// A change that may be the newest of its key.
@@ -37,12 +38,16 @@ pub(crate) struct State {
 }
 
 /// A change of users.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Users {
     /// The last revision before this record.
     recorded_after: i64,
     since: i64,
     auth_revision: u64,
+    /// See [`Record::UsersChange`].
+    details: Option<(Time, UsersVersion)>,
+    /// The size of the copy of that version, and its pieces so far.
+    copy: Option<(u64, Vec<u8>)>,
 }
 
 /// Which changes are reduced.
@@ -118,8 +123,10 @@ impl Thinner {
                 }));
             }
             Record::Moments(moments) if !self.is_over => return self.moment(moments),
-            Record::Lease { id, ttl } if self.leases.len() < LEASES_MAX => {
-                self.leases.insert(id, ttl);
+            Record::Lease { id, ttl } => {
+                if self.leases.len() < LEASES_MAX || self.leases.contains_key(&id) {
+                    self.leases.insert(id, ttl);
+                }
                 self.new_leases.insert(id, ttl);
             }
             Record::Link(link) if !self.links.contains(&link) => {
@@ -129,7 +136,25 @@ impl Thinner {
                 self.links.push(link);
             }
             Record::Users { since, auth_revision } => {
-                self.users.push(Users { recorded_after: self.next - 1, since, auth_revision });
+                self.users.push(Users {
+                    recorded_after: self.next - 1,
+                    since,
+                    auth_revision,
+                    details: None,
+                    copy: None,
+                });
+            }
+            Record::UsersChange { unchanged, version } => {
+                self.users.last_mut()?.details = Some((unchanged, version));
+            }
+            Record::UsersCopy { bytes, .. } => {
+                self.drop_old_copies();
+                self.users.last_mut()?.copy = Some((bytes, Vec::new()));
+            }
+            Record::Piece(piece) => {
+                let (bytes, copy) = self.users.last_mut()?.copy.as_mut()?;
+                copy.extend(piece);
+                copy.truncate(*bytes as usize);
             }
             _ => {}
         }
@@ -173,6 +198,15 @@ impl Thinner {
         state
     }
 
+    /// Of the versions of users from before the next state, only the newest can be restored.
+    fn drop_old_copies(&mut self) {
+        let reached = self.last.map_or(i64::MIN, |last| last.revision);
+        let version = |users: &Users| users.details.map(|(_, version)| version);
+        let before = self.users.iter().filter(|users| users.copy.is_some() && users.recorded_after < reached);
+        let newest = before.filter_map(version).max();
+        self.users.iter_mut().filter(|users| version(users) < newest).for_each(|users| users.copy = None);
+    }
+
     fn keep(&mut self, change: Change) {
         // Decoding cannot fail: the record's checksum was verified.
         let key = KeyValue::decode(&change.row).unwrap_or_default().key.to_vec();
@@ -194,7 +228,14 @@ impl Thinner {
             leases.extend(self.leases.get(&lease).map(|ttl| (lease, *ttl)));
         }
         leases.into_iter().for_each(|(id, ttl)| delta.lease(id, ttl));
-        self.users.iter().for_each(|users| delta.users(users.since, users.auth_revision));
+        self.drop_old_copies();
+        for users in &self.users {
+            delta.users(users.since, users.auth_revision);
+            if let Some((unchanged, version)) = users.details {
+                delta.users_change(unchanged, version);
+                users.copy.iter().for_each(|(_, copy)| delta.users_copy(version, copy));
+            }
+        }
         // A change of users may have come after this state, so the next states need the record, too.
         self.users.retain(|users| users.recorded_after > last.revision);
         self.before.into_iter().chain([last]).for_each(|moments| delta.moments(moments));
@@ -296,6 +337,27 @@ mod tests {
         let states = records.iter().filter_map(|record| thinner.hear(record));
         let spans: Vec<_> = states.map(|state| (state.first, state.last)).collect();
         assert_eq!(spans, [(5, 5), (6, 6), (7, 7), (8, 8)]);
+    }
+
+    #[test]
+    fn a_state_keeps_the_copies_of_users_that_it_can_restore() {
+        let version = |revision: i64| UsersVersion { revision: revision as u64, is_enabled: true };
+        let mut delta = Builder::default();
+        for revision in 5..=8 {
+            delta.revision(revision, &[row(b"a", revision, false)]);
+            let time = Time(if revision < 8 { 0 } else { HOUR });
+            delta.moments(Moments { from: time, until: time, revision });
+            delta.users(revision, revision as u64);
+            delta.users_change(time, version(revision));
+            delta.users_copy(version(revision), &[revision as u8; 20]);
+        }
+        let mut thinner = Thinner::new(5, LIMITS);
+        let state =
+            read_delta(&delta.finish()).unwrap().iter().find_map(|record| thinner.hear(record)).unwrap();
+        let file = state.delta.finish();
+        let copy =
+            |revision| crate::decide::delta::users_copy(&read_delta(&file).unwrap(), version(revision));
+        assert_eq!([5, 6, 7].map(copy), [None, Some(vec![6; 20]), Some(vec![7; 20])]);
     }
 
     #[test]

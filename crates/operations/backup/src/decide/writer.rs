@@ -17,7 +17,7 @@ use super::{
     names::{DeltaName, Lineage},
     schedule::Schedule,
     time::{SECOND, Time},
-    users::UsersVersion,
+    users::{UsersVersion, recorder::Recorder},
 };
 
 /// Milliseconds of a monotonic clock.
@@ -142,8 +142,9 @@ pub struct Writer {
     lease: Option<i64>,
     /// The state that was recorded last.
     noted: Option<State>,
-    /// The last known version of users, and a revision and a time at which that version was still current.
-    users: Option<(UsersVersion, i64, Time)>,
+    pub(crate) users: Recorder,
+    /// See [`State::users`].
+    users_copied: Option<u64>,
     users_due: Millis,
     state_due: Millis,
     /// When the watch last made progress, or was up to date.
@@ -179,7 +180,8 @@ impl Writer {
             is_write_due: false,
             awaited: None,
             heard: time,
-            users: full.as_ref().map(|full| (full.users(), full.revision(), full.time())),
+            users: Recorder::new(full.as_ref()),
+            users_copied: state.and_then(|state| state.users),
             fulls: Fulls::new(full, repairs, now),
             is_hashing: false,
             hash_due: now + check_every,
@@ -313,8 +315,17 @@ impl Writer {
         }
         self.leases.answered();
         leases.into_iter().filter(|(_, ttl)| *ttl > 0).for_each(|(id, ttl)| self.open.lease(id, ttl));
-        if let Some(users) = users {
-            self.hear_users(users, revision, time);
+
+        if self.leases.take_overflow() {
+            self.fulls.want();
+        }
+        if let Some(users) = users
+            && self.users.hear(users, revision, time, &mut self.open)
+        {
+            self.fulls.want_users(users);
+        }
+        if self.leases.is_behind() {
+            self.ask(now);
         }
         if self.fulls.begin(&self.schedule, time, now) {
             let follows = self.since.map(|since| (since, self.stored));
@@ -336,18 +347,6 @@ impl Writer {
         self.close(now);
         self.store();
         Ok(())
-    }
-
-    /// Only full backups contain users, so a change to users requires a new full backup.
-    fn hear_users(&mut self, version: UsersVersion, revision: i64, time: Time) {
-        if let Some((known, since, unchanged)) = self.users
-            && known != version
-        {
-            self.open.users(since, version.revision);
-            self.open.users_change(unchanged, version);
-            self.fulls.want();
-        }
-        self.users = Some((version, revision, time));
     }
 
     /// Must be called when a write has finished. A delta that is not durable is retried after the next tick.
@@ -399,6 +398,9 @@ impl Writer {
             return;
         }
         let come = self.next - 1;
+        if let Some(version) = self.users.record(come, &mut self.open) {
+            self.users_copied = Some(version.number());
+        }
         if self.open.is_empty() {
             let Some(last) = self.moments.back().filter(|last| last.revision <= come).copied() else {
                 return;
@@ -442,6 +444,7 @@ impl Writer {
             since: self.since,
             writer: self.lease,
             ended: false,
+            users: self.users_copied,
         };
         self.push_state(state);
     }
@@ -635,6 +638,21 @@ mod tests {
             assert!(newest.0 + 10 >= second, "at {second}, the backup ends at {newest:?}");
         }
         assert_eq!(newest, (2000, 1005));
+    }
+
+    #[test]
+    fn a_burst_of_leases_does_not_wait_for_ticks() {
+        let mut writer = writer();
+        writer.add_leases((1..=120_000).collect());
+        let mut asked = 0;
+        loop {
+            writer.answered(answer(4), 1).unwrap();
+            let question = |work| if let Work::Ask(question) = work { Some(question) } else { None };
+            let Some(question) = std::iter::from_fn(|| writer.take_work()).find_map(question) else { break };
+            assert!(!question.leases.is_empty());
+            asked += question.leases.len();
+        }
+        assert_eq!(asked, 120_000);
     }
 
     #[test]

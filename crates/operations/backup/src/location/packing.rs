@@ -120,23 +120,24 @@ impl Packing {
         Form { gzip: self.is_compressed, age: !self.recipients.is_empty() }
     }
 
-    fn pack<W: Write>(&self, from: &mut dyn Read, out: W) -> io::Result<W> {
+    /// Packs what `fill` writes.
+    fn pack<W: Write>(&self, fill: impl FnOnce(&mut dyn Write) -> io::Result<()>, out: W) -> io::Result<W> {
         let Form { gzip, age } = self.form();
-        let squeeze = |from: &mut dyn Read, out: &mut dyn Write| {
+        let squeeze = |out: &mut dyn Write| {
             if gzip {
                 let mut squeezed = GzEncoder::new(out, Compression::fast());
-                io::copy(from, &mut squeezed)?;
+                fill(&mut squeezed)?;
                 squeezed.finish().map(drop)
             } else {
-                io::copy(from, out).map(drop)
+                fill(out)
             }
         };
         let mut out = out;
         if !age {
-            return squeeze(from, &mut out).map(|()| out);
+            return squeeze(&mut out).map(|()| out);
         }
         let mut encrypted = age::Writer::new(out, &self.recipients)?;
-        squeeze(from, &mut encrypted)?;
+        squeeze(&mut encrypted)?;
         encrypted.finish()
     }
 
@@ -171,16 +172,30 @@ pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The SHA-256 of a reader's entire contents, in hexadecimal.
-pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
-    let mut hash = Context::new(&SHA256);
-    let mut piece = vec![0; 64 << 10];
-    loop {
-        let length = from.read(&mut piece)?;
-        if length == 0 {
-            return Ok(hexadecimal(hash.finish().as_ref()));
-        }
-        hash.update(&piece[..length]);
+/// Hashes what is read through it.
+pub(crate) struct Hashed<R> {
+    from: R,
+    hash: Context,
+}
+
+impl<R: Read> Hashed<R> {
+    pub(crate) fn new(from: R) -> Hashed<R> {
+        Hashed { from, hash: Context::new(&SHA256) }
+    }
+
+    /// Reads the rest. Returns the SHA-256 of the entire contents, in hexadecimal.
+    pub(crate) fn finish(mut self) -> io::Result<String> {
+        let mut piece = vec![0; 64 << 10];
+        while self.read(&mut piece)? > 0 {}
+        Ok(hexadecimal(self.hash.finish().as_ref()))
+    }
+}
+
+impl<R: Read> Read for Hashed<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.from.read(buffer)?;
+        self.hash.update(&buffer[..length]);
+        Ok(length)
     }
 }
 
@@ -241,25 +256,22 @@ impl Target {
         }
     }
 
-    /// Packs a file. Returns the size and the SHA-256 of the packed file.
-    pub(crate) fn pack_file(&self, from: &LocalFile, to: &LocalFile) -> Result<(u64, String)> {
-        let mut plain = BufReader::with_capacity(COPY_BYTES, from.open().map_err(file(&from.path))?);
+    /// Packs what `fill` writes into a file. Returns the size and the SHA-256 of that file.
+    pub(crate) fn pack_file(
+        &self,
+        fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+        to: &LocalFile,
+    ) -> Result<(u64, String)> {
         let out = BufWriter::with_capacity(COPY_BYTES, to.create().map_err(file(&to.path))?);
         let out = Counted { file: out, hash: Context::new(&SHA256), bytes: 0 };
-        let mut out = self.packing.pack(&mut plain, out).map_err(file(&to.path))?;
+        let mut out = self.packing.pack(fill, out).map_err(file(&to.path))?;
         out.flush().map_err(file(&to.path))?;
         Ok((out.bytes, hexadecimal(out.hash.finish().as_ref())))
     }
 
-    /// Unpacks a copy of an object.
-    pub(crate) fn unpack_file(
-        &self,
-        name: &Name,
-        form: Form,
-        from: &LocalFile,
-        to: &LocalFile,
-    ) -> Result<()> {
-        let packed = BufReader::with_capacity(COPY_BYTES, from.open().map_err(file(&from.path))?);
+    /// Unpacks an object.
+    pub(crate) fn unpack_file(&self, name: &Name, form: Form, from: impl Read, to: &LocalFile) -> Result<()> {
+        let packed = BufReader::with_capacity(COPY_BYTES, from);
         let mut out = BufWriter::with_capacity(COPY_BYTES, to.create().map_err(file(&to.path))?);
         let unpacked = self.packing.unpack(form, packed).and_then(|mut plain| io::copy(&mut plain, &mut out));
         match unpacked {
@@ -286,7 +298,7 @@ impl Target {
         if form == Form::default() {
             return Ok(delta);
         }
-        let body = self.packing.pack(&mut &delta[..], Vec::new());
+        let body = self.packing.pack(|out| out.write_all(&delta), Vec::new());
         let body = body.map_err(|error| Error::Misused(format!("changes cannot be packed: {error}")))?;
         // Writers that cannot decrypt the delta need the checksums. For an unencrypted delta, writers compute the
         // checksums from its contents.
@@ -354,26 +366,32 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let key = Identity::new().unwrap();
         let plain = b"the same again and again, ".repeat(10_000);
-        let [from, to, back] = ["from", "to", "back"].map(|name| LocalFile::clear(dir.path().join(name)));
-        std::fs::write(&from.path, &plain).unwrap();
+        let [to, back] = ["to", "back"].map(|name| LocalFile::clear(dir.path().join(name)));
+
         let open = |packing| Target::open(dir.path().to_str().unwrap()).unwrap().packed(packing);
         for form in [1, 2, 3].map(|bits| Form { gzip: bits & 1 != 0, age: bits & 2 != 0 }) {
             let recipient = if form.age { key.recipient().to_string() } else { String::new() };
             let writer = open(Packing::new(form.gzip, &recipient).unwrap());
-            let (bytes, sum) = writer.pack_file(&from, &to).unwrap();
+            let (bytes, sum) = writer.pack_file(|out| out.write_all(&plain), &to).unwrap();
             assert_eq!(
-                (std::fs::metadata(&to.path).unwrap().len(), sha256(to.open().unwrap()).unwrap()),
+                (
+                    std::fs::metadata(&to.path).unwrap().len(),
+                    Hashed::new(to.open().unwrap()).finish().unwrap()
+                ),
                 (bytes, sum)
             );
             assert_eq!(bytes < plain.len() as u64 / 10, form.gzip);
             let name = Name::Owner;
-            assert_eq!(writer.unpack_file(&name, form, &to, &back).is_err(), form.age);
+            assert_eq!(writer.unpack_file(&name, form, to.open().unwrap(), &back).is_err(), form.age);
             let reader = open(Packing { identities: vec![key.clone()], ..Packing::default() });
-            reader.unpack_file(&name, form, &to, &back).unwrap();
+            reader.unpack_file(&name, form, to.open().unwrap(), &back).unwrap();
             assert!(std::fs::read(&back.path).unwrap() == plain);
             let packed = std::fs::read(&to.path).unwrap();
             std::fs::write(&to.path, &packed[..packed.len() / 2]).unwrap();
-            assert!(matches!(reader.unpack_file(&name, form, &to, &back), Err(Error::Object { .. })));
+            assert!(matches!(
+                reader.unpack_file(&name, form, to.open().unwrap(), &back),
+                Err(Error::Object { .. })
+            ));
         }
     }
 }

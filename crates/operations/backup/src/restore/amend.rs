@@ -2,11 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use bolt::Db;
 use mvcc::KeyValue;
 use ring::digest::{Context, SHA256};
-use types::{Revision, Write, bucket};
+use snapshots::{ledger::Ledger, walk::Row};
+use types::Revision;
 
-use crate::{Fate, database::Keys, decide::later::Follower, error::Result};
+use crate::{
+    Fate, database,
+    decide::later::Follower,
+    error::{Error, Result},
+};
 
 /// What a restore has changed because of what happened after its moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,10 +32,10 @@ pub struct Amendment {
 }
 
 impl Amendment {
-    pub(super) fn of(follower: &Follower<'_>, keys: &Keys) -> Result<Amendment> {
+    pub(super) fn of(follower: &Follower<'_>, db: &Db, keys: &Ledger) -> Result<Amendment> {
         let mut carried = Vec::new();
         for (key, value) in follower.decisions() {
-            if keys.value(key)?.as_deref() != value {
+            if database::value(db, keys, key)?.as_deref() != value {
                 carried.push((key.to_vec(), value.map(<[u8]>::to_vec)));
             }
         }
@@ -68,16 +74,16 @@ impl Amendment {
 
     /// The leases that lose all their keys. They are not restored, so a former holder cannot renew its lease, and learns
     /// that it holds nothing.
-    pub(super) fn emptied_leases(&self, keys: &Keys) -> BTreeSet<i64> {
-        let mut emptied: BTreeSet<i64> = keys.leases.iter().map(|(lease, _)| lease.0).collect();
-        for (lease, _) in keys.leases.iter().filter(|(_, key)| !self.replaces(key)) {
-            emptied.remove(&lease.0);
+    pub(super) fn emptied_leases(&self, keys: &Ledger) -> BTreeSet<i64> {
+        let mut emptied: BTreeSet<i64> = keys.leased().map(|pair| pair.lease).collect();
+        for pair in keys.leased().filter(|pair| !self.replaces(pair.key)) {
+            emptied.remove(&pair.lease);
         }
         emptied
     }
 
     /// The changes as the rows of a revision, each with whether it is a tombstone.
-    pub(super) fn rows(&self, revision: i64) -> impl Iterator<Item = (bool, Vec<u8>)> {
+    fn rows(&self, revision: i64) -> impl Iterator<Item = (bool, Vec<u8>)> {
         self.changes().map(move |(key, value)| {
             let tombstone = KeyValue { key, ..KeyValue::default() };
             let pair = value.map_or(tombstone, |value| KeyValue {
@@ -93,10 +99,13 @@ impl Amendment {
         })
     }
 
-    /// The writes that add [`Amendment::rows`] to a database. It must then be compacted beyond `revision`.
-    pub(super) fn writes(&self, revision: i64) -> impl Iterator<Item = Write> {
-        (0..).zip(self.rows(revision)).map(move |(sub, (is_tombstone, row))| {
-            Write::put(bucket::KEY, super::rows::row_key(Revision::new(revision, sub), is_tombstone), row)
-        })
+    /// Adds [`Amendment::rows`] to a database. It must then be compacted beyond `revision`.
+    pub(super) fn write(&self, revision: i64, db: &mut Db, keys: Ledger) -> Result<Ledger> {
+        let mut rows = keys.reopen();
+        for (sub, (is_tombstone, row)) in (0..).zip(self.rows(revision)) {
+            let row = Row::new(Revision::new(revision, sub), is_tombstone, &row).map_err(Error::Damaged)?;
+            super::rows::put(db, &mut rows, &row)?;
+        }
+        Ok(rows.finish())
     }
 }

@@ -9,14 +9,17 @@ use bolt::{BoltError, Db};
 use keyspace::Class;
 use prost::Message;
 use proto::leasepb;
-use snapshots::LocalFile;
-use types::{LeaseId, Revision, Write, bucket, bucket::meta};
+use snapshots::{
+    LocalFile,
+    ledger::{self, Contents, Ledger},
+};
+use types::{Revision, Write, bucket, bucket::meta};
 
-use super::{Purpose, amend::Amendment, check::Contents, later, plan::Chosen, rows, users};
+use super::{amend::Amendment, fit::Staged, later, plan::Chosen, rows, users};
 use crate::{
     HashRecord, Record, Time,
     archive::Archive,
-    database::{self, Keys, compare::Extent},
+    database::{self, compare::Extent},
     decide::catalogue::Choice,
     error::{Error, Result, file},
     full,
@@ -31,8 +34,8 @@ const NAMED_MAX: usize = 10;
 
 /// A database that a new member can start from.
 pub(super) struct Built {
-    pub(super) file: LocalFile,
-    /// What the member must have. It is not computed for a view.
+    pub(super) staged: Staged,
+    /// What the member must have.
     pub(super) contents: Contents,
     /// See [`super::Restored::leased`].
     pub(super) leased: u64,
@@ -42,7 +45,7 @@ pub(super) struct Built {
     pub(super) settled: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
-    /// The time of the full backup from which the users were restored.
+    /// See [`Plan::users_time`](crate::Plan::users_time).
     pub(super) users_time: Time,
     /// The last known time at which the restored revision was the newest.
     pub(super) time: Option<Time>,
@@ -54,21 +57,19 @@ pub(super) struct Built {
 pub(super) fn build(
     archive: &Archive,
     chosen: &Chosen,
-    purpose: Purpose,
+
     to: &LocalFile,
     report: &dyn Fn(&str),
 ) -> Result<Built> {
     let choice = &chosen.choice;
     let path = &to.path;
-    fetch(archive, choice, to)?;
-    let mut db = database::open(to, true)?;
-    let mut metadata = rows::add(archive, choice, &mut db)?;
+    let mut rows = ledger::Builder::default();
+    let mut db = fetch(archive, choice, to, &mut rows)?;
+    let (mut metadata, keys) = rows::add(archive, choice, &mut db, rows)?;
     let users = users::choose(archive, choice, &mut metadata, chosen.users, report)?;
-    if users != choice.full {
-        users::replace(archive, &users, &mut db, to)?;
-    }
+    users::replace(archive, &choice.full, &users, &mut db, to)?;
+
     report("checking the keys");
-    let keys = Keys::read(&db)?;
     let extent = Extent::of(&db)?;
     let hash = metadata.hash.filter(|hash| hash.compacted >= extent.compacted);
     let mut writes = Vec::new();
@@ -80,36 +81,26 @@ pub(super) fn build(
     }
     let compared = match &hash {
         // The full backup itself was compared when it was taken.
-        None => of_full(choice, extent, &db)?,
-        Some(hash) => match extent.compare(&db, hash)? {
-            Some(false) => return Err(differs(choice, hash)),
-            equal => equal.map(|_| *hash),
-        },
+        None => of_full(choice, extent, &keys),
+        Some(hash) => compare(choice, extent, &keys, hash)?,
     };
+    let staged = Staged { file: to.clone(), db, keys };
     let mut granted = std::mem::take(&mut metadata.granted);
-    let look = |horizon| later::find(archive, choice, horizon, &keys, to, &mut granted, report);
+    let look = |horizon| later::find(archive, choice, horizon, &staged, &mut granted, report);
     let amendment = chosen.horizon.map(look).transpose()?;
+    let Staged { file, mut db, keys } = staged;
     let exact = Amendment::default();
     let changes = amendment.as_ref().unwrap_or(&exact);
     chosen.check_agrees(changes)?;
     let emptied = changes.emptied_leases(&keys);
-    let mut missing = missing_leases(&db, &keys, path)?;
+    let mut missing = missing_leases(&db, &keys)?;
     missing.retain(|id| !emptied.contains(id));
     writes.extend(leases(archive, choice, &missing, granted, report));
     writes.extend(emptied.iter().map(|id| Write::delete(bucket::LEASE, id.to_be_bytes().to_vec())));
     // No client sees this revision: an amended state always has its revisions raised.
     let amended_at = choice.revision.saturating_add(1);
-    writes.extend(changes.writes(amended_at));
-    let mut contents = match purpose {
-        Purpose::Member => Contents::of(&db, &keys, |key| !changes.replaces(key))?,
-        Purpose::View => Contents::default(),
-    };
-    changes
-        .rows(amended_at)
-        .filter(|(is_tombstone, _)| !is_tombstone)
-        .for_each(|(_, row)| contents.add(&row));
-    let is_claim = |key: &[u8]| Class::of(key, true) == Class::Claim && !changes.replaces(key);
-    let leased = keys.leases.iter().filter(|(_, key)| is_claim(key)).count() as u64;
+    let keys = changes.write(amended_at, &mut db, keys)?;
+    let leased = keys.leased().filter(|pair| Class::of(pair.key, true) == Class::Claim).count() as u64;
     // A compaction keeps the tombstones of its own revision.
     let settled = if changes.is_empty() { choice.revision } else { amended_at.saturating_add(1) };
     let broken = damaged(path);
@@ -120,13 +111,13 @@ pub(super) fn build(
     let fulls = archive.catalogue.history(choice.full.name.lineage).map_or(&[][..], |history| &history.fulls);
     Ok(Built {
         quota: fulls.iter().rev().find_map(|full| full.seal.quota),
-        file: to.clone(),
-        contents,
+        contents: keys.contents(),
+        staged: Staged { file, db, keys },
         leased,
         amendment,
         settled,
         compared,
-        users_time: users.time(),
+        users_time: users.in_plan(),
         time: metadata.time,
     })
 }
@@ -134,6 +125,19 @@ pub(super) fn build(
 pub(super) fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
     let path = path.display().to_string();
     move |error| Error::Damaged(format!("the database {path}: {error}"))
+}
+
+/// Compares the keys with a hash of the cluster. Returns the hash, unless they cannot be compared.
+pub(super) fn compare(
+    choice: &Choice,
+    extent: Extent,
+    keys: &Ledger,
+    hash: &HashRecord,
+) -> Result<Option<HashRecord>> {
+    match extent.compare(keys, hash) {
+        Some(false) => Err(differs(choice, hash)),
+        equal => Ok(equal.map(|_| *hash)),
+    }
 }
 
 fn differs(choice: &Choice, hash: &HashRecord) -> Error {
@@ -146,32 +150,33 @@ fn differs(choice: &Choice, hash: &HashRecord) -> Error {
 }
 
 /// The old cluster's hash that the full backup was verified against when it was taken.
-fn of_full(choice: &Choice, extent: Extent, db: &Db) -> Result<Option<HashRecord>> {
+fn of_full(choice: &Choice, extent: Extent, keys: &Ledger) -> Option<HashRecord> {
     let is_there = |hash: &HashRecord| hash.revision >= extent.compacted;
-    let Some(known) = choice.full.seal.hash.filter(is_there) else { return Ok(None) };
+    let known = choice.full.seal.hash.filter(is_there)?;
     if !choice.full.form.age {
-        return Ok(Some(known));
+        return Some(known);
     }
     // The seal of an encrypted full backup does not contain the hash. It only says that the keys matched, so the hash
     // can be computed.
-    Ok(extent.hash(db, &known)?.map(|hash| HashRecord { hash, ..known }))
+    extent.hash(keys, &known).map(|hash| HashRecord { hash, ..known })
 }
 
 /// Copies the full backup, compares it with its seal, and removes the digest at its end.
-fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
-    full::fetch(&archive.target, &choice.full, to)?;
+fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile, rows: &mut ledger::Builder) -> Result<Db> {
+    let layout = full::fetch(&archive.target, &choice.full, to, &mut |row| rows.add(row))?;
     let path = &to.path;
     let opened = to.open_as(vfs::OpenMode::ReadWrite).map_err(file(path))?;
     let len = opened.len().map_err(file(path))?;
-    opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
+    opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))?;
+    database::open_checked(to, true, Some(layout))
 }
 
 /// The leases that keys refer to, but that the full backup lacks.
-pub(super) fn missing_leases(db: &Db, keys: &Keys, path: &Path) -> Result<Vec<i64>> {
-    let named: BTreeSet<LeaseId> = keys.leases.iter().map(|(lease, _)| *lease).collect();
+pub(super) fn missing_leases(db: &Db, keys: &Ledger) -> Result<Vec<i64>> {
+    let named: BTreeSet<i64> = keys.leased().map(|pair| pair.lease).collect();
     let mut missing = Vec::new();
-    for LeaseId(id) in named {
-        if db.snapshot().get(bucket::LEASE, &id.to_be_bytes()).map_err(damaged(path))?.is_none() {
+    for id in named {
+        if db.snapshot().get(bucket::LEASE, &id.to_be_bytes()).map_err(database::compact::broken)?.is_none() {
             missing.push(id);
         }
     }

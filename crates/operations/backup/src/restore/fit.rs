@@ -1,9 +1,14 @@
 //! Makes a restored database fit the quota of its cluster.
 
-use snapshots::LocalFile;
+use bolt::Db;
+use snapshots::{LocalFile, ledger::Ledger};
 
 use crate::{
-    database::{self, compact::compact, compare::Extent, shrink::shrink},
+    database::{
+        compact::compact,
+        compare::Extent,
+        shrink::{is_bloated, shrink},
+    },
     error::Result,
 };
 
@@ -21,9 +26,18 @@ pub(crate) enum OldRevisions {
     Kept,
 }
 
+/// A database that is being restored.
+pub(crate) struct Staged {
+    pub(crate) file: LocalFile,
+    /// It stays open, because opening it reads all of it.
+    pub(crate) db: Db,
+    pub(crate) keys: Ledger,
+}
+
 /// A database that a member can start from.
 pub(crate) struct Fitted {
     pub(crate) file: LocalFile,
+    pub(crate) db: Db,
     pub(crate) bytes: u64,
     /// The last revision that has a row.
     pub(crate) last_row: i64,
@@ -32,7 +46,7 @@ pub(crate) struct Fitted {
 
 /// Compacts and shrinks the database of `revision`. `quota` is as [`crate::Seal::quota`].
 pub(crate) fn fit(
-    file: LocalFile,
+    Staged { mut file, mut db, mut keys }: Staged,
     revision: i64,
     old: OldRevisions,
     quota: Option<i64>,
@@ -40,7 +54,7 @@ pub(crate) fn fit(
 ) -> Result<Fitted> {
     // A negative quota means that there is none.
     let quota = u64::try_from(quota.unwrap_or(QUOTA_DEFAULT)).unwrap_or(u64::MAX);
-    let mut db = database::open(&file, true)?;
+
     let is_too_large = db.size_in_use() > quota - quota / ROOM_SHARE;
     if old == OldRevisions::Kept && is_too_large {
         report(&format!(
@@ -48,15 +62,26 @@ pub(crate) fn fit(
         ));
     }
     let is_compacted = old == OldRevisions::Dropped || is_too_large;
-    if is_compacted {
-        compact(&mut db, revision)?;
+    let before = keys.bytes();
+    let gone = if is_compacted { keys.compact(revision) } else { Vec::new() };
+    if is_bloated(&db, (before - keys.bytes()) as f64 / before.max(1) as f64) {
+        if is_compacted {
+            // The rewrite leaves the rows out.
+            compact(&mut db, revision, &[])?;
+        }
+        (db, file) = shrink(db, &file, &keys.into_rows())?;
+    } else if is_compacted {
+        compact(&mut db, revision, &gone)?;
+        // Few rows on many leaves: each leaf was written anew, and has left a gap.
+        if is_bloated(&db, 0.0) {
+            (db, file) = shrink(db, &file, &keys.into_rows())?;
+        }
     }
-    let (db, file) = shrink(db, file)?;
     let bytes = db.size();
     if bytes >= quota {
         report(&format!(
             "Warning: the database has {bytes} bytes, so members refuse writes with a quota of {quota}: start them with a larger --quota-backend-bytes"
         ));
     }
-    Ok(Fitted { file, bytes, last_row: Extent::of(&db)?.last_row, is_compacted })
+    Ok(Fitted { file, bytes, last_row: Extent::of(&db)?.last_row, is_compacted, db })
 }

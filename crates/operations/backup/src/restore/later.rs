@@ -13,11 +13,10 @@ use proto::leasepb;
 use snapshots::LocalFile;
 use types::{Revision, bucket};
 
-use super::{amend::Amendment, build::damaged};
+use super::{amend::Amendment, build::damaged, fit::Staged};
 use crate::{
     Full, Horizon, Record,
     archive::Archive,
-    database::{self, Keys},
     decide::{
         catalogue::Choice,
         later::{
@@ -36,8 +35,8 @@ const UNREADABLE_MAX: usize = 32;
 /// Maximum number of new listings in a row that bring the search no further.
 const LISTINGS_MAX: u32 = 3;
 
-/// Finds how the keys of the moment must be amended. `ttls` gets the TTLs that are seen for their leases. Full backups are
-/// fetched to a file beside `database`.
+/// Finds how the keys of the moment must be amended. `ttls` gets the TTLs that are seen for their leases. Full backups that
+/// cannot be read in place are fetched to a file beside the database.
 ///
 /// # Errors
 /// If the location does not answer. Single objects that cannot be read are reported, and count as missing: they may be
@@ -46,21 +45,20 @@ pub(super) fn find(
     archive: &Archive,
     choice: &Choice,
     horizon: Horizon,
-    keys: &Keys,
-    database: &LocalFile,
+    Staged { file, db, keys }: &Staged,
     ttls: &mut BTreeMap<i64, i64>,
     report: &dyn Fn(&str),
 ) -> Result<Amendment> {
     let moment =
         Position { lineage: choice.full.name.lineage, revision: choice.revision, is_after_gap: false };
-    let existed = |key: &[u8]| keys.has(key);
+    let existed = |key: &[u8]| keys.written_at(key).is_some();
     let mut reader = Reader {
         follower: Follower::new(&existed, keys.leased()),
         at: moment,
-        leases: keys.leases.iter().map(|(lease, _)| lease.0).collect(),
+        leases: keys.leased().map(|pair| pair.lease).collect(),
         ttls,
         last_full: None,
-        scratch: database.beside("later"),
+        scratch: file.beside("later"),
         report,
     };
     let fork =
@@ -94,7 +92,7 @@ pub(super) fn find(
             error => return Err(error),
         }
     }
-    let mut amendment = Amendment::of(&reader.follower, keys)?;
+    let mut amendment = Amendment::of(&reader.follower, db, keys)?;
     amendment.seen_until = (reader.at != moment).then_some(reader.at.revision);
     amendment.is_partial = reader.at.is_after_gap || !unreadable.is_empty() || fork.is_some();
     Ok(amendment)
@@ -175,8 +173,7 @@ impl Reader<'_> {
     fn full(&mut self, archive: &Archive, full: &Full, after: Option<i64>) -> Result<()> {
         (self.report)(&format!("looking for later changes in the full backup at {}", full.time()));
         let fetched = Draft(self.scratch.clone());
-        full::fetch(&archive.target, full, &fetched.0)?;
-        let db = database::open(&fetched.0, false)?;
+        let db = full::open(&archive.target, full, || Ok(fetched.0.clone()), &mut |_| {})?;
         let broken = damaged(&fetched.0.path);
         if let Some(after) = after {
             self.rows(&db, after).map_err(&broken)?;

@@ -62,7 +62,7 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
             plan.full_time
         ))
     })?;
-    let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfFull);
+    let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfPlan);
     Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users, horizon })
 }
 

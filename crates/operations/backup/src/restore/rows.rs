@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use bolt::Db;
+use bolt::{Db, Snapshot};
+use snapshots::{
+    ledger::{self, Ledger, row_name},
+    walk::Row,
+};
 use types::{Revision, Write, bucket};
 
 use crate::{
@@ -35,28 +39,56 @@ pub(crate) struct DeltaMetadata {
     pub(crate) time: Option<Time>,
 }
 
-/// Adds all revisions after the full backup to its database.
-pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<DeltaMetadata> {
-    let mut metadata = DeltaMetadata::default();
+/// Adds all revisions after the full backup to its database, which has these `rows`.
+pub(crate) fn add(
+    archive: &Archive,
+    choice: &Choice,
+    db: &mut Db,
+    mut rows: ledger::Builder,
+) -> Result<(DeltaMetadata, Ledger)> {
     let mut waiting = 0;
-    let mut history = OneHistory::new(choice);
-    for name in &choice.deltas {
-        archive.read_records(*name, |records| {
-            history.check(*name, records, db)?;
-            metadata.hear_users(records);
-            for record in records {
-                waiting += metadata.hear(record, choice, db)?;
-            }
-            Ok(())
-        })?;
+    let metadata = read(archive, choice, &db.snapshot(), &mut |row| {
+        put(db, &mut rows, row)?;
+        waiting += row.bytes.len();
         if waiting >= COMMIT_BYTES {
             waiting = 0;
             db.commit().map_err(broken)?;
         }
-    }
+        Ok(())
+    })?;
     db.commit().map_err(broken)?;
+    let mut keys = rows.finish();
+    // Without this, a member restored from reduced changes would count versions wrongly until its next start.
     if let Some(at) = choice.reduced {
-        compact(db, at)?;
+        compact(db, at, &keys.compact(at))?;
+    }
+    Ok((metadata, keys))
+}
+
+/// Writes a row to a database and to its ledger.
+pub(super) fn put(db: &mut Db, rows: &mut ledger::Builder, row: &Row<'_>) -> Result<()> {
+    rows.add(row);
+    db.apply(&Write::put(bucket::KEY, row_name(row.at, row.is_tombstone), row.bytes.to_vec())).map_err(broken)
+}
+
+/// Receives the rows of deltas. Deltas overlap, so a row may come twice.
+type Visit<'a> = &'a mut dyn FnMut(&Row<'_>) -> Result<()>;
+
+/// Shows each row after the `full` backup to `visit`.
+pub(super) fn read(
+    archive: &Archive,
+    choice: &Choice,
+    full: &Snapshot,
+    visit: Visit<'_>,
+) -> Result<DeltaMetadata> {
+    let mut metadata = DeltaMetadata::default();
+    let mut history = OneHistory::new(choice);
+    for name in &choice.deltas {
+        archive.read_records(*name, |records| {
+            history.check(*name, records, full)?;
+            metadata.hear_users(*name, records);
+            records.iter().try_for_each(|record| metadata.hear(record, choice, visit))
+        })?;
     }
     Ok(metadata)
 }
@@ -78,13 +110,13 @@ impl OneHistory<'_> {
         OneHistory { choice, hashes: hashes.into_iter().collect() }
     }
 
-    fn check(&mut self, name: DeltaName, records: &[Record<'_>], db: &Db) -> Result<()> {
+    fn check(&mut self, name: DeltaName, records: &[Record<'_>], snapshot: &Snapshot) -> Result<()> {
         let forked = |revision, other: &Name| {
             let objects = [other.to_string(), Name::Delta(name).to_string()];
             Err(Error::Forked(Fork { lineage: name.lineage, revision, objects }.into()))
         };
         let full = &self.choice.full;
-        let snapshot = db.snapshot();
+
         // Deltas come in the order of their first revisions.
         self.hashes = self.hashes.split_off(&(name.first.saturating_sub(1), 0));
         for record in records {
@@ -100,7 +132,7 @@ impl OneHistory<'_> {
                     if full.seal.compacted < revision && revision <= full.revision() =>
                 {
                     for (sub, (tombstone, row)) in (0..).zip(rows) {
-                        let key = row_key(Revision::new(revision, sub), tombstone);
+                        let key = row_name(Revision::new(revision, sub), tombstone);
                         if snapshot.get(bucket::KEY, &key).map_err(broken)?.as_deref() != Some(row) {
                             return forked(revision, &full.object());
                         }
@@ -113,43 +145,34 @@ impl OneHistory<'_> {
     }
 }
 
-pub(super) fn row_key(at: Revision, tombstone: bool) -> Vec<u8> {
-    if tombstone { at.encode_tombstone().to_vec() } else { at.encode().to_vec() }
-}
-
 impl DeltaMetadata {
     /// Collects the information about users from the records of a delta.
-    pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
+    pub(crate) fn hear_users(&mut self, name: DeltaName, records: &[Record<'_>]) {
         // Deltas without stamps come from the first release, in which a recorded time does not imply that the users
         // were checked.
         let is_checked = matches!(records.last(), Some(Record::Stamp(_)));
         for record in records {
-            self.users.add(record);
+            self.users.add(name, record);
             if let (Record::Moments(moments), true) = (record, is_checked) {
                 self.checked_users = self.checked_users.max(Some((moments.revision, moments.until)));
             }
         }
     }
 
-    /// Processes a record. Returns the number of bytes that it added to the database.
-    fn hear(&mut self, record: &Record<'_>, choice: &Choice, db: &mut Db) -> Result<usize> {
+    fn hear(&mut self, record: &Record<'_>, choice: &Choice, visit: Visit<'_>) -> Result<()> {
         let first = choice.full.revision() + 1;
         let last = choice.revision;
-        // Returns the size of the row.
-        let mut put = |at: Revision, tombstone: bool, row: &[u8]| {
-            db.apply(&Write::put(bucket::KEY, row_key(at, tombstone), row.to_vec())).map_err(broken)?;
-            Ok::<_, Error>(row.len())
-        };
-        let mut added = 0;
+        let mut put =
+            |at, tombstone, row: &[u8]| visit(&Row::new(at, tombstone, row).map_err(Error::Damaged)?);
         match *record {
             Record::Revision { revision, rows } if (first..=last).contains(&revision) => {
                 for (sub, (tombstone, row)) in rows.enumerate() {
                     let at = Revision::new(revision, i64::try_from(sub).unwrap_or(i64::MAX));
-                    added += put(at, tombstone, row)?;
+                    put(at, tombstone, row)?;
                 }
             }
             Record::Newest { at, tombstone, row } if (first..=last).contains(&at.main) => {
-                added = put(at, tombstone, row)?;
+                put(at, tombstone, row)?;
             }
             Record::Lease { id, ttl } => {
                 self.granted.insert(id, ttl);
@@ -162,6 +185,6 @@ impl DeltaMetadata {
             }
             _ => {}
         }
-        Ok(added)
+        Ok(())
     }
 }

@@ -13,7 +13,7 @@ use vfs::SimDisk;
 use super::*;
 use crate::{
     Fate, Row,
-    database::{self, Keys, compact::compact},
+    database::{self, compact::compact},
     decide::{delta::Builder, names::DeltaName},
     simulated,
 };
@@ -84,7 +84,12 @@ impl Scene {
         let mut db = Db::open(Arc::new(SimDisk::new()), Path::new("/db"), Options::default()).unwrap();
         bucket::ALL.into_iter().for_each(|name| db.create_bucket(name).unwrap());
         for (at, row) in self.rows() {
-            db.apply(&Write::put(bucket::KEY, rows::row_key(at, row.tombstone), row.row.clone())).unwrap();
+            db.apply(&Write::put(
+                bucket::KEY,
+                snapshots::ledger::row_name(at, row.tombstone),
+                row.row.clone(),
+            ))
+            .unwrap();
         }
         for &id in &self.leases {
             let lease = leasepb::Lease { id, ttl: 30, remaining_ttl: 0 }.encode_to_vec();
@@ -92,7 +97,8 @@ impl Scene {
         }
         db.commit().unwrap();
         if compacted > 0 {
-            compact(&mut db, compacted).unwrap();
+            let gone = database::rows(&db).unwrap().finish().compact(compacted);
+            compact(&mut db, compacted, &gone).unwrap();
         }
         let image = db.snapshot().image();
         let mut file = vec![0; image.len() as usize];
@@ -121,6 +127,17 @@ impl Scene {
         self.dir.path().join("backup").join(Name::Delta(name).to_string())
     }
 
+    /// Stores a delta without revisions.
+    fn notes(&self, delta: &Builder) {
+        let last = self.revision();
+        self.target
+            .write_delta(
+                DeltaName { lineage: LINEAGE, first: last + 1, last, time: Time(9), is_thinned: false },
+                delta,
+            )
+            .unwrap();
+    }
+
     /// The restore of the moment, or of a plan, into a directory with this name.
     fn settings(&self, dir: &str, plan: Option<String>) -> Restore {
         Restore {
@@ -145,7 +162,7 @@ impl Scene {
         let restored = restore(settings, &|line| self.said.borrow_mut().push_str(line))?;
         restored.check(&settings.member)?;
         let db = database::open(&database_of(settings), false)?;
-        let rows = Keys::read(&db)?.rows()?;
+        let rows = database::served_rows(&db)?;
         let keys =
             rows.iter().map(|row| String::from_utf8_lossy(KeyValue::decode(row).unwrap().key).into_owned());
         let leases = snapshots::small_state::rows_of(&db.snapshot(), bucket::LEASE).unwrap();
@@ -246,7 +263,7 @@ fn damage_after_the_moment_is_reported_and_passed() {
 #[test]
 fn the_check_finds_a_directory_that_does_not_hold_the_plan() {
     let scene = Scene::new();
-    let data = rows::row_key(Revision::new(2, 0), false);
+    let data = snapshots::ledger::row_name(Revision::new(2, 0), false);
     let mut other = Vec::new();
     KeyValue { key: b"data", value: b"other", ..KeyValue::default() }.encode(&mut other);
     for (dir, write, flaw) in [
@@ -262,5 +279,66 @@ fn the_check_finds_a_directory_that_does_not_hold_the_plan() {
         drop(db);
         let found = restored.check(&settings.member).unwrap_err().to_string();
         assert!(found.contains(flaw), "{found}");
+    }
+}
+
+#[test]
+fn a_view_has_the_wanted_keys_and_refuses_what_a_restore_refuses() {
+    let mut scene = Scene::new();
+    scene.delete(&["one"]);
+    scene.put("other", 0);
+    scene.put("data", 0);
+    scene.delta(MOMENT + 1, false);
+    scene.delta(MOMENT + 2, false);
+    let source = crate::past::Source::Backup { target: scene.target.clone(), lineage: None };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let view = |until| {
+        let state = runtime.block_on(source.state(until, vec![types::KeyRange::new("o", "z")], &|_| {}))?;
+        let all = proto::etcdserverpb::RangeRequest { range_end: "\0".into(), ..Default::default() };
+        Ok::<_, Error>(Vec::from_iter(state.range(&all)?.kvs.into_iter().map(|pair| pair.key)))
+    };
+    assert_eq!(view(Until::Revision(MOMENT)).unwrap(), ["one", "two"]);
+    assert_eq!(view(Until::Newest).unwrap(), ["other", "two"]);
+
+    let right = scene.rows().fold(crc32c::crc32c(b"key"), |hash, (at, row)| {
+        crc32c::crc32c_append(
+            hash,
+            &[snapshots::ledger::row_name(at, row.tombstone), row.row.clone()].concat(),
+        )
+    });
+    for hash in [right, right ^ 1] {
+        let mut delta = Builder::default();
+        delta.hash(HashRecord { time: Time(9), revision: scene.revision(), compacted: -1, hash });
+        scene.notes(&delta);
+        let restored =
+            scene.run(&Restore { until: Until::Newest, ..scene.settings(&hash.to_string(), None) });
+        assert_eq!([view(Until::Newest).is_ok(), restored.is_ok()], [hash == right; 2]);
+    }
+}
+
+#[test]
+fn a_lost_or_unreadable_copy_of_users_is_reported() {
+    let scene = Scene::new();
+    let version = crate::decide::users::UsersVersion { revision: 4, is_enabled: false };
+    let state = crate::State {
+        format: crate::FORMAT,
+        revision: MOMENT,
+        users: Some(version.number()),
+        ..Default::default()
+    };
+    crate::full::write_document(&scene.target, &Name::State(LINEAGE), &state).unwrap();
+    for (dir, copy) in [
+        ("lost", None),
+        ("unreadable", Some(vec![7; 40])),
+        ("intact", database::users::Users::default().pack()),
+    ] {
+        if let Some(copy) = copy {
+            let mut delta = Builder::default();
+            delta.users(MOMENT, version.revision);
+            delta.users_copy(version, &copy);
+            scene.notes(&delta);
+        }
+        assert_eq!(scene.restored(dir), EXACT);
+        assert_eq!(scene.said.take().contains("the backup lacks this change"), dir != "intact", "{dir}");
     }
 }

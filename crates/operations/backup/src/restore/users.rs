@@ -1,17 +1,22 @@
 //! Gives a restored database the users, roles and permissions as of the restored state, or reports that it cannot.
 
-use bolt::{BoltError, Db};
+use bolt::Db;
 use snapshots::LocalFile;
-use types::{Write, bucket};
 
-use super::{build::damaged, rows::DeltaMetadata};
+use super::rows::DeltaMetadata;
 use crate::{
     Full, Record, Time,
     archive::Archive,
-    database,
-    decide::{catalogue::Choice, users::UsersFrom},
-    error::{Error, Result, file},
+    database::users::Users,
+    decide::{
+        catalogue::Choice,
+        delta::users_copy,
+        names::Name,
+        users::{Changes, Holder, UsersFrom},
+    },
+    error::{Error, Result},
     full,
+    location::Draft,
 };
 
 /// Maximum number of deltas to read beyond the restored revision. The first release noticed changes of users up to ten
@@ -23,59 +28,99 @@ const AHEAD_MAX: usize = 16;
 pub(super) enum Wanted {
     /// The users as of the restored revision, or as of the time if one is given.
     OfMoment(Option<Time>),
-    /// The users of the full backup that was taken at this time. The other members were restored with these users.
-    OfFull(Time),
+    /// The users with which the other members were restored; see [`Holder::in_plan`].
+    OfPlan(Time),
 }
 
-/// Chooses the full backup whose users are restored.
-pub(super) fn choose(
-    archive: &Archive,
-    choice: &Choice,
+/// Chooses the object whose users are restored.
+pub(super) fn choose<'a>(
+    archive: &'a Archive,
+    choice: &'a Choice,
     metadata: &mut DeltaMetadata,
     wanted: Wanted,
     report: &dyn Fn(&str),
-) -> Result<Full> {
+) -> Result<Holder<'a>> {
     let history = archive.catalogue.history(choice.full.name.lineage);
     let fulls = history.map_or(&[][..], |history| &history.fulls);
     let time = match wanted {
         Wanted::OfMoment(time) => time,
-        Wanted::OfFull(time) => {
-            let gone = || {
-                Error::Missing(format!(
-                    "the plan takes its users from the full backup of {time}, which is gone"
-                ))
-            };
-            return fulls.iter().find(|full| full.time() == time).cloned().ok_or_else(gone);
+        Wanted::OfPlan(planned) => {
+            let find = |users: &Changes| users.holders(fulls).find(|holder| holder.in_plan() == planned);
+            find_copies(archive, choice, &mut metadata.users, |users| find(users).is_some());
+            let gone =
+                "the plan takes its users from a part of the backup which is gone: restore all members again";
+            return find(&metadata.users).ok_or_else(|| Error::Missing(gone.to_owned()));
         }
     };
     let is_known = read_ahead(archive, choice, metadata);
-    let full = match metadata.users.choose(&choice.full, fulls, choice.revision, time) {
-        UsersFrom::Base => &choice.full,
-        UsersFrom::Later { full, since } => {
-            report(&format!(
-                "users, roles or permissions were changed after revision {since}: they are restored from the full backup at {}",
-                full.time()
-            ));
-            full
-        }
-        UsersFrom::Lost { full, since } => {
-            report(&format!(
-                "Warning: users, roles or permissions were changed after revision {since}, and the backup lacks this change. \
-                 They are restored as they were at {}: check them before clients connect",
-                full.time()
-            ));
-            return Ok(full.clone());
+    let choose = |users: &Changes| users.choose(&choice.full, fulls, choice.revision, time);
+    find_copies(archive, choice, &mut metadata.users, |users| {
+        matches!(choose(users), UsersFrom::Base | UsersFrom::Later { holder: Holder::Delta(..), .. })
+    });
+    let state = history.and_then(|history| history.state);
+    let passed =
+        state.filter(|state| state.revision <= choice.revision && time.is_none_or(|time| state.time <= time));
+    let is_outdated =
+        |holder: Holder<'_>| passed.and_then(|state| state.users) > Some(holder.version().number());
+    let base = Holder::Full(&choice.full);
+    let holder = match choose(&metadata.users) {
+        UsersFrom::Lost { holder, since } => return Ok(lost(holder, since, report)),
+        UsersFrom::Base if is_outdated(base) => return Ok(lost(base, choice.full.revision(), report)),
+        UsersFrom::Later { holder, since } if is_outdated(holder) => return Ok(lost(holder, since, report)),
+        UsersFrom::Base => base,
+        UsersFrom::Later { holder, since } => {
+            if let Holder::Full(full) = holder {
+                report(&format!(
+                    "users, roles or permissions were changed after revision {since}: they are restored from the full backup at {}",
+                    full.time()
+                ));
+            }
+            holder
         }
     };
     // A later full backup with the same users confirms that the users have not changed.
-    let confirms = |later: &Full| later.revision() >= choice.revision && later.users() == full.users();
+    let confirms = |later: &Full| later.revision() >= choice.revision && later.users() == holder.version();
     if !is_known && !fulls.iter().any(confirms) {
-        let time = metadata.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));
+        let time = metadata.checked_users.map_or(time_of(holder), |(_, time)| time.max(time_of(holder)));
         report(&format!(
             "Warning: if users, roles or permissions were changed after {time}, the backup may lack those changes"
         ));
     }
-    Ok(full.clone())
+    Ok(holder)
+}
+
+/// The object has all changes of users up to this time.
+fn time_of(holder: Holder<'_>) -> Time {
+    match holder {
+        Holder::Full(full) => full.time(),
+        Holder::Delta(name, _) => name.time,
+    }
+}
+
+fn lost<'a>(holder: Holder<'a>, since: i64, report: &dyn Fn(&str)) -> Holder<'a> {
+    report(&format!(
+        "Warning: users, roles or permissions were changed after revision {since}, and the backup lacks this change. \
+         They are restored as they were at {}: check them before clients connect",
+        time_of(holder)
+    ));
+    holder
+}
+
+/// A copy can be in a later delta than its change.
+fn find_copies(archive: &Archive, choice: &Choice, users: &mut Changes, is_found: impl Fn(&Changes) -> bool) {
+    let Some(history) = archive.catalogue.history(choice.full.name.lineage) else { return };
+    let next_state = history.thinned.iter().filter(|state| state.first == choice.revision.saturating_add(1));
+    let later = history.deltas.iter().filter(|delta| delta.first > choice.revision.saturating_add(1));
+    for name in next_state.chain(later.take(2 * AHEAD_MAX)) {
+        if is_found(users) {
+            return;
+        }
+        // Without the copy, the caller warns or fails.
+        let _ = archive.read_records(*name, |records| {
+            records.iter().for_each(|record| users.add_copy(*name, record));
+            Ok(())
+        });
+    }
 }
 
 /// Adds the changes of users that were noticed after the restored revision was stored. Returns whether the writer has checked
@@ -92,7 +137,7 @@ fn read_ahead(archive: &Archive, choice: &Choice, metadata: &mut DeltaMetadata) 
             return true;
         }
         let hear = |records: &[Record<'_>]| {
-            metadata.hear_users(records);
+            metadata.hear_users(*name, records);
             Ok(())
         };
         // The restore does not depend on these deltas.
@@ -106,25 +151,25 @@ fn read_ahead(archive: &Archive, choice: &Choice, metadata: &mut DeltaMetadata) 
     is_known(metadata) || is_recorded
 }
 
-/// Replaces the users, roles and permissions of a database with the ones in a full backup.
-pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, beside: &LocalFile) -> Result<()> {
-    let other = beside.beside("users");
-    full::fetch(&archive.target, full, &other)?;
-    let broken = damaged(&other.path);
-    let theirs = database::open(&other, false)?;
-    for name in [bucket::AUTH, bucket::AUTH_USERS, bucket::AUTH_ROLES] {
-        let rows = |db: &Db| -> std::result::Result<Vec<_>, BoltError> {
-            let mut cursor = db.snapshot().cursor(name)?;
-            std::iter::from_fn(|| cursor.next().transpose()).collect()
-        };
-        for (key, _) in rows(db).map_err(&broken)? {
-            db.apply(&Write::delete(name, key)).map_err(&broken)?;
+/// Gives the database of the full backup `base` the users, roles and permissions that `holder` has.
+pub(super) fn replace(
+    archive: &Archive,
+    base: &Full,
+    holder: &Holder<'_>,
+    db: &mut Db,
+    beside: &LocalFile,
+) -> Result<()> {
+    let users = match *holder {
+        Holder::Full(full) if full == base => return Ok(()),
+        Holder::Full(full) => {
+            let spare = Draft(beside.beside("users"));
+            Users::read(&full::open(&archive.target, full, || Ok(spare.0.clone()), &mut |_| {})?.snapshot())?
         }
-        for (key, value) in rows(&theirs).map_err(&broken)? {
-            db.apply(&Write::put(name, key, value)).map_err(&broken)?;
-        }
-    }
-    db.commit().map_err(&broken)?;
-    drop(theirs);
-    std::fs::remove_file(&other.path).map_err(file(&other.path))
+        Holder::Delta(name, version) => archive.delta(name, |records| {
+            let damaged =
+                || archive.target.damaged(&Name::Delta(name), "its users cannot be read".to_owned());
+            users_copy(records, version).and_then(|copy| Users::unpack(&copy)).ok_or_else(damaged)
+        })?,
+    };
+    users.write(db)
 }

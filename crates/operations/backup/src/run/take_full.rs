@@ -9,7 +9,7 @@ use crate::{
         names::{FullName, Lineage, Name},
     },
     error::{Error, Result, file},
-    full::{check, check_current, pack, write_document},
+    full::{check_current, prepare, store},
     location::Target,
     source::Source,
 };
@@ -72,15 +72,14 @@ pub(crate) fn take(
         Err(_) => Source::without_timeout(settings).await?.hash(revision).await,
         answer => answer,
     };
-    let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;
+    let (draft, revision, seal) = prepare(target, draft, |revision| runtime.block_on(hash(revision)))?;
     // Without a quorum, any member's data is better than none. The seal records that there was no quorum.
     if !without_quorum {
         check_current(revision, now.revision)?;
     }
-    let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, link, quota, ..seal })?;
+    let seal = Seal { follows, without_quorum, link, quota, ..seal };
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
-    target.take(&full.object().to_string(), &draft.0)?;
-    write_document(target, &Name::Seal(full.name), &full.seal)?;
+    store(target, &full, &draft)?;
     renew_documents(target);
     report(Event::Full { revision, bytes: full.seal.bytes, took: begun.elapsed() });
     Ok(full)

@@ -15,19 +15,20 @@ use crate::{
         jobs::Job,
         names::Lineage,
         retention::judged_at,
-        writer::{Answer, Begin, Millis, Question, Work, Writer},
+        writer::{Begin, Millis, Work, Writer},
     },
     error::{Error, Result},
     run::take_full,
     run::{
         Settings,
+        ask::{Asked, Asker},
         feed::Watched,
         monitor::{Loss, Monitor},
         obstacles::Task,
         resume,
         rival::Role,
     },
-    source::{Now, Source, UsersSeen},
+    source::{Source, UsersSeen},
 };
 
 /// Timeout for writing the last changes at shutdown, because a target can hang.
@@ -38,7 +39,7 @@ const MARK_EVERY: Millis = 900;
 
 /// The result of a task.
 enum Done {
-    Asked(Result<(Answer, UsersSeen)>),
+    Asked(Result<Asked>),
     Stored(Task, Result<()>),
     Full(Result<Full>),
     Hashed(Result<Option<HashRecord>>, Duration),
@@ -245,9 +246,12 @@ impl Shell<'_> {
         let now = self.now();
         match done {
             Done::Asked(answer) => {
-                let answer = self.good(answer);
-                self.seen = answer.as_ref().map(|(answer, users)| (answer.revision, *users));
-                self.writer.answered(answer.map(|(answer, _)| answer), now).map_err(Error::Missing)?;
+                let mut asked = self.good(answer);
+                self.seen = asked.as_ref().map(|asked| (asked.answer.revision, asked.users));
+                if let Some(copy) = asked.as_mut().and_then(|asked| asked.copy.take()) {
+                    self.writer.users.offer(copy);
+                }
+                self.writer.answered(asked.map(|asked| asked.answer), now).map_err(Error::Missing)?;
             }
             Done::Stored(task, stored) => {
                 let is_durable = self.noted(task, stored).is_some();
@@ -280,9 +284,13 @@ impl Shell<'_> {
         let lineage = self.lineage;
         match work {
             Work::Ask(question) => {
-                let source = self.source.clone();
-                let seen = self.seen;
-                self.tasks.spawn(async move { Done::Asked(ask(&source, question, seen).await) });
+                let asker = Asker {
+                    source: self.source.clone(),
+                    member: settings.member,
+                    seen: self.seen,
+                    known: self.writer.users.version(),
+                };
+                self.tasks.spawn(async move { Done::Asked(asker.ask(question).await) });
             }
             Work::Store(job) => {
                 let task = if job.is_needed() { Task::Delta } else { Task::Upkeep };
@@ -364,19 +372,6 @@ impl Shell<'_> {
 
 fn millis(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
-}
-
-/// `seen` is the revision of the last answer, and the users at that time.
-async fn ask(
-    source: &Source,
-    question: Question,
-    seen: Option<(i64, UsersSeen)>,
-) -> Result<(Answer, UsersSeen)> {
-    let leases = source.all_granted(&question.leases).await?;
-    let Now { time, revision, cluster } = source.ask().await?;
-    let is_idle = seen.is_some_and(|(before, _)| before == revision);
-    let users = source.users(is_idle, seen.map(|(_, users)| users).filter(|_| !question.with_users)).await?;
-    Ok((Answer { time, revision, cluster, next: question.next, leases, users: Some(users.0) }, users))
 }
 
 /// Removes the objects that the retention policy no longer keeps. `lineage` is the writer's own.

@@ -92,16 +92,17 @@ impl Source {
         live: Live<'_>,
         may_be_foreign: bool,
         until: Until,
+        ranges: Vec<types::KeyRange>,
         report: &dyn Fn(Progress),
     ) -> Result<State> {
         if !may_be_foreign {
             self.check_owner(live, report).await?;
         }
-        let Source::Backup { target, lineage } = self else { return self.state(until, report).await };
+        let Source::Backup { target, lineage } = self else { return self.state(until, ranges, report).await };
         if let Until::Time(time) = until {
             wait_for_time(target, lineage.as_deref(), live, time, report).await?;
         }
-        let state = self.state(until, report).await?;
+        let state = self.state(until, ranges, report).await?;
         let revision = live.header().await?.revision;
         if !may_be_foreign && revision < state.revision {
             let why = format!(

@@ -26,12 +26,13 @@ const PAGE_BYTES: usize = 4 << 20;
 const LEASES_MAX: usize = 10_000;
 
 /// The keys with a prefix. The empty key does not exist.
-pub(crate) fn range_of(prefix: &[u8]) -> KeyRange {
+#[must_use]
+pub fn range_of(prefix: &[u8]) -> KeyRange {
     let first = if prefix.is_empty() { &[0] } else { prefix };
     KeyRange::new(first.to_vec(), client::prefix_end(prefix))
 }
 
-fn after(key: &[u8]) -> Bytes {
+pub(super) fn after(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
@@ -51,7 +52,7 @@ pub(super) async fn compare(
     let mut next = Some(first);
     let mut limit = PAGE_KEYS_FIRST;
     while let Some(from) = next {
-        let mut rows = earlier.rows(&KeyRange::new(from.clone(), end.clone()), limit)?;
+        let mut rows = earlier.rows(&KeyRange::new(from.clone(), end.clone()), limit);
         // The requested range ends at the last backup row of this page. With an open end, etcd would count all later
         // keys for each page.
         let mut bytes = 0;
@@ -73,26 +74,28 @@ pub(super) async fn compare(
         let largest = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).max().unwrap_or(1);
         limit = (PAGE_BYTES / largest.max(1)).clamp(1, PAGE_KEYS_MAX.min(2 * limit));
 
-        let mut keys: BTreeMap<Bytes, (Option<Revision>, Option<KeyValue>)> =
-            rows.into_iter().map(|row| (row.key, (Some(row.at), None))).collect();
+        let mut keys: BTreeMap<Bytes, (Option<Old>, Option<KeyValue>)> = BTreeMap::new();
+        for Row { key, at, .. } in rows {
+            let old = Old { row: at, pair: earlier.pair(&key, at)?, has_expired: false };
+            keys.insert(key, (Some(old), None));
+        }
         for pair in page.kvs {
             let both = keys.entry(pair.key.clone()).or_default();
             both.1 = Some(pair);
         }
         count(keys.len() as u64);
-        for (key, (row, live)) in keys {
+        // A lease that the key still has is alive.
+        let doubtful = keys.values_mut().filter_map(|(old, live)| {
+            old.as_mut().filter(|old| {
+                old.pair.lease != 0 && live.as_ref().is_none_or(|live| live.lease != old.pair.lease)
+            })
+        });
+        leases.mark_expired(doubtful.collect()).await?;
+        for (key, (old, live)) in keys {
             let own = Own::of(&key).filter(|own| !is_named(*own, &key, &undo.prefixes));
             if own.is_some_and(|own| own.rules().undo == Included::Never) {
                 continue;
             }
-            let old = match row {
-                None => None,
-                Some(row) => {
-                    let pair = earlier.pair(&key, row)?;
-                    let is_same = live.as_ref().is_some_and(|live| live.lease == pair.lease);
-                    Some(Old { row, has_expired: !is_same && leases.has_expired(pair.lease).await?, pair })
-                }
-            };
             let claims = Selection { prefix, with_leased: undo.include_leased };
             let with_claims = Class::Claim.is_included(|rules| rules.undo, claims);
             let entry = difference(&key, old.as_ref(), live.as_ref(), with_claims);
@@ -160,18 +163,16 @@ struct Leases<'a> {
 }
 
 impl Leases<'_> {
-    async fn has_expired(&mut self, id: i64) -> Result<bool> {
-        if id == 0 {
-            return Ok(false);
-        }
-        if let Some(known) = self.known.get(&id) {
-            return Ok(*known);
-        }
-        if self.known.len() == LEASES_MAX {
+    async fn mark_expired(&mut self, keys: Vec<&mut Old>) -> Result<()> {
+        if self.known.len() >= LEASES_MAX {
             self.known.clear();
         }
-        let reply = self.client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: false }).await?;
-        Ok(*self.known.entry(id).or_insert(reply.ttl < 0))
+        let ids = BTreeSet::from_iter(keys.iter().map(|old| old.pair.lease));
+        let unknown = Vec::from_iter(ids.into_iter().filter(|id| !self.known.contains_key(id)));
+        let replies = self.client.leases_time_to_live(&unknown, false).await?;
+        self.known.extend(unknown.into_iter().zip(replies.iter().map(|reply| reply.ttl < 0)));
+        keys.into_iter().for_each(|old| old.has_expired = self.known[&old.pair.lease]);
+        Ok(())
     }
 }
 

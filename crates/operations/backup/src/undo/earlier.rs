@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use client::{Client, Reason};
+use client::{Client, Pages, Reason};
 use prost::Message;
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
-use snapshots::LocalFile;
+
 use types::{KeyRange, Revision};
 
 use crate::{
-    error::{Error, Result, file},
+    Spill, Spilled,
+    error::{Error, Result},
     past::State,
-    private::Private,
 };
 
 /// Number of keys in a page of the cluster's history.
@@ -33,31 +33,30 @@ pub(super) struct Row {
 }
 
 /// Keys from the cluster's history. They are copied, so that a compaction cannot remove them while the user reads the
-/// list. Their file is encrypted and has no name.
+/// list.
 pub(super) struct Copied {
     revision: i64,
-    file: std::sync::Arc<dyn vfs::File>,
-    length: u64,
-    /// The offset and the length of each pair in the file.
-    spans: BTreeMap<Bytes, (u64, usize)>,
+    pairs: Spill,
+    spans: BTreeMap<Bytes, Spilled>,
 }
 
 impl Earlier {
     /// The first `limit` keys of a range.
-    pub(super) fn rows(&self, range: &KeyRange, limit: usize) -> Result<Vec<Row>> {
-        Ok(match self {
-            Earlier::Stored(state) => {
-                let rows = state.rows(range, limit)?.into_iter();
-                rows.map(|row| Row { key: row.key, at: row.rev, bytes: row.row_len as usize }).collect()
-            }
+    pub(super) fn rows(&self, range: &KeyRange, limit: usize) -> Vec<Row> {
+        match self {
+            Earlier::Stored(state) => state
+                .rows(range)
+                .take(limit)
+                .map(|(key, at, bytes)| Row { key: Bytes::copy_from_slice(key), at, bytes })
+                .collect(),
             Earlier::Copied(copied) => {
                 let spans = copied.spans.range(range.key.clone()..);
                 let inside = spans.take_while(|(key, _)| range.contains(key)).take(limit);
                 inside
-                    .map(|(key, (_, bytes))| Row { key: key.clone(), at: Revision::new(0, 0), bytes: *bytes })
+                    .map(|(key, span)| Row { key: key.clone(), at: Revision::new(0, 0), bytes: span.len })
                     .collect()
             }
-        })
+        }
     }
 
     /// Whether [`Earlier::pair`] needs the key, and not the row.
@@ -74,52 +73,30 @@ impl Earlier {
     }
 }
 
-fn unusable(error: impl std::fmt::Display) -> Error {
-    Error::Misused(format!("the temporary copy of the keys: {error}; set TMPDIR to another directory"))
-}
-
 impl Copied {
-    pub(super) fn new(private: &Private, revision: i64) -> Result<Copied> {
-        let scratch = private.scratch()?;
-        let path = scratch.path.join("keys");
-        let opened = LocalFile::scratch(&path).and_then(|local| local.open_as(vfs::OpenMode::Create));
-        Ok(Copied { revision, file: opened.map_err(file(&path))?, length: 0, spans: BTreeMap::new() })
-    }
-
-    /// Copies the keys of a range.
-    pub(super) async fn add(&mut self, client: &Client, range: KeyRange) -> Result<()> {
-        let mut request = pb::RangeRequest {
-            key: range.key,
-            range_end: range.end,
-            revision: self.revision,
-            limit: PAGE_KEYS,
-            ..Default::default()
-        };
-        loop {
-            let page =
-                client.range(request.clone()).await.map_err(|error| not_in_history(self.revision, error))?;
-            let mut bytes = Vec::new();
-            for pair in &page.kvs {
-                let span = (self.length + bytes.len() as u64, pair.encoded_len());
-                self.spans.insert(Bytes::copy_from_slice(&pair.key), span);
-                bytes.extend(pair.encode_to_vec());
-            }
-            self.file.write_all_at(&bytes, self.length).map_err(unusable)?;
-            self.length += bytes.len() as u64;
-            match page.kvs.last().filter(|_| page.more) {
-                Some(last) => request.key = [&last.key[..], &[0]].concat().into(),
-                None => return Ok(()),
+    /// Copies the keys of some ranges.
+    pub(super) async fn read(client: &Client, revision: i64, ranges: Vec<KeyRange>) -> Result<Copied> {
+        let mut copied = Copied { revision, pairs: Spill::default(), spans: BTreeMap::new() };
+        for KeyRange { key, end: range_end } in ranges {
+            let mut pages =
+                Pages::new(pb::RangeRequest { key, range_end, revision, ..Default::default() }, PAGE_KEYS);
+            while let Some(request) = pages.request() {
+                let reply = client.range(request).await.map_err(|error| not_in_history(revision, error))?;
+                for pair in pages.hear(reply) {
+                    copied
+                        .spans
+                        .insert(Bytes::copy_from_slice(&pair.key), copied.pairs.push(&pair.encode_to_vec())?);
+                }
             }
         }
+        Ok(copied)
     }
 
     fn pair(&self, key: &[u8]) -> Result<KeyValue> {
         let missing =
             || Error::Missing(format!("revision {} of the cluster lacks a key that it had", self.revision));
-        let (offset, length) = *self.spans.get(key).ok_or_else(missing)?;
-        let mut bytes = vec![0; length];
-        self.file.read_exact_at(&mut bytes, offset).map_err(unusable)?;
-        KeyValue::decode(Bytes::from(bytes)).map_err(unusable)
+        let bytes = self.pairs.read(*self.spans.get(key).ok_or_else(missing)?)?;
+        KeyValue::decode(Bytes::from(bytes)).map_err(|_| missing())
     }
 }
 

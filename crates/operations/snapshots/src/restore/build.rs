@@ -16,9 +16,9 @@ use types::{MemberId, Revision, Write, bucket, bucket::meta, raft::ConfState};
 use vfs::{Disk, OpenMode};
 use wal::SnapshotRecord;
 
-use super::{Restore, place};
+use super::{Checked, Restore, place};
 use crate::{
-    dbfile::{self, For, text_of},
+    dbfile::{self, text_of},
     digest::SnapshotFile,
     failure::Failure,
     local::LocalFile,
@@ -31,9 +31,17 @@ const BUILDING: &str = "tmp.restore.db";
 /// Term of all entries of a new cluster.
 const TERM: u64 = 1;
 
+/// Where the database of a restored member comes from.
+#[derive(Debug)]
+pub enum Database {
+    /// A snapshot, which is copied.
+    Copied(Checked),
+    /// [`Restore::snapshot`] is moved. It must already be encrypted like the other files, and may be open for writing.
+    Moved(Option<Box<Db>>),
+}
+
 /// Writes the log and the data directory of one of `members`, which are sorted by id. The files are encrypted if
-/// `disk` has keys. If `checked` is set, the snapshot file is copied, and the copy must have this digest. Otherwise
-/// it is moved, and must already be encrypted like the other files.
+/// `disk` has keys.
 ///
 /// # Errors
 /// When a file cannot be written. The files written so far are kept: a server refuses to start with a log and no
@@ -41,7 +49,7 @@ const TERM: u64 = 1;
 pub fn build(
     restore: &Restore,
     members: &[Member],
-    checked: Option<(&LocalFile, [u8; 32])>,
+    database: Database,
     disk: &Arc<dyn Disk>,
     log: Log,
 ) -> Result<(), Failure> {
@@ -52,53 +60,61 @@ pub fn build(
     let snap_dir = PathBuf::from(restore.snap_dir());
     let building = LocalFile::on(Arc::clone(disk), snap_dir.join(BUILDING));
     let snapshot = Path::new(&restore.snapshot);
-    match checked {
-        Some((from, digest)) => copy(from, &building, digest)?,
-        None => {
+    let db = match database {
+        Database::Copied(checked) => {
+            copy(&checked.file, &building, checked.sum)?;
+            dbfile::open_copy(&building, checked.layout)?
+        }
+        Database::Moved(db) => {
             disk.rename(snapshot, &building.path)
                 .map_err(|e| Failure::new(path_error("rename", snapshot, &e)))?;
+            db.map_or_else(|| dbfile::open_copy(&building, None), |db| Ok(*db))?
         }
-    }
-    edit(restore, &building, members, &start.conf_state, log)?;
+    };
+    edit(restore, db, members, &start.conf_state, log)?;
     let path = snap_dir.join("db");
     disk.rename(&building.path, &path)
         .and_then(|()| disk.sync_dir(&snap_dir))
         .map_err(|e| Failure::new(path_error("rename", &path, &e)))
 }
 
-/// Copies the database from the snapshot file, without the digest. Checks the copy, since the file may have
+/// Copies the database from the snapshot file, without the digest. Checks what it copies, since the file may have
 /// changed since the first check.
-fn copy(from: &LocalFile, to: &LocalFile, checked: [u8; 32]) -> Result<(), Failure> {
+fn copy(from: &LocalFile, to: &LocalFile, checked: u32) -> Result<(), Failure> {
     let source = SnapshotFile::open_to_restore(from)?;
     let failed = |e: io::Error| Failure::new(path_error("copy to", &to.path, &e));
     let target = to.open_as(OpenMode::CreateNew).map_err(failed)?;
     let mut progress = Progress::new("copying", source.db_len);
-    source.read_db(&mut progress, |piece, at| target.write_all_at(piece, at)).map_err(failed)?;
-    target.sync_data().map_err(failed)?;
-    drop(progress);
-    let written = SnapshotFile::open(to)?;
-    if written.digest(&to.path, &mut Progress::new("comparing", written.db_len))? == checked {
+    let (mut at, mut sum) = (0, 0);
+    let write = |piece: &[u8]| {
+        target.write_all_at(piece, at)?;
+        sum = crc32c::crc32c_append(sum, piece);
+        at += piece.len() as u64;
+        progress.moved_to(at);
         Ok(())
-    } else {
-        Err(Failure::new(format!(
-            "snapshot file integrity check failed: the copy {} is not what was checked in {}",
-            to.path.display(),
-            from.path.display()
-        )))
+    };
+    source.read_db(0, write).and_then(|()| target.sync_data()).map_err(failed)?;
+    if sum == checked {
+        return Ok(());
     }
+    Err(Failure::new(format!(
+        "snapshot file integrity check failed: the copy {} is not what was checked in {}",
+        to.path.display(),
+        from.path.display()
+    )))
 }
 
 /// Converts the database for the new cluster: sets the new members, the last index of the log, and the requested
 /// revisions.
 fn edit(
     restore: &Restore,
-    database: &LocalFile,
+    mut db: Db,
     members: &[Member],
     conf_state: &ConfState,
     log: Log,
 ) -> Result<(), Failure> {
     let failed = |e: bolt::BoltError| Failure::new(text_of(&e));
-    let mut db = dbfile::open(database, For::Writing, None)?;
+
     log.info("Trimming membership information from the backend...", &[]);
     let rows = membership(&db)?;
     let mut writes = reset_rows(&rows, members);

@@ -5,19 +5,19 @@ use std::{
     sync::Arc,
 };
 
+use bolt::Db;
 use cipher::Keys;
 use cluster::Member;
 use wal::snap::{self, SnapName};
 
 use super::{Restore, build};
 use crate::{
-    dbfile::{self, For},
+    dbfile,
     failure::Failure,
-    intact,
     keys::{self, Key},
     local::LocalFile,
     logs::Log,
-    small_state::small_state,
+    walk::{self, Digest, Visit},
 };
 
 /// A member of a new cluster, with the paths of its files. The fields correspond to the flags of `snapshot
@@ -72,17 +72,36 @@ impl NewMember {
     /// # Errors
     /// As [`NewMember::check`], and when a file cannot be written.
     pub fn start_from(&self, database: &LocalFile, raised_by: u64) -> Result<(), Failure> {
+        self.start_from_open(database, None, raised_by)
+    }
+
+    /// Like [`NewMember::start_from`]. If the caller has the database open for writing, it is not read again.
+    ///
+    /// # Errors
+    /// As [`NewMember::start_from`].
+    pub fn start_from_open(
+        &self,
+        database: &LocalFile,
+        db: Option<Db>,
+        raised_by: u64,
+    ) -> Result<(), Failure> {
         let restore = self.restore(&database.path.to_string_lossy(), raised_by);
         let members = restore.members(Log::Silent)?;
         restore.check_targets()?;
-        build::build(&restore, &members, None, database.disk(), Log::Silent)
+        build::build(
+            &restore,
+            &members,
+            build::Database::Moved(db.map(Box::new)),
+            database.disk(),
+            Log::Silent,
+        )
     }
 
     /// Checks the files that [`NewMember::start_from`] has made, as they are on the disk, and returns the database.
     ///
     /// # Errors
     /// What is missing or damaged, or belongs to another member.
-    pub fn check_made(&self) -> Result<LocalFile, Failure> {
+    pub fn check_made(&self, visit: Visit<'_>) -> Result<Db, Failure> {
         let restore = self.restore("", 0);
         let members = restore.members(Log::Silent)?;
         let database = self.file(dbfile::db_path(&restore.data_dir()));
@@ -99,10 +118,7 @@ impl NewMember {
         snap::read(disk, &Path::new(&snap_dir).join(name.file_name()))
             .map_err(|error| Failure::new(error.to_string()))?;
         dbfile::check_there(&database.path)?;
-        let db = dbfile::open(&database, For::ReadingCopy, None)?;
-        intact::check_pages(&db.snapshot())?;
-        small_state(&db.snapshot()).map_err(Failure::new)?;
-        Ok(database)
+        Ok(walk::check(&database, Digest::Ignored, None, visit)?.db)
     }
 
     fn restore(&self, snapshot: &str, bump_revision: u64) -> Restore {

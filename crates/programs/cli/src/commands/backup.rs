@@ -112,6 +112,7 @@ fn settings(context: &Context) -> Done<Settings> {
         schedule: Schedule::parse(schedule).map_err(Failed::misused)?,
         retention: retention.unwrap_or_default(),
         check_every: Duration::from_nanos(check_every.unwrap_or(0).unsigned_abs()),
+        member: None,
     })
 }
 

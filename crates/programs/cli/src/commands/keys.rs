@@ -22,9 +22,6 @@ use crate::{
     table::Row,
 };
 
-/// Number of rows after which a part of a table is printed.
-const PART: usize = 10_000;
-
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
     let mut context = own::if_implied(context).await?;
@@ -33,7 +30,7 @@ pub(crate) async fn get(context: Context) -> Done {
         let revision = context.flags.get(flag::REVISION);
         context = own::if_compacted(context, &span.key, revision).await?;
     }
-    let keys = Keys::open(&context).await?;
+    let keys = Keys::open(&context, &span).await?;
     let keys_only = context.flags.get(flag::KEYS_ONLY);
     let limit = context.flags.get(flag::LIMIT);
     let request = pb::RangeRequest {
@@ -49,8 +46,7 @@ pub(crate) async fn get(context: Context) -> Done {
     }
     // A single value is printed without changes, so that it can be piped.
     let bare = span.is_one() && !keys_only;
-    let mut rows = Vec::new();
-    let mut widths = Vec::new();
+    let mut list = output::LongList::new(context.format, kv::HEADS);
     let mut found = false;
     let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
     kv::pages_of(
@@ -72,13 +68,10 @@ pub(crate) async fn get(context: Context) -> Done {
                     }
                     Format::Plain if bare => output::say([&pair.value[..], b"\n"].concat())?,
                     Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
-                    // These formats are streamed, because long lists may not fit into memory.
+
                     Format::Jsonl | Format::Name => output::one(context.format, row(), "")?,
-                    _ => rows.push(row()),
+                    _ => list.add(row())?,
                 }
-            }
-            if rows.len() >= PART && matches!(context.format, Format::Plain | Format::Table) {
-                output::table_part(context.format, kv::HEADS, &std::mem::take(&mut rows), &mut widths)?;
             }
             Ok(())
         },
@@ -109,11 +102,7 @@ pub(crate) async fn get(context: Context) -> Done {
     }
     let written = matches!(context.format, Format::Jsonl | Format::Name)
         || context.format == Format::Plain && (bare || keys_only || viewer.is_some());
-    match context.format {
-        _ if written => Ok(()),
-        Format::Plain | Format::Table => output::table_part(context.format, kv::HEADS, &rows, &mut widths),
-        format => output::rows(format, kv::HEADS, rows),
-    }
+    if written { Ok(()) } else { list.finish() }
 }
 
 pub(crate) async fn put(context: Context) -> Done {

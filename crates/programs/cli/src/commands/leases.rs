@@ -37,18 +37,19 @@ pub(crate) async fn grant(context: Context) -> Done {
 
 pub(crate) async fn list(context: Context) -> Done {
     let client = context.connect().await?;
-    let mut rows = Vec::new();
-    for lease in client.lease_leases(pb::LeaseLeasesRequest {}).await?.leases {
-        let asked =
-            client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: lease.id, keys: true }).await?;
-        // The lease may have expired after the list was made.
-        if asked.ttl >= 0 {
-            rows.push(row(&asked));
+    let mut list = output::LongList::new(context.format, HEADS);
+    for leases in client.lease_leases(pb::LeaseLeasesRequest {}).await?.leases.chunks(LISTED_AT_ONCE) {
+        let ids = Vec::from_iter(leases.iter().map(|lease| lease.id));
+        // A lease may have expired after the list was made.
+        for asked in client.leases_time_to_live(&ids, true).await?.iter().filter(|asked| asked.ttl >= 0) {
+            list.add(row(asked))?;
         }
     }
-    output::rows(context.format, HEADS, rows)
+    list.finish()
 }
 
+/// Number of leases whose keys are in memory together.
+const LISTED_AT_ONCE: usize = 1024;
 const HEADS: &[&str] = &["LEASE", "LEFT", "TTL", "KEYS"];
 
 fn row(reply: &pb::LeaseTimeToLiveResponse) -> Row {

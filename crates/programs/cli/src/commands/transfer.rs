@@ -5,12 +5,13 @@ mod unambiguous;
 
 use std::collections::BTreeSet;
 
+use backup::Spill;
 use client::{Client, Reason};
 use keyspace::{Class, Included, Own, Selection};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
 use serde_json::{Value, json};
 
-use self::file::Wanted;
+use self::file::{Input, Wanted};
 use crate::{
     change::{
         Goal, Plan,
@@ -43,7 +44,7 @@ pub(crate) async fn export(context: Context) -> Done {
     let request = pb::RangeRequest { revision: context.flags.get(flag::REVISION), ..span.request() };
     let mut progress = None;
     let mut count = 0;
-    let revision = kv::pages(&client, request, 0, |pairs, left| {
+    let revision = kv::pages(&client, request, 0, |pairs, total| {
         let mut text = String::new();
         for pair in &pairs {
             let class = Class::of(&pair.key, pair.lease != 0);
@@ -55,9 +56,9 @@ pub(crate) async fn export(context: Context) -> Done {
             let row = kv::row(pair, false);
             text.push_str(&usertext::escape::controls(format!("{}\n", Value::Object(row.fields))));
         }
-        // On the first page, `left` is the total number of keys.
+
         progress
-            .get_or_insert_with(|| Progress::beside_output(usize::try_from(left).unwrap_or(0)))
+            .get_or_insert_with(|| Progress::beside_output(usize::try_from(total).unwrap_or(0)))
             .add(pairs.len());
         output::say(text)
     })
@@ -90,11 +91,12 @@ pub(crate) async fn import(context: Context) -> Done {
     let cas = context.flags.get(flag::CAS);
     let server = ApiServer::new(&context)?;
     let with_leased = context.flags.get(flag::INCLUDE_LEASED);
-    let (wanted, mut left_out) = select(file::read(context.arg(0))?, with_leased);
+    let Input { pairs, values } = file::read(context.arg(0))?;
+    let (wanted, mut left_out) = select(pairs, with_leased);
     let has_values = wanted.iter().any(|pair| !pair.lacks_value);
     let selected = wanted.len();
     let client = context.connect().await?;
-    let (batches, claims) = differences(&client, wanted, with_leased).await?;
+    let (batches, claims) = differences(&client, &values, wanted, with_leased).await?;
     left_out.add(Class::Claim, claims as i64);
     let total = selected - claims;
     let differing = || batches.iter().flatten();
@@ -117,12 +119,12 @@ pub(crate) async fn import(context: Context) -> Done {
     let counts = format!("{} new, {changed} changed, {same} unchanged", planned - changed);
     let overwrites = changed > 0 && !context.flags.get(flag::DRY_RUN);
     let mut plan = Plan::new(if overwrites { format!("this overwrites values: {counts}") } else { counts });
-    check_readable(&server, &client, differing(), &mut plan).await?;
+    check_readable(&server, &client, &values, differing(), &mut plan).await?;
     check_room(&context, &client, differing(), &mut plan).await?;
     let Some(mut goal) = plan.asks_if(overwrites).ask(&context, Some(&client)).await? else { return Ok(()) };
     let mut tally = Tally::default();
     for batch in &batches {
-        if let Err(failed) = write(&client, batch, cas, &mut tally).await {
+        if let Err(failed) = write(&client, &values, batch, cas, &mut tally).await {
             let left = planned - tally.written - tally.refused - tally.too_large.len();
             let what =
                 format!("stopped with {} to write: {}", output::count(left as i64, "key"), failed.what);
@@ -150,11 +152,14 @@ pub(crate) async fn import(context: Context) -> Done {
 async fn check_readable(
     server: &ApiServer,
     client: &Client,
+    values: &Spill,
     writes: impl Iterator<Item = &Difference>,
     plan: &mut Plan,
 ) -> Done {
     let mut needs = Needs::default();
-    writes.for_each(|(pair, _)| server.add(&mut needs, &pair.key, &pair.value));
+    for (pair, _) in writes {
+        server.add(&mut needs, &pair.key, &values.read(pair.value)?);
+    }
     let mut findings = server.check(&needs, Store { client, prefixes: &[] }).await?;
     findings.accept_without_evidence();
     findings.not_checked.iter().for_each(|what| plan.not_checked(what));
@@ -173,7 +178,7 @@ async fn check_room(
 ) -> Done {
     let mut room = Room::survey(context, client).await;
     for (pair, now) in writes.clone() {
-        room.put(Put { key: &pair.key, value_len: pair.value.len(), is_new: *now == 0, is_leased: false });
+        room.put(Put { key: &pair.key, value_len: pair.value.len, is_new: *now == 0, is_leased: false });
     }
     let verdict = room.check().await;
     verdict.not_checked.iter().for_each(|what| plan.not_checked(what));
@@ -187,7 +192,7 @@ async fn check_room(
 }
 
 fn key_and_size(pair: &Wanted) -> (Vec<u8>, usize) {
-    (pair.key.clone(), pair.key.len() + pair.value.len())
+    (pair.key.clone(), pair.key.len() + pair.value.len)
 }
 
 impl Tally {
@@ -232,6 +237,7 @@ fn select(mut all: Vec<Wanted>, with_leased: bool) -> (Vec<Wanted>, LeftOut) {
 /// claimed their key meanwhile.
 async fn differences(
     client: &Client,
+    values: &Spill,
     wanted: Vec<Wanted>,
     with_leased: bool,
 ) -> Done<(Vec<Vec<Difference>>, usize)> {
@@ -243,7 +249,7 @@ async fn differences(
         let mut differing = Vec::new();
         for (pair, there) in batch.into_iter().zip(there) {
             match there {
-                Some(there) if there.value == pair.value => {}
+                Some(there) if there.value == values.read(pair.value)? => {}
                 Some(there) if there.lease != 0 && !takes_claims => claims += 1,
                 there => differing.push((pair, there.map_or(0, |there| there.mod_revision))),
             }
@@ -258,7 +264,7 @@ fn batches_of(all: Vec<Wanted>) -> Vec<Vec<Wanted>> {
     let mut batches = vec![Vec::<Wanted>::new()];
     let mut bytes = 0;
     for pair in all {
-        let size = pair.key.len() + pair.value.len();
+        let size = pair.key.len() + pair.value.len;
         let last = batches.last_mut().expect("there is always one");
         if last.len() == BATCH || (bytes + size > BATCH_BYTES && !last.is_empty()) {
             batches.push(vec![pair]);
@@ -289,14 +295,14 @@ async fn lookup(client: &Client, batch: &[Wanted]) -> Done<Vec<Option<proto::mvc
 
 /// Writes a batch if none of its keys has changed since the lookup. Otherwise writes the unchanged keys
 /// individually. With `cas`, keys must also be unchanged since the export.
-async fn write(client: &Client, batch: &[Difference], cas: bool, tally: &mut Tally) -> Done {
+async fn write(client: &Client, values: &Spill, batch: &[Difference], cas: bool, tally: &mut Tally) -> Done {
     let (batch, stale): (Vec<_>, Vec<_>) = batch
         .iter()
         .partition(|(pair, now)| !cas || *now == 0 || pair.revision.is_none_or(|exported| exported == *now));
     tally.refused += stale.len();
     let is_too_large = |failed: &Failed| failed.reason == Some(Reason::TooLarge);
     if batch.len() > 1 {
-        match put(client, &batch).await {
+        match put(client, values, &batch).await {
             Ok(true) => {
                 tally.written += batch.len();
                 return Ok(());
@@ -306,7 +312,7 @@ async fn write(client: &Client, batch: &[Difference], cas: bool, tally: &mut Tal
         }
     }
     for one in batch {
-        match put(client, &[one]).await {
+        match put(client, values, &[one]).await {
             Ok(true) => tally.written += 1,
             Ok(false) => tally.refused += 1,
             Err(failed) if is_too_large(&failed) => {
@@ -318,7 +324,7 @@ async fn write(client: &Client, batch: &[Difference], cas: bool, tally: &mut Tal
     Ok(())
 }
 
-async fn put(client: &Client, batch: &[&Difference]) -> Done<bool> {
+async fn put(client: &Client, values: &Spill, batch: &[&Difference]) -> Done<bool> {
     let compare = |(pair, now): &&Difference| pb::Compare {
         result: compare::CompareResult::Equal.into(),
         target: compare::CompareTarget::Mod.into(),
@@ -327,15 +333,15 @@ async fn put(client: &Client, batch: &[&Difference]) -> Done<bool> {
         ..Default::default()
     };
     let write = |(pair, _): &&Difference| {
-        operation(Operation::RequestPut(pb::PutRequest {
+        Ok(operation(Operation::RequestPut(pb::PutRequest {
             key: pair.key.clone().into(),
-            value: pair.value.clone().into(),
+            value: values.read(pair.value)?.into(),
             ..Default::default()
-        }))
+        })))
     };
     let request = pb::TxnRequest {
         compare: batch.iter().map(compare).collect(),
-        success: batch.iter().map(write).collect(),
+        success: batch.iter().map(write).collect::<Done<_>>()?,
         failure: Vec::new(),
     };
     Ok(client.txn(request).await?.succeeded)
@@ -365,7 +371,7 @@ mod tests {
     fn batches_are_small() {
         let pair = |key: u32, size: usize| Wanted {
             key: key.to_be_bytes().to_vec(),
-            value: vec![0; size],
+            value: Spill::default().push(&vec![0; size]).unwrap(),
             ..Wanted::default()
         };
         let sizes = |all: Vec<Wanted>| batches_of(all).iter().map(Vec::len).collect::<Vec<_>>();

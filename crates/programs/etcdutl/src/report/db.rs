@@ -7,15 +7,15 @@ use proto::etcdserverpb::{AlarmMember, AlarmType};
 use serde_json::{Value, json};
 use snapshots::{
     dbfile::text_of,
-    intact,
     small_state::{SmallState, rows_of, small_state},
+    walk::Findings,
 };
 use telemetry::log::size;
 use types::{Revision, bucket, bucket::meta};
 
 use super::{
     Group,
-    keys::{self, Keys},
+    keys::Keys,
     remarks::{FREE_PERCENT, QUOTA_BYTES, Remarks, SMALL_BYTES},
 };
 
@@ -35,10 +35,10 @@ impl Facts {
     }
 }
 
-/// Reads the whole database. Parts that cannot be read become remarks.
-pub(super) fn read(snapshot: &Snapshot, remarks: &mut Remarks) -> Facts {
-    let mut groups = vec![file(snapshot, remarks)];
-    if let Err(error) = intact::check_pages(snapshot) {
+/// Completes what a walk has found. Parts that cannot be read become remarks.
+pub(super) fn read(snapshot: &Snapshot, found: &Findings, keys: &Keys, remarks: &mut Remarks) -> Facts {
+    let mut groups = vec![file(snapshot, found, remarks)];
+    if let Err(error) = &found.pages {
         remarks.blocks(format!("the database is damaged: {error}"));
         // In a damaged file, branch pages can form cycles.
         return Facts { applied: None, small: None, storage: None, groups };
@@ -77,8 +77,8 @@ pub(super) fn read(snapshot: &Snapshot, remarks: &mut Remarks) -> Facts {
         ));
     }
     groups.push(versions(storage, cluster, small.as_ref(), remarks));
-    match keys::read(snapshot) {
-        Ok(keys) => groups.push(history(&keys, applied, term, scheduled.max(finished))),
+    match &found.rows {
+        Ok(()) => groups.push(history(keys, applied, term, scheduled.max(finished))),
         Err(error) => remarks.blocks(format!("the keys cannot be read: {error}")),
     }
     if let Some(small) = &small {
@@ -88,7 +88,7 @@ pub(super) fn read(snapshot: &Snapshot, remarks: &mut Remarks) -> Facts {
     Facts { applied: Some(applied), small, storage, groups }
 }
 
-fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
+fn file(snapshot: &Snapshot, found: &Findings, remarks: &mut Remarks) -> Group {
     let page_size = u64::from(snapshot.page_size());
     let mut facts = vec![
         ("size", size(snapshot.size()).into()),
@@ -96,8 +96,8 @@ fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
         ("page size", page_size.into()),
         ("pages", snapshot.page_count().into()),
     ];
-    if let Ok(unused) = snapshot.unused_pages() {
-        let count = unused.count();
+    if let Ok(layout) = &found.pages {
+        let count = layout.unused_pages();
         let percent = count * 100 / snapshot.page_count().max(1);
         facts.extend([("free pages", count.into()), ("free in percent", percent.into())]);
         if percent >= FREE_PERCENT && snapshot.size() > SMALL_BYTES {

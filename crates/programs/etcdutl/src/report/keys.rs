@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use bolt::Snapshot;
-use snapshots::dbfile::text_of;
-use types::{Revision, bucket};
+use snapshots::walk::Row;
+use types::{REVISION_KEY_LEN, Revision};
 
 /// Number of prefixes that the report contains.
 const PREFIXES: usize = 5;
@@ -35,58 +34,64 @@ pub(super) struct Keys {
 }
 
 /// The newest row of a key.
-struct Alive {
-    lease: i64,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Newest {
+    at: Revision,
+    is_tombstone: bool,
+    has_lease: bool,
 }
 
-/// Reads all rows.
-///
-/// # Errors
-/// For the first row that cannot be read.
-pub(super) fn read(snapshot: &Snapshot) -> Result<Keys, String> {
-    let mut keys = Keys::default();
-    let mut alive: HashMap<Vec<u8>, Alive> = HashMap::new();
-    let mut shares: BTreeMap<Vec<u8>, Share> = BTreeMap::new();
-    let mut cursor = snapshot.cursor(bucket::KEY).map_err(|e| text_of(&e))?;
-    while let Some((key, row)) = cursor.next_ref().map_err(|e| text_of(&e))? {
-        let (revision, tombstone) = Revision::decode(key)
-            .ok_or_else(|| format!("bucket key: {} is not a revision", golang::hex(key)))?;
-        let bytes = (key.len() + row.len()) as u64;
-        let row = mvcc::KeyValue::decode(row)
-            .ok_or_else(|| format!("bucket key: the row of revision {revision} cannot be read"))?;
+/// Counts rows, which may come in any order.
+#[derive(Default)]
+pub(super) struct Counter {
+    keys: Keys,
+    /// Of several largest rows, the oldest is named.
+    largest_at: Revision,
+    newest: HashMap<Vec<u8>, Newest>,
+    shares: BTreeMap<Vec<u8>, Share>,
+}
+
+impl Counter {
+    pub(super) fn add(&mut self, row: &Row<'_>) {
+        let Counter { keys, largest_at, newest, shares } = self;
+        let Row { at, is_tombstone, pair, .. } = *row;
+        let bytes = (REVISION_KEY_LEN + usize::from(is_tombstone) + row.bytes.len()) as u64;
         keys.rows += 1;
-        keys.revision = revision.main;
-        if bytes > keys.largest_bytes {
-            keys.largest_bytes = bytes;
-            keys.largest_key = String::from_utf8_lossy(row.key).into_owned();
+        keys.revision = keys.revision.max(at.main);
+        if bytes > keys.largest_bytes || bytes == keys.largest_bytes && at < *largest_at {
+            (keys.largest_bytes, *largest_at) = (bytes, at);
+            keys.largest_key = String::from_utf8_lossy(pair.key).into_owned();
         }
-        if tombstone {
-            alive.remove(row.key);
-        } else {
-            alive.insert(row.key.to_vec(), Alive { lease: row.lease });
-        }
-        let prefix = prefix(row.key);
+        let this = Newest { at, is_tombstone, has_lease: pair.lease != 0 };
+        let known = newest.entry(pair.key.to_vec()).or_insert(this);
+        *known = this.max(*known);
+        let prefix = prefix(pair.key);
         if shares.len() < PREFIXES_MAX || shares.contains_key(prefix) {
             let share = shares.entry(prefix.to_vec()).or_default();
             share.rows += 1;
             share.bytes += bytes;
         }
     }
-    for key in alive.keys() {
-        if let Some(share) = shares.get_mut(prefix(key)) {
-            share.keys += 1;
+
+    pub(super) fn finish(self) -> Keys {
+        let Counter { mut keys, newest: mut alive, mut shares, .. } = self;
+        alive.retain(|_, row| !row.is_tombstone);
+        for key in alive.keys() {
+            if let Some(share) = shares.get_mut(prefix(key)) {
+                share.keys += 1;
+            }
         }
+        keys.alive = alive.len() as u64;
+        keys.with_lease = alive.values().filter(|key| key.has_lease).count() as u64;
+        let mut largest: Vec<(Vec<u8>, Share)> = shares.into_iter().collect();
+        largest.sort_by_key(|(_, share)| std::cmp::Reverse(share.bytes));
+        largest.truncate(PREFIXES);
+        keys.prefixes = largest
+            .into_iter()
+            .map(|(prefix, share)| (String::from_utf8_lossy(&prefix).into_owned(), share))
+            .collect();
+        keys
     }
-    keys.alive = alive.len() as u64;
-    keys.with_lease = alive.values().filter(|key| key.lease != 0).count() as u64;
-    let mut largest: Vec<(Vec<u8>, Share)> = shares.into_iter().collect();
-    largest.sort_by_key(|(_, share)| std::cmp::Reverse(share.bytes));
-    largest.truncate(PREFIXES);
-    keys.prefixes = largest
-        .into_iter()
-        .map(|(prefix, share)| (String::from_utf8_lossy(&prefix).into_owned(), share))
-        .collect();
-    Ok(keys)
 }
 
 /// Returns the prefix under which a key is counted. It ends with the third slash, as in Kubernetes:

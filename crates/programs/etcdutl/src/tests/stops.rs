@@ -76,8 +76,8 @@ fn restore_until(restore: &Restore, stop: usize) -> bool {
     let members = restore.members(Log::Silent).unwrap();
     restore.check_targets().unwrap();
     let snapshot = LocalFile::clear(&restore.snapshot);
-    let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
-    build::build(restore, &members, Some(checked), &disk, Log::Silent).is_ok()
+    let checked = build::Database::Copied(restore.check_snapshot(&snapshot).unwrap());
+    build::build(restore, &members, checked, &disk, Log::Silent).is_ok()
 }
 
 /// Stops a restore before each of its disk changes in turn. With `is_there`, the data directory already exists and is
@@ -133,12 +133,12 @@ fn only_the_checked_snapshot_is_restored() {
     let restore = bench.restore("s.db", "r");
     let members = restore.members(Log::Silent).unwrap();
     let snapshot = LocalFile::clear(&restore.snapshot);
-    let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
+    let checked = build::Database::Copied(restore.check_snapshot(&snapshot).unwrap());
     let mut bytes = fs::read(&restore.snapshot).unwrap();
     let value = bytes.windows(100).position(|bytes| bytes == [b'v'; 100]).unwrap();
     bytes[value] = b'w';
     fs::write(&restore.snapshot, bytes).unwrap();
-    let error = build::build(&restore, &members, Some(checked), &dbfile::disk(), Log::Silent).unwrap_err();
+    let error = build::build(&restore, &members, checked, &dbfile::disk(), Log::Silent).unwrap_err();
     assert!(error.text.contains("is not what was checked"), "{error}");
     assert!(!bench.path("r/member/snap/db").exists());
 }

@@ -175,6 +175,8 @@ calls! {
     pub compaction_hashes: CompactionHashes(()) -> Vec<KvHash>;
     /// A consistent image of the file.
     pub snapshot: Snapshot(pb::SnapshotRequest) -> SnapshotImage;
+    /// The database with everything that is applied, for the member's own backup writer. The caller is not checked.
+    pub database: Database(()) -> bolt::Snapshot;
     /// Hands leadership to another voter.
     pub move_leader: MoveLeader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
     /// Validates, starts or cancels a downgrade.

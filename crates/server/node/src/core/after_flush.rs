@@ -7,6 +7,8 @@ use crate::api::port::ReplyTo;
 pub(super) enum AfterFlush {
     /// A snapshot for a client.
     Snapshot(ReplyTo),
+    /// The database, for a reader in this process.
+    Database(ReplyTo),
     /// A database for another member, with the message that belongs to it.
     PeerSnapshot(Box<consensus::Message>),
     /// A hash over the whole file.

@@ -235,6 +235,7 @@ impl Core {
                 let hashes = self.state.store().compaction_hashes();
                 self.outbox.reply(reply_to, Ok(Reply::CompactionHashes(hashes)));
             }
+            Request::Database(()) => self.after_flush(AfterFlush::Database(reply_to)),
             Request::Snapshot(snapshot) => {
                 judged!(snapshot);
                 self.after_flush(AfterFlush::Snapshot(reply_to));

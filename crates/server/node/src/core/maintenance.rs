@@ -115,6 +115,9 @@ impl Core {
                 message.snapshot = Some(Box::new(self.persist.base().snapshot()));
                 self.peers.send_snapshot(*message, image(&self.persist));
             }
+            AfterFlush::Database(reply_to) => {
+                self.outbox.reply(reply_to, Ok(Reply::Database(self.persist.committed().clone())));
+            }
             AfterFlush::Hash(reply_to) => match mvcc::hash_all(self.persist.committed()) {
                 Ok(hash) => self.large_reads.send(ReadJob::Hash { reply_to, hash: Box::new(hash) }),
                 Err(error) => self.outbox.reply(reply_to, Err(Error::Storage(error.to_string()))),

@@ -77,6 +77,10 @@ pub struct State {
     /// Whether the writer has stopped after this state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ended: bool,
+    /// The number of the newest version of users that a delta has a copy of. That delta may have no revision, so nothing
+    /// else shows its loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<u64>,
 }
 
 /// The result of the last restore drill.
@@ -114,7 +118,8 @@ pub struct Plan {
     pub full: i64,
     /// When that full backup was taken.
     pub full_time: Time,
-    /// The time of the full backup from which users are restored; `None` in plans written by the first release.
+    /// The time of the full backup from which users are restored. If they are from a delta, it is the number of their
+    /// version: an earlier release finds no such full backup, and refuses the plan. `None` in plans of the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users_time: Option<Time>,
     /// The revision with which the new cluster begins; `None` if revisions are not raised.

@@ -165,10 +165,18 @@ fn damage_failed_drills_and_missing_users_are_not_good() {
         "{summary:?}"
     );
 
-    for (revision, verdict) in [(1, Verdict::Current), (2, Verdict::Late)] {
+    for (revision, copied, verdict) in [
+        (1, None, Verdict::Current),
+        (2, None, Verdict::Late),
+        (2, Some(2), Verdict::Current),
+        (3, Some(2), Verdict::Late),
+    ] {
+        let users_copied = copied.map(|revision| UsersVersion { revision, is_enabled: false });
         let users = Some((Time(DAY), UsersVersion { revision, is_enabled: false }));
-        let contents =
-            BTreeMap::from([(whole.lineages[0].deltas[0], Contents { users, ..Contents::default() })]);
+        let contents = BTreeMap::from([(
+            whole.lineages[0].deltas[0],
+            Contents { users, users_copied, ..Contents::default() },
+        )]);
         let given = CoverageInputs {
             contents: &contents,
             unread: 0,

@@ -20,6 +20,8 @@ pub(crate) struct Contents {
     /// If users change in the delta: the last time they were seen unchanged before the first change, and their version
     /// after the last change.
     pub(crate) users: Option<(Time, UsersVersion)>,
+    /// The newest version of users that the delta has a copy of.
+    pub(crate) users_copied: Option<UsersVersion>,
     /// Sorted by revision.
     pub(crate) links: Arc<[Link]>,
 }
@@ -45,6 +47,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
                     |last: &Moments| (last.revision, last.until) > (moments.revision, moments.until);
                 found.last = found.last.filter(is_later).or(Some(moments));
             }
+            Record::UsersCopy { version, .. } => found.users_copied = found.users_copied.max(Some(version)),
             Record::Link(link) => links.push(link),
             Record::UsersChange { unchanged, version } => {
                 found.users = Some((found.users.map_or(unchanged, |(first, _)| first), version));

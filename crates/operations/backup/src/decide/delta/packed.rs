@@ -37,6 +37,8 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
         match record {
             Record::Moments(moments) => file.moments(moments),
             Record::UsersChange { unchanged, version } => file.users_change(unchanged, version),
+            // Without its pieces, which hold the hashes of passwords.
+            Record::UsersCopy { version, bytes } => file.users_copy_head(version, bytes),
             Record::Link(link) => file.link(link),
             Record::Stamp(stamp) => file.stamp(stamp),
             Record::Revision { revision, rows } => {

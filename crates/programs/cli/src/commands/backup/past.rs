@@ -10,7 +10,7 @@ use std::{
 
 use backup::{
     Until,
-    past::{Loaded, Progress, Source, State},
+    past::{KeyRange, Loaded, Progress, Source, State},
 };
 use client::Client;
 use cmdline::words;
@@ -123,8 +123,8 @@ pub(in crate::commands) enum Keys {
 }
 
 impl Keys {
-    /// The cluster, or the state that `--from` names with `--at` or `--revision`.
-    pub(in crate::commands) async fn open(context: &Context) -> Done<Keys> {
+    /// The cluster, or these keys of the state that `--from` names with `--at` or `--revision`.
+    pub(in crate::commands) async fn open(context: &Context, span: &crate::kv::Span) -> Done<Keys> {
         let Some(source) = source(context)? else { return Ok(Keys::Cluster(context.connect().await?)) };
         let until = match (context.flags.get(flag::AT), context.flags.get(flag::REVISION)) {
             ("", ..=0) => Until::Newest,
@@ -133,7 +133,8 @@ impl Keys {
             _ => return Err(Failed::misused("--at and --revision cannot be given together")),
         };
         let reading = Reading::new();
-        let state = source.state(until, &|progress| reading.hear(progress)).await?;
+        let ranges = vec![KeyRange::new(span.key.clone(), span.end.clone())];
+        let state = source.state(until, ranges, &|progress| reading.hear(progress)).await?;
         drop(reading);
         output::eprint_text(&format!("{}\n", moment(state.revision, state.time)));
         Ok(Keys::Stored(Box::new(state)))

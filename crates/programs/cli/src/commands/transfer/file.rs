@@ -6,12 +6,13 @@ use std::{
     io::{BufRead, BufReader, IsTerminal, Read},
 };
 
+use backup::{Spill, Spilled};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cmdline::words;
 use serde_json::{Map, Value};
 use usertext::encoding;
 
-use super::unambiguous::Unambiguous;
+use super::unambiguous::{Unambiguous, read_in_parts};
 use crate::{
     fail::{Done, Failed},
     kv,
@@ -25,7 +26,7 @@ const LINE_BYTES: u64 = 16 << 20;
 #[derive(Default)]
 pub(super) struct Wanted {
     pub(super) key: Vec<u8>,
-    pub(super) value: Vec<u8>,
+    pub(super) value: Spilled,
     /// Its mod_revision at the time of the export, for `--cas`.
     pub(super) revision: Option<i64>,
     /// Whether it had a lease then.
@@ -34,7 +35,14 @@ pub(super) struct Wanted {
     pub(super) lacks_value: bool,
 }
 
-pub(super) fn read(path: &str) -> Done<Vec<Wanted>> {
+/// The pairs of a file. Only their keys are in memory.
+#[derive(Default)]
+pub(super) struct Input {
+    pub(super) pairs: Vec<Wanted>,
+    pub(super) values: Spill,
+}
+
+pub(super) fn read(path: &str) -> Done<Input> {
     let input: Box<dyn Read> = match path {
         "-" | "" => {
             if std::io::stdin().is_terminal() {
@@ -56,8 +64,8 @@ pub(super) fn read(path: &str) -> Done<Vec<Wanted>> {
 }
 
 /// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
-fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
-    let mut all = Vec::new();
+fn read_documents(mut input: impl BufRead) -> Result<Input, String> {
+    let mut all = Input::default();
     let mut number = 0;
     loop {
         number += 1;
@@ -77,9 +85,17 @@ fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
             Ok(Unambiguous(document)) => take(document, &mut all).map_err(wrong)?,
             Err(error) if !error.is_eof() => return Err(json_error(&error, number)),
             Err(_) => {
-                input.read_to_string(&mut line).map_err(|error| wrong(error.to_string()))?;
-                for document in serde_json::Deserializer::from_str(&line).into_iter::<Unambiguous>() {
-                    take(document.map_err(|error| json_error(&error, number))?.0, &mut all).map_err(wrong)?;
+                let mut rest =
+                    serde_json::Deserializer::from_reader(BufReader::new(line.as_bytes().chain(input)));
+                while rest.end().is_err() {
+                    let mut taken = Ok(());
+                    let read = read_in_parts(&mut rest, &mut |part| {
+                        if taken.is_ok() {
+                            taken = take(part, &mut all);
+                        }
+                    });
+                    read.map_err(|error| json_error(&error, number))?;
+                    taken.map_err(wrong)?;
                 }
                 return Ok(all);
             }
@@ -96,61 +112,64 @@ fn json_error(error: &serde_json::Error, line: usize) -> String {
 }
 
 /// Adds the pairs of a document: an exported pair, a list of pairs, or a response that etcdctl has printed.
-fn take(document: Value, all: &mut Vec<Wanted>) -> Result<(), String> {
+fn take(document: Value, all: &mut Input) -> Result<(), String> {
     match document {
         Value::Array(documents) => documents.into_iter().try_for_each(|document| take(document, all)),
         Value::Object(mut fields) if fields.contains_key("header") => match fields.remove("kvs") {
-            Some(Value::Array(pairs)) => {
-                all.extend(pairs.iter().map(from_etcdctl).collect::<Result<Vec<_>, _>>()?);
-                Ok(())
-            }
+            Some(Value::Array(pairs)) => pairs.iter().try_for_each(|pair| from_etcdctl(pair, all)),
             // The response has no pairs.
             _ => Ok(()),
         },
-        Value::Object(fields) => {
-            all.push(from_fields(&fields)?);
-            Ok(())
-        }
+        Value::Object(fields) => from_fields(&fields, all),
         other => Err(format!("an object with \"key\" and \"value\" is expected, not {other}")),
     }
 }
 
 /// Reads a pair from `etcdctl get -w json`, which prints bytes as base64 and omits empty fields.
-fn from_etcdctl(pair: &Value) -> Result<Wanted, String> {
+fn from_etcdctl(pair: &Value, all: &mut Input) -> Result<(), String> {
     let bytes = |name: &str| match pair.get(name).and_then(Value::as_str) {
         None => Ok(Vec::new()),
         Some(text) => STANDARD.decode(text).map_err(|error| format!("\"{name}\" is not base64: {error}")),
     };
-    wanted(bytes("key")?, bytes("value")?, |name| pair.get(name))
+    add(all, bytes("key")?, &bytes("value")?, |name| pair.get(name))
 }
 
-fn from_fields(fields: &Map<String, Value>) -> Result<Wanted, String> {
+fn from_fields(fields: &Map<String, Value>, all: &mut Input) -> Result<(), String> {
     let is_twice = |name: &&str| fields.contains_key(*name) && fields.contains_key(&format!("{name}_base64"));
     if let Some(name) = ["key", "value"].into_iter().find(is_twice) {
         return Err(format!("it has both \"{name}\" and \"{name}_base64\""));
     }
     let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
     let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
-    wanted(key, value, |name| fields.get(name))
+    add(all, key, &value, |name| fields.get(name))
 }
 
-fn wanted<'a>(
+fn add<'a>(
+    all: &mut Input,
     key: Vec<u8>,
-    value: Vec<u8>,
+    value: &[u8],
     field: impl Fn(&str) -> Option<&'a Value>,
-) -> Result<Wanted, String> {
+) -> Result<(), String> {
     if key.is_empty() {
         return Err("the key is empty".into());
     }
     let lacks_value = field("value").or(field("value_base64")).is_none();
     let is_leased =
         field("lease").is_some_and(|lease| !lease.is_null() && *lease != 0 && *lease != "" && *lease != "0");
-    Ok(Wanted { key, value, revision: field("mod_revision").and_then(Value::as_i64), is_leased, lacks_value })
+    let value = all.values.push(value).map_err(|error| error.to_string())?;
+    all.pairs.push(Wanted {
+        key,
+        value,
+        revision: field("mod_revision").and_then(Value::as_i64),
+        is_leased,
+        lacks_value,
+    });
+    Ok(())
 }
 
 /// # Errors
 /// When a key has two different values, because either could be correct.
-fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
+fn without_repetitions(Input { pairs: all, values }: Input) -> Done<Input> {
     // The position of each key in `kept`.
     let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
     let mut kept: Vec<Wanted> = Vec::with_capacity(all.len());
@@ -160,14 +179,14 @@ fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
                 seen.insert(pair.key.clone(), kept.len());
                 kept.push(pair);
             }
-            Some(index) if kept[*index].value == pair.value => {}
+            Some(index) if values.read(kept[*index].value)? == values.read(pair.value)? => {}
             Some(_) => {
                 let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
                 return Err(Failed::new(what).next("remove one of them; nothing was imported"));
             }
         }
     }
-    Ok(kept)
+    Ok(Input { pairs: kept, values })
 }
 
 #[cfg(test)]
@@ -175,8 +194,10 @@ mod tests {
     use super::*;
 
     fn pairs(input: &str) -> Result<String, String> {
-        let pair = |pair: &Wanted| format!("{}={}", shown(&pair.key), shown(&pair.value));
-        Ok(read_documents(input.as_bytes())?.iter().map(pair).collect::<Vec<_>>().join(" "))
+        let Input { pairs, values } = read_documents(input.as_bytes())?;
+        let pair =
+            |pair: &Wanted| format!("{}={}", shown(&pair.key), shown(&values.read(pair.value).unwrap()));
+        Ok(pairs.iter().map(pair).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
@@ -190,6 +211,7 @@ mod tests {
                 "a=1 b=",
             ),
             ("{\"header\":{}}\n", ""),
+            ("{\n\"key\":\"a\",\"value\":\"1\"}\n[\n{\"key\":\"b\",\"value\":\"2\"}]\n", "a=1 b=2"),
             ("", ""),
         ] {
             assert_eq!(pairs(input).as_deref(), Ok(expected), "{input}");
@@ -218,9 +240,16 @@ mod tests {
 
     #[test]
     fn a_key_has_one_value() {
-        let pair = |value: &str| Wanted { key: b"k".to_vec(), value: value.into(), ..Wanted::default() };
-        assert_eq!(without_repetitions(vec![pair("1"), pair("1")]).unwrap().len(), 1);
-        let failed = without_repetitions(vec![pair("1"), pair("2")]).err().unwrap();
+        let twice = |value: &str| {
+            without_repetitions(
+                read_documents(
+                    format!(r#"[{{"key":"k","value":"1"}},{{"key":"k","value":"{value}"}}]"#).as_bytes(),
+                )
+                .unwrap(),
+            )
+        };
+        assert_eq!(twice("1").unwrap().pairs.len(), 1);
+        let failed = twice("2").err().unwrap();
         assert!(failed.text().contains("twice"), "{}", failed.text());
     }
 
@@ -234,7 +263,7 @@ mod tests {
             (r#"{"key":"a","value":"","lease":null}"#, false),
             (r#"{"key":"a","value":""}"#, false),
         ] {
-            assert_eq!(read_documents(input.as_bytes()).unwrap()[0].is_leased, is_leased, "{input}");
+            assert_eq!(read_documents(input.as_bytes()).unwrap().pairs[0].is_leased, is_leased, "{input}");
         }
     }
 }

@@ -10,11 +10,20 @@ pub(super) struct Unambiguous(pub(super) Value);
 
 impl<'de> Deserialize<'de> for Unambiguous {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unambiguous, D::Error> {
-        deserializer.deserialize_any(Builder).map(Unambiguous)
+        deserializer.deserialize_any(Builder(None)).map(Unambiguous)
     }
 }
 
-struct Builder;
+/// Reads the next document, and gives it to `take`. An array is given element by element, and then as an empty one.
+pub(super) fn read_in_parts<'de, D: Deserializer<'de>>(
+    deserializer: D,
+    take: &mut dyn FnMut(Value),
+) -> Result<(), D::Error> {
+    deserializer.deserialize_any(Builder(Some(take))).map(take)
+}
+
+/// With what takes the elements, if the value is an array.
+struct Builder<'a>(Option<&'a mut dyn FnMut(Value)>);
 
 macro_rules! scalars {
     ($($method:ident: $kind:ty),+) => {
@@ -24,7 +33,7 @@ macro_rules! scalars {
     };
 }
 
-impl<'de> Visitor<'de> for Builder {
+impl<'de> Visitor<'de> for Builder<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -37,10 +46,13 @@ impl<'de> Visitor<'de> for Builder {
         Ok(Value::Null)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Value, A::Error> {
         let mut all = Vec::new();
         while let Some(Unambiguous(item)) = items.next_element()? {
-            all.push(item);
+            match &mut self.0 {
+                Some(take) => take(item),
+                None => all.push(item),
+            }
         }
         Ok(Value::Array(all))
     }

@@ -217,7 +217,9 @@ impl Earlier {
             (Some(source), _) => {
                 let reading = Reading::new();
                 let is_other = context.flags.get(flag::OTHER_CLUSTER);
-                let state = source.state_for(cluster, is_other, until, &|step| reading.hear(step)).await?;
+                let ranges = vec![backup::undo::range_of(cluster.prefix)];
+                let state =
+                    source.state_for(cluster, is_other, until, ranges, &|step| reading.hear(step)).await?;
                 (state.revision, state.time, Keys::Stored(Box::new(state)))
             }
             (None, Until::Revision(revision)) => (revision, None, Keys::Cluster(client.clone())),
