@@ -3,6 +3,8 @@
 //! Each row of a table is measured on a new cluster. The cost is the total CPU time of all members, because CPU time is
 //! least affected by other processes on the machine. The conclusions about each column are computed from its figures.
 
+mod recovery;
+mod small_records;
 mod table;
 
 use std::path::Path;
@@ -25,11 +27,23 @@ pub(crate) struct Plan {
     pub(crate) watchers: u64,
     /// Number of requests of each load.
     pub(crate) requests: u64,
+    /// Number of keys of 1 kB that are backed up and restored.
+    pub(crate) stored: u64,
+    /// etcd's own, for comparison.
+    pub(crate) etcdutl: Option<String>,
+    pub(crate) only_recovery: bool,
 }
 
 impl Default for Plan {
     fn default() -> Plan {
-        Plan { keys: 1_000_000, watchers: 10_000, requests: 50_000 }
+        Plan {
+            keys: 1_000_000,
+            watchers: 10_000,
+            requests: 50_000,
+            stored: 500_000,
+            etcdutl: None,
+            only_recovery: false,
+        }
     }
 }
 
@@ -42,12 +56,13 @@ const CONNECTIONS: usize = 10;
 pub(crate) fn run(servers: &[&str], plan: &Plan) -> Result<()> {
     process::pin(CORES.1)?;
     for server in servers {
-        println!(
-            "## {server}\n\n{}\n{}\n{}",
-            keys(server, plan)?,
-            watchers(server, plan)?,
-            members(server, plan)?
-        );
+        println!("## {server}\n");
+        if !plan.only_recovery {
+            println!("{}\n{}\n{}", keys(server, plan)?, watchers(server, plan)?, members(server, plan)?);
+        }
+        if let Some(program) = server.strip_suffix(" server") {
+            recovery::run(program, plan)?;
+        }
     }
     Ok(())
 }

@@ -1,20 +1,21 @@
-//! Measures how long puts wait while a large database is compacted and backed up.
+//! Measures how long puts wait while a large database is compacted, copied, backed up and restored, and how long
+//! each of these and a restart take.
 
 use std::{
+    fs::{self, File},
     path::Path,
-    process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use crate::{
     disk,
     load::{self, Kind, Load, millis},
     maintenance,
-    process::{Cluster, Setup},
+    process::{self, Cluster, Setup},
     scale,
 };
 
@@ -33,10 +34,10 @@ const PROBE_PAUSE: Duration = Duration::from_millis(10);
 /// Fails if there is too little disk space, or if a request or a command fails.
 pub(crate) fn run(server: &str, bytes: u64) -> Result<()> {
     let scratch = tempfile::tempdir()?;
-    // The database, and the copy that a backup checks before it packs it.
-    scale::check_room(scratch.path(), bytes / 4 * 9)?;
+    // The database, its backup, and the restored one before and after its rewrite.
+    scale::check_room(scratch.path(), bytes * 4)?;
     let setup = Setup { flags: &["--quota-backend-bytes=-1"], ..Setup::new(server, scratch.path(), 1) };
-    let cluster = Cluster::set_up(&setup)?;
+    let mut cluster = Cluster::set_up(&setup)?;
     let keys = bytes / STORED_BYTES;
     // A tenth of the rows is history.
     for requests in [keys / 10 * 9, keys / 10] {
@@ -57,17 +58,24 @@ pub(crate) fn run(server: &str, bytes: u64) -> Result<()> {
     beside(&cluster, scratch.path(), "nothing", || Ok(()))?;
     let target = &cluster.targets[0];
     beside(&cluster, scratch.path(), "a compaction", || load::blocking(maintenance::compact(target)))?;
-    beside(&cluster, scratch.path(), "a full backup", || {
-        back_up(program, &cluster.addresses[0], &scratch.path().join("backup"))
+    let (dir, endpoint) = (scratch.path().display(), &cluster.addresses[0]);
+    let copy = scratch.path().join("copy");
+    beside(&cluster, scratch.path(), "a plain copy of the file, with a sync", || {
+        fs::copy(format!("{dir}/m0/member/snap/db"), &copy)?;
+        Ok(File::open(&copy)?.sync_all()?)
     })?;
+    fs::remove_file(&copy)?;
+    // Freeing its space must not count towards the next job.
+    File::open(scratch.path())?.sync_all()?;
+    for (name, words) in [
+        ("a full backup", format!("backup now --endpoints {endpoint} --to {dir}/backup")),
+        ("a restore", format!("restore --from {dir}/backup --data-dir {dir}/restored")),
+    ] {
+        beside(&cluster, scratch.path(), name, || process::run(program, &words))?;
+    }
+    cluster.restart()?;
+    println!("a restart: {:.1} s", cluster.start_secs);
     cluster.stop()
-}
-
-fn back_up(program: &str, endpoint: &str, to: &Path) -> Result<()> {
-    let output =
-        Command::new(program).args(["backup", "now", "--endpoints", endpoint, "--to"]).arg(to).output()?;
-    ensure!(output.status.success(), "the backup has failed: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
 }
 
 /// Sends puts until a job has ended, and prints their latencies, and that of the disk below `dir` in the same time.
@@ -94,7 +102,7 @@ fn beside(cluster: &Cluster, dir: &Path, name: &str, job: impl FnOnce() -> Resul
         let seconds = running.join().ok().context("the job has panicked")??;
         let disk = millis(probing.join().ok().context("the probe has panicked")??);
         println!(
-            "| {name} | {seconds:.0} | {:.1} | {:.1} | {disk:.1} |",
+            "| {name} | {seconds:.1} | {:.1} | {:.1} | {disk:.1} |",
             millis(outcome.p99),
             millis(outcome.worst)
         );

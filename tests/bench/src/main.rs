@@ -51,13 +51,14 @@ const USAGE: &str = "usage:
   bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--clients PROGRAM] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
   bench growth SERVER... [--keys N] [--watchers N] [--requests N]   cost of an operation, from few to so many
+      [--only recovery] [--stored N] [--etcdutl PROGRAM]   for Mainstay also of backups, restores and undo, with so many keys
   bench ranges SERVER [--clients N] [--mib N]            lists of so many MiB at once
   bench stream SERVER [--keys N] [--value BYTES] [--rate N]   a streamed list beside writes
   bench slow SERVER [--watchers N] [--connections N] [--rate N] [--value BYTES] [--secs N]
   bench storm SERVER [--requests N]                      logins beside other requests
   bench followers ADDRESS PREFIX WATCHERS SECS           readers of one cache, for tests/interop/suite/cmd/caches
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
-  bench large SERVER [--gb N]                            puts beside a compaction and a backup; 45 GB free at TMPDIR
+  bench large SERVER [--gb N]                            puts beside a compaction, a backup and a restore; 80 GB free at TMPDIR
   bench soak SERVER [--gb N] [--minutes N] [--compaction-secs N]   the load of 100,000 nodes; 55 GB free at TMPDIR
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
 (a mix), login (as root; makes the user and enables authentication). With --rate so many a second are asked, and timed from when due.
@@ -114,10 +115,16 @@ fn main() -> Result<()> {
             let mut plan = growth::Plan::default();
             let servers = rest.iter().take_while(|word| !word.starts_with("--")).count();
             let (servers, rest) = rest.split_at(servers);
-            options(rest, |name, value| {
+            let mut rest = rest.to_vec();
+            plan.etcdutl = take(&mut rest, "--etcdutl").map(str::to_owned);
+            let only = take(&mut rest, "--only");
+            ensure!(only.is_none_or(|only| only == "recovery"), "--only takes only recovery\n{USAGE}");
+            plan.only_recovery = only.is_some();
+            options(&rest, |name, value| {
                 match name {
                     "--keys" => plan.keys = value,
                     "--watchers" => plan.watchers = value,
+                    "--stored" => plan.stored = value,
                     "--requests" => plan.requests = value,
                     _ => bail!("unknown option {name}\n{USAGE}"),
                 }

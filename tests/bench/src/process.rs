@@ -277,6 +277,13 @@ pub(crate) fn pin(core: usize) -> Result<()> {
     Ok(())
 }
 
+/// Runs a program to its end. `words` are its arguments, separated by spaces.
+pub(crate) fn run(program: &str, words: &str) -> Result<()> {
+    let output = Command::new(program).args(words.split(' ')).stdout(Stdio::null()).output()?;
+    ensure!(output.status.success(), "{program} {words}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
 fn spawn(words: &[String]) -> Result<Process> {
     let (binary, arguments) = words.split_first().context("an empty command")?;
     Process::start(Command::new(binary).args(arguments)).with_context(|| format!("starting {binary}"))
