@@ -156,7 +156,8 @@ pub(crate) async fn blocking<T: Send + 'static>(
     loop {
         tick();
         if let Ok(ended) = tokio::time::timeout(REPORT_EVERY, &mut running).await {
-            return ended.map_err(|error| Error::Damaged(format!("the backup cannot be read: {error}")))?;
+            // A panic says nothing about the backup. The task is only canceled together with this future.
+            return ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         }
     }
 }
@@ -173,12 +174,8 @@ async fn of_backup<C: Collect + Send + 'static>(
     let staging = scratch.as_ref().map(|scratch| scratch.path.clone()).map_err(ToString::to_string);
     let (sender, warnings) = mpsc::channel();
     let build = move || {
-        let warn = |line: &str| {
-            if let Some(warning) = line.strip_prefix("Warning: ") {
-                // The receiver is gone after an interruption.
-                let _ = sender.send(warning.to_owned());
-            }
-        };
+        // The receiver is gone after an interruption.
+        let warn = |warning: &str| drop(sender.send(warning.to_owned()));
         view::read(
             target,
             until,

@@ -110,8 +110,9 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let staging = StagingDir::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
+    let warn = |text: &str| report(&format!("Warning: {text}"));
     let (mut chosen, built) =
-        gather(restore, report, |archive, chosen| build(archive, chosen, &database, report))?;
+        gather(restore, &warn, |archive, chosen| build(archive, chosen, &database, report))?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
     let fitted = fit::fit(built.staged, built.settled, old, built.quota, report)?;
     let plan_id = chosen.finish(restore, built.users_time, built.amendment.as_ref());
@@ -167,7 +168,7 @@ pub(crate) fn newest(target: Target, staging: &Path) -> Result<(fit::Staged, i64
 /// object is damaged and other objects can restore the same state.
 fn gather<T>(
     restore: &Restore,
-    report: &dyn Fn(&str),
+    warn: &dyn Fn(&str),
     read: impl Fn(&Archive, &Chosen) -> Result<T>,
 ) -> Result<(Chosen, T)> {
     let mut tries = 1;
@@ -190,7 +191,7 @@ fn gather<T>(
             }
             let chosen = chosen?;
             let read =
-                announce(restore, &archive, &chosen.choice, report).and_then(|()| read(&archive, &chosen));
+                announce(restore, &archive, &chosen.choice, warn).and_then(|()| read(&archive, &chosen));
             read.map(|read| (chosen, read)).map_err(|error| match error {
                 Error::Forked(fork) => archive.ask_for_side(*fork),
                 error => error,
@@ -202,7 +203,7 @@ fn gather<T>(
                 let text = format!("{name} in {url} is damaged: {reason}");
                 let known = Name::parse(&name).filter(|name| damaged.iter().all(|(other, _)| other != name));
                 damaged.push((known.ok_or_else(|| Error::Damaged(text.clone()))?, reason));
-                report(&format!("Warning: {text}; trying without it"));
+                warn(&format!("{text}; trying without it"));
                 last_damage = Some(text);
             }
             done => return done,
@@ -229,25 +230,18 @@ fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> E
 }
 
 /// Refuses a state of a forked history, and says what the user must know about any other.
-fn announce(restore: &Restore, archive: &Archive, choice: &Choice, report: &dyn Fn(&str)) -> Result<()> {
+fn announce(restore: &Restore, archive: &Archive, choice: &Choice, warn: &dyn Fn(&str)) -> Result<()> {
     let Choice { full, revision, .. } = choice;
     // The chosen objects may all be of one history, but not of the one that the operator wants.
     archive.check_unforked(full.name.lineage, *revision)?;
-    report(&format!(
-        "restoring revision {revision}, from the full backup at {} and the changes after it",
-        full.time()
-    ));
     if restore.until == Until::Newest && restore.lineage.is_none() {
         for gap in Coverage::gaps_of(&archive.catalogue).iter().filter(|gap| gap.is_lost && gap.is_last) {
-            report(&format!(
-                "Warning: the backup has later changes, which cannot be restored; {}",
-                gap.text()
-            ));
+            warn(&format!("the backup has later changes, which cannot be restored; {}", gap.text()));
         }
         let catalogue = &archive.catalogue;
         if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
-            report(&format!(
-                "Warning: it is not certain which cluster this backup belongs to; restoring from lineage {}",
+            warn(&format!(
+                "it is not certain which cluster this backup belongs to; restoring from lineage {}",
                 full.name.lineage
             ));
         }
@@ -257,6 +251,10 @@ fn announce(restore: &Restore, archive: &Archive, choice: &Choice, report: &dyn 
 
 fn build(archive: &Archive, chosen: &Chosen, database: &LocalFile, report: &dyn Fn(&str)) -> Result<Built> {
     let Choice { full, revision, .. } = &chosen.choice;
+    report(&format!(
+        "restoring revision {revision}, from the full backup at {} and the changes after it",
+        full.time()
+    ));
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
     let mut built = build::build(archive, chosen, database, report)?;

@@ -10,6 +10,7 @@ mod cluster;
 mod compare;
 mod earlier;
 mod journal;
+mod released;
 mod sealing;
 mod verify;
 mod write;
@@ -82,8 +83,8 @@ pub enum Outcome {
     Written,
     /// Excluded from the start: the key's lease has expired, and without a lease the key would stay forever.
     LeaseExpired,
-    /// Excluded from the start: the key now has another lease, whose holder relies on the key; or it is a place in the queue
-    /// of a lock, which its process has left.
+    /// Excluded from the start: the key now has another lease, whose holder relies on the key; or its holder may have
+    /// released it, as a lock or a leadership.
     Leased,
     /// Skipped: the key was changed after the comparison.
     Conflict,

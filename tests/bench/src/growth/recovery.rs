@@ -48,8 +48,6 @@ fn measure(program: &str, plan: &Plan, keys: u64) -> Result<(Vec<Cost>, String)>
     let at = format!("--endpoints {}", cluster.addresses[0]);
     process::run(program, &format!("etcdctl {at} snapshot save {dir}/snapshot"))?;
     let bytes = fs::metadata(format!("{dir}/snapshot"))?.len() as f64;
-    let revision =
-        load::blocking(maintenance::status(&cluster.targets[0]))?.header.context("no header")?.revision;
 
     let mut costs = Vec::new();
     let mut cost = |name, program: &str, words: String| {
@@ -73,6 +71,8 @@ fn measure(program: &str, plan: &Plan, keys: u64) -> Result<(Vec<Cost>, String)>
     cost("`backup now`", program, format!("backup now {at} --to {dir}/backup"))?;
     cost("`backup verify`", program, format!("backup verify {from}"))?;
     cost("`restore`", program, format!("restore {from} --data-dir {dir}/new"))?;
+    let revision =
+        load::blocking(maintenance::status(&cluster.targets[0]))?.header.context("no header")?.revision;
     let one = key(1);
     cost("`get KEY --from`", program, format!("get {one} {from}"))?;
     load::run(&cluster.targets, &Load { requests: keys / 4, keys, ..fill })?;

@@ -191,3 +191,20 @@ func testOriginal(t *testing.T, target, keyFile string) {
 		t.Errorf("etcdutl cannot restore it: %v\n%s", err, out)
 	}
 }
+
+// TestKeyChange restores the newest state with only the key of the last writer.
+func TestKeyChange(t *testing.T) {
+	t.Parallel()
+	server := harness.Start(t, harness.MustTarget(t), harness.Options{})
+	dir, target := t.TempDir(), t.TempDir()
+	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
+	mainstay(t, "backup", "new-key", first)
+	mainstay(t, "backup", "new-key", second)
+	for n, key := range []string{first, first, second} {
+		run := start(t, server.Addr, target, "--encrypt-to", key)
+		putAndWait(t, server.Client(t), target, "name")
+		eventually(t, "only a new key has caused a full backup", func() bool { return fulls(t, target) == max(n, 1) })
+		run.end(syscall.SIGTERM)
+	}
+	mainstay(t, "get", "name", "--from", target, "--key-file", second)
+}

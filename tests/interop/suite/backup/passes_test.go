@@ -74,9 +74,9 @@ func TestPasses(t *testing.T) {
 			t.Errorf("%s: expected %v and %v", job.words, job.read, job.written)
 		}
 	}
-	// More keys than are paged with an open end.
-	keys := strings.Fields(mainstay(t, "get", "--prefix", "/k/", "-o", "name", "--keys-only", "--endpoints", member.Addr))
-	equal(t, len(keys), 20_000)
+	// More keys than are paged with an open end, or printed in one part.
+	keys := mainstay(t, "get", "--prefix", "/k/", "-o", "json", "--keys-only", "--endpoints", member.Addr)
+	equal(t, len(parse[[]struct{}](t, keys)), 20_000)
 }
 
 // TestSmallRecords has a member as the writer, which stores users and TTLs without a full backup.
@@ -98,6 +98,7 @@ func TestSmallRecords(t *testing.T) {
 		})
 		return revision
 	}
+	reached(t, target, 1)
 	none := checked()
 	ctl(member, "user add leaver:secret")
 	some := checked()

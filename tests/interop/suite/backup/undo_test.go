@@ -483,3 +483,25 @@ func TestUndoMany(t *testing.T) {
 		t.Error("memory grows with the values")
 	}
 }
+
+// TestUndoLeavesReleasedKeys has a leader that steps down and keeps its lease, as Patroni's does.
+func TestUndoLeavesReleasedKeys(t *testing.T) {
+	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+		u := startUndoing(t, bin, harness.Options{})
+		start(t, u.flags[1], u.target)
+		reached(t, u.target, 1)
+		u.must(u.c.Lease.LeaseGrant(u.ctx, &pb.LeaseGrantRequest{ID: 1, TTL: 1000}))
+		u.put("app/config", "v", 0)
+		u.put("app/leader", "v", 1)
+		u.put("app/member", "v", 1)
+		revision := u.revision()
+		u.delete("app/leader", "")
+		u.delete("app/", "app0")
+		putAndWait(t, u.c, u.target, "outside")
+		// The deletions are read from the cluster, and after its compaction from the backup.
+		equal(t, u.undo(0, revision, "--dry-run").LeftOut, 1)
+		u.compact()
+		equal(t, u.undo(0, revision, "--yes").other(), "app/leader bring_back leased")
+		u.has(map[string]string{"app/config": "v@0", "app/member": "v@1"})
+	})
+}

@@ -45,7 +45,7 @@ pub struct Begin {
     pub next: i64,
     /// The last full backup of the lineage before `next`.
     pub full: Option<Full>,
-    /// Whether to take a full backup immediately, because objects were lost.
+    /// Whether to take a full backup immediately, because objects were lost, or are encrypted to other keys.
     pub repairs: bool,
     /// The progress that the previous writer recorded last.
     pub state: Option<State>,
@@ -445,6 +445,8 @@ impl Writer {
             writer: self.lease,
             ended: false,
             users: self.users_copied,
+            // The target adds them.
+            recipients: None,
         };
         self.push_state(state);
     }

@@ -1,8 +1,9 @@
 //! How a restored database differs from the exact state of its moment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bolt::Db;
+use keyspace::Class;
 use mvcc::KeyValue;
 use ring::digest::{Context, SHA256};
 use snapshots::{ledger::Ledger, walk::Row};
@@ -23,7 +24,7 @@ pub struct Amendment {
     pub carried: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// The keys with a lease that are restored although a later deletion took them, because it also took data.
     pub spared: Vec<Vec<u8>>,
-    /// The restored leases whose processes joined a lock or an election later, and are not told that this is gone.
+    /// The leases whose processes joined a lock or an election later. They are left out, with their keys.
     pub unaware: BTreeSet<i64>,
     /// The last revision that was looked at; `None` if the backup has nothing after the moment.
     pub seen_until: Option<i64>,
@@ -39,9 +40,16 @@ impl Amendment {
                 carried.push((key.to_vec(), value.map(<[u8]>::to_vec)));
             }
         }
-        let left_out = follower.left_out().map(|(key, fate)| (key.to_vec(), fate)).collect();
-        let spared = follower.spared().map(<[u8]>::to_vec).collect();
-        Ok(Amendment { left_out, carried, spared, unaware: follower.unaware(), ..Amendment::default() })
+        // Only the end of its lease tells such a process that its lock is gone.
+        let unaware = follower.unaware();
+        let ended = keys
+            .leased()
+            .filter(|pair| unaware.contains(&pair.lease) && Class::of(pair.key, true) == Class::Claim)
+            .map(|pair| (pair.key, Fate::Ended));
+        let fates = BTreeMap::from_iter(ended.chain(follower.left_out()));
+        let left_out = fates.iter().map(|(key, fate)| (key.to_vec(), *fate)).collect();
+        let spared = follower.spared().filter(|key| !fates.contains_key(key)).map(<[u8]>::to_vec).collect();
+        Ok(Amendment { left_out, carried, spared, unaware, ..Amendment::default() })
     }
 
     pub(super) fn is_empty(&self) -> bool {

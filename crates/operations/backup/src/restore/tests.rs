@@ -342,3 +342,14 @@ fn a_lost_or_unreadable_copy_of_users_is_reported() {
         assert_eq!(scene.said.take().contains("the backup lacks this change"), dir != "intact", "{dir}");
     }
 }
+
+#[test]
+fn a_session_that_took_a_lock_later_is_ended() {
+    let mut scene = Scene::new();
+    scene.put("lock/2", 2);
+    scene.delta(MOMENT + 1, false);
+    assert_eq!(scene.restored("held"), "data mainstay/quota/a one 1");
+    scene.delete(&["lock/2"]);
+    scene.delta(MOMENT + 2, false);
+    assert_eq!(scene.restored("released"), EXACT);
+}

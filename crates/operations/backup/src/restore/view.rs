@@ -33,10 +33,10 @@ pub(crate) fn read<C: Collect>(
     lineage: Option<String>,
     spare: &dyn Fn() -> Result<LocalFile>,
     new: &dyn Fn() -> C,
-    report: &dyn Fn(&str),
+    warn: &dyn Fn(&str),
 ) -> Result<View<C>> {
     let (chosen, (collected, db)) =
-        gather(&Restore::of_moment(target, until, lineage), report, |archive, chosen| {
+        gather(&Restore::of_moment(target, until, lineage), warn, |archive, chosen| {
             let choice = &chosen.choice;
             let mut collected = new();
             // The full backup itself was compared with the cluster when it was taken.

@@ -1,7 +1,7 @@
 //! Carries out the write jobs of a backup writer.
 
 use crate::{
-    Cause,
+    Cause, State,
     decide::{
         jobs::{Content, Job},
         names::Name,
@@ -36,7 +36,11 @@ impl Job {
                 let _ = others.try_for_each(|part| target.remove(&Name::Delta(*part).to_string()));
                 Ok(())
             }
-            Content::State { lineage, state } => write_document(target, &Name::State(*lineage), state),
+            Content::State { lineage, state } => write_document(
+                target,
+                &Name::State(*lineage),
+                &State { recipients: target.recipients_sum(), ..*state },
+            ),
         }
     }
 }

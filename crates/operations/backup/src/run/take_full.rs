@@ -77,7 +77,7 @@ pub(crate) fn take(
     if !without_quorum {
         check_current(revision, now.revision)?;
     }
-    let seal = Seal { follows, without_quorum, link, quota, ..seal };
+    let seal = Seal { follows, without_quorum, link, quota, recipients: target.recipients_sum(), ..seal };
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     store(target, &full, &draft)?;
     renew_documents(target);

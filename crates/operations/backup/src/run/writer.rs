@@ -151,11 +151,15 @@ impl Shell<'_> {
         monitor.set_writing(true);
         report(Event::Begins { lineage, revision: next - 1, anew });
         let known = state.map_or_else(crate::clock, |state| state.time);
+        // Otherwise the newest state would need the private keys of both writers.
+        let earlier =
+            [full.as_ref().and_then(|full| full.seal.recipients), state.and_then(|state| state.recipients)];
+        let has_other_keys = earlier.iter().any(|sum| sum.is_some() && *sum != target.recipients_sum());
         let begin = Begin {
             lineage,
             next,
             full,
-            repairs,
+            repairs: repairs || has_other_keys,
             state,
             schedule: settings.schedule.clone(),
             check_every: millis(settings.check_every),

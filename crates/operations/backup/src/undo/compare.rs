@@ -11,9 +11,10 @@ use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use types::{KeyRange, Revision};
 
 use super::{
-    Action, Outcome, Undo,
+    Action, Live, Outcome, Undo,
     earlier::{Earlier, Row},
     journal::{Draft, Entry},
+    released::deleted_by_mistake,
 };
 use crate::{decide::later::lock_of, error::Result};
 
@@ -49,6 +50,8 @@ pub(super) async fn compare(
     let mut left_out = BTreeSet::new();
     let KeyRange { key: first, end } = range_of(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
+    // Read for the first key that needs it.
+    let mut mistakes = None;
     let mut next = Some(first);
     let mut limit = PAGE_KEYS_FIRST;
     while let Some(from) = next {
@@ -102,7 +105,19 @@ pub(super) async fn compare(
             match (entry.filter(|entry| undo.actions.contains(&entry.action)), own) {
                 (None, _) => {}
                 (Some(_), Some(own)) => _ = left_out.insert(own),
-                (Some(entry), None) => {
+                (Some(mut entry), None) => {
+                    if live.is_none() && entry.lease != 0 && entry.outcome == Outcome::Pending && !with_claims
+                    {
+                        if mistakes.is_none() {
+                            mistakes = Some(
+                                deleted_by_mistake(Live { client, prefix }, undo.source.as_ref(), earlier)
+                                    .await?,
+                            );
+                        }
+                        if !mistakes.as_ref().is_some_and(|keys| keys.contains(&key)) {
+                            entry.outcome = Outcome::Leased;
+                        }
+                    }
                     journal.add(&if earlier.finds_by_key() { Entry { key, ..entry } } else { entry })?;
                 }
             }

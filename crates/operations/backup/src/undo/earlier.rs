@@ -41,6 +41,13 @@ pub(super) struct Copied {
 }
 
 impl Earlier {
+    pub(super) fn revision(&self) -> i64 {
+        match self {
+            Earlier::Stored(state) => state.revision,
+            Earlier::Copied(copied) => copied.revision,
+        }
+    }
+
     /// The first `limit` keys of a range.
     pub(super) fn rows(&self, range: &KeyRange, limit: usize) -> Vec<Row> {
         match self {

@@ -57,6 +57,9 @@ pub struct Seal {
     /// The member's quota in bytes, negative if it has none; `None` if it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<i64>,
+    /// A checksum of the public keys that it is encrypted to; `None` if it is not encrypted, or they are not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipients: Option<u32>,
 }
 
 /// The progress of a backup.
@@ -81,6 +84,9 @@ pub struct State {
     /// else shows its loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<u64>,
+    /// Like [`Seal::recipients`], for the deltas of this writer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipients: Option<u32>,
 }
 
 /// The result of the last restore drill.

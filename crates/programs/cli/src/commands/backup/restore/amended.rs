@@ -137,8 +137,7 @@ pub(super) fn doubts(amendment: &Amendment) -> String {
     }
     if !amendment.unaware.is_empty() {
         text.push_str(&format!(
-            "Warning: processes have taken a lock after this moment, and are not told that it is gone while their leases live. \
-             Before clients connect, run `mainstay lease revoke ID` for each of these: {}\n",
+            "Note: processes have taken a lock after this moment. Their leases are left out, which tells them that it is gone: {}\n",
             some(amendment.unaware.iter().map(|lease| format!("{lease:x}")).collect())
         ));
     }

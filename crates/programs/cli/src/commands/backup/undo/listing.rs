@@ -46,7 +46,7 @@ fn outcome_name(outcome: Outcome) -> (&'static str, &'static str) {
         Outcome::Pending => ("pending", ""),
         Outcome::Written => ("written", ""),
         Outcome::LeaseExpired => ("lease_expired", "its lease has expired"),
-        Outcome::Leased => ("leased", "it has another lease now, or is a lock that was given up"),
+        Outcome::Leased => ("leased", "it has another lease now, or its holder may have given it up"),
         Outcome::Conflict => ("conflict", "it was changed after it was shown"),
         Outcome::LeaseLost => ("lease_lost", "its lease expired after it was shown"),
         Outcome::TooLarge => ("too_large", "it is larger than the server's --max-request-bytes"),
