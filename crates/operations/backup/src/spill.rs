@@ -1,6 +1,6 @@
 //! Values that a command needs again later, and that may not fit into memory.
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use snapshots::LocalFile;
 
@@ -11,6 +11,8 @@ use crate::{
 
 /// This much stays in memory.
 const BUFFER_BYTES: usize = 4 << 20;
+/// Size of a read that follows the last one. The file is decrypted in blocks, which are larger than most values.
+const AHEAD_BYTES: u64 = 64 << 10;
 
 /// Byte strings in an encrypted temporary file without a name. There is no file while they are few, or if the machine has
 /// no usable temporary directory.
@@ -21,6 +23,8 @@ pub struct Spill {
     written: u64,
     /// What follows the written bytes.
     buffer: Vec<u8>,
+    /// The offset and the bytes of the last read from the file.
+    last_read: RefCell<(u64, Vec<u8>)>,
 }
 
 /// Where a byte string is in its [`Spill`].
@@ -63,10 +67,16 @@ impl Spill {
     /// # Errors
     /// `Misused` if the file cannot be read.
     pub fn read(&self, Spilled { at, len }: Spilled) -> Result<Vec<u8>> {
-        match &self.file {
-            Some(Some(file)) if at < self.written => file.read_vec_at(len, at).map_err(unusable),
-            _ => Ok(self.buffer[(at - self.written) as usize..][..len].to_vec()),
+        let Some(Some(file)) = self.file.as_ref().filter(|_| at < self.written) else {
+            return Ok(self.buffer[(at - self.written) as usize..][..len].to_vec());
+        };
+        let (start, bytes) = &mut *self.last_read.borrow_mut();
+        let known = *start..=*start + bytes.len() as u64;
+        if !known.contains(&at) || !known.contains(&(at + len as u64)) {
+            let ahead = if known.contains(&at) { AHEAD_BYTES.min(self.written - at) } else { 0 };
+            (*bytes, *start) = (file.read_vec_at(len.max(ahead as usize), at).map_err(unusable)?, at);
         }
+        Ok(bytes[(at - *start) as usize..][..len].to_vec())
     }
 }
 
@@ -82,5 +92,6 @@ mod tests {
         let places = values.each_ref().map(|value| spill.push(value).unwrap());
         assert_eq!(spill.buffer.len(), 5007);
         assert!(places.map(|place| spill.read(place).unwrap()) == values);
+        assert!(places.iter().zip(&values).rev().all(|(place, value)| spill.read(*place).unwrap() == *value));
     }
 }

@@ -18,7 +18,8 @@ use crate::{
 struct Cost {
     name: &'static str,
     cpu_secs: f64,
-    /// Bytes of read and write calls, as multiples of the database. Reads of a mapped file do not count.
+    /// Bytes of read and write calls, as multiples of the database. Reads of a mapped file do not count, and
+    /// writes to sockets and pipes do.
     read: f64,
     written: f64,
 }
@@ -49,8 +50,9 @@ fn measure(program: &str, plan: &Plan, keys: u64) -> Result<(Vec<Cost>, String)>
     process::run(program, &format!("etcdctl {at} snapshot save {dir}/snapshot"))?;
     let bytes = fs::metadata(format!("{dir}/snapshot"))?.len() as f64;
 
+    let status = || load::blocking(maintenance::status(&cluster.targets[0]));
     let mut costs = Vec::new();
-    let mut cost = |name, program: &str, words: String| {
+    let mut cost = |name, bytes: f64, program: &str, words: String| {
         scale::settle(&cluster)?;
         let before = used(&cluster)?;
         process::run(program, &words)?;
@@ -62,31 +64,31 @@ fn measure(program: &str, plan: &Plan, keys: u64) -> Result<(Vec<Cost>, String)>
         anyhow::Ok(())
     };
     let restore = format!("snapshot restore {dir}/snapshot --data-dir {dir}/new");
-    cost("`etcdutl snapshot restore`", program, format!("etcdutl {restore}"))?;
+    cost("`etcdutl snapshot restore`", bytes, program, format!("etcdutl {restore}"))?;
     if let Some(etcdutl) = &plan.etcdutl {
-        cost("… by etcd's", etcdutl, restore)?;
+        cost("… by etcd's", bytes, etcdutl, restore)?;
     }
-    cost("`migrate check`", program, format!("migrate check {dir}/snapshot"))?;
+    cost("`migrate check`", bytes, program, format!("migrate check {dir}/snapshot"))?;
     let from = format!("--from {dir}/backup");
-    cost("`backup now`", program, format!("backup now {at} --to {dir}/backup"))?;
-    cost("`backup verify`", program, format!("backup verify {from}"))?;
-    cost("`restore`", program, format!("restore {from} --data-dir {dir}/new"))?;
-    let revision =
-        load::blocking(maintenance::status(&cluster.targets[0]))?.header.context("no header")?.revision;
+    cost("`backup now`", bytes, program, format!("backup now {at} --to {dir}/backup"))?;
+    cost("`backup verify`", bytes, program, format!("backup verify {from}"))?;
+    cost("`restore`", bytes, program, format!("restore {from} --data-dir {dir}/new"))?;
+    let revision = status()?.header.context("no header")?.revision;
     let one = key(1);
-    cost("`get KEY --from`", program, format!("get {one} {from}"))?;
+    cost("`get KEY --from`", bytes, program, format!("get {one} {from}"))?;
     load::run(&cluster.targets, &Load { requests: keys / 4, keys, ..fill })?;
-    cost("`kv export --rev`", program, format!("kv export {at} --rev {revision}"))?;
+    cost("`kv export --rev`", bytes, program, format!("kv export {at} --rev {revision}"))?;
     process::run(program, &format!("backup now {at} --to {dir}/backup"))?;
     cost(
         "`restore`, if a fifth of the rows is history",
+        status()?.db_size as f64,
         program,
         format!("restore {from} --data-dir {dir}/new"),
     )?;
     process::run(program, &format!("etcdctl {at} del --prefix {PREFIX_KEY}"))?;
     let undo = format!("undo {at} --dry-run --revision {revision} --prefix");
-    cost("`undo --from` of 1,000 keys", program, format!("{undo} {} {from}", &one[..one.len() - 3]))?;
-    cost("`undo` of all keys, from the cluster's history", program, format!("{undo} {PREFIX_KEY}"))?;
+    cost("`undo --from` of 1,000 keys", bytes, program, format!("{undo} {} {from}", &one[..one.len() - 3]))?;
+    cost("`undo` of all keys, from the cluster's history", bytes, program, format!("{undo} {PREFIX_KEY}"))?;
     cluster.stop()?;
 
     let flags = [&format!("--backup-to={dir}/own")[..]];
