@@ -19,7 +19,7 @@ use crate::{failure::Failure, kind, local::LocalFile};
 /// is released.
 const LOCK_RETRY: Duration = Duration::from_millis(50);
 /// Size of the page cache in bytes. Tools read most pages only once.
-const CACHE_BYTES: usize = 64 << 20;
+const CACHE_BYTES: usize = 32 << 20;
 
 /// How long to wait for a lock; `None` means no limit.
 pub type LockTimeout = Option<Duration>;
