@@ -234,9 +234,7 @@ impl Target {
 
     /// See [`Seal::recipients`](crate::Seal::recipients).
     pub(crate) fn recipients_sum(&self) -> Option<u32> {
-        let keys =
-            std::collections::BTreeSet::from_iter(self.packing.recipients.iter().map(ToString::to_string));
-        self.form().age.then(|| crc32c::crc32c(String::from_iter(keys).as_bytes()))
+        self.form().age.then(|| crc32c::crc32c(self.public_keys().concat().as_bytes()))
     }
 
     /// Whether objects with this form can be read.
