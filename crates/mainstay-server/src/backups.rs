@@ -69,6 +69,7 @@ impl Plan {
 pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     let Some(wanted) = &settings.backup else { return Ok(None) };
     let login = wanted.login_file.as_deref().map(read_login).transpose().context("--backup-login-file")?;
+    let login = login.or(crate::root_login::read(settings)?);
     let client = client::Settings {
         endpoints: settings.cluster.advertise_client.iter().map(ToString::to_string).collect(),
         tls: peers::client_tls(settings),

@@ -171,7 +171,7 @@ impl Config {
 }
 
 /// The reason for a refusal, taken from the last notice that has an error.
-pub(crate) fn reason(notices: &[Notice]) -> String {
+pub fn reason(notices: &[Notice]) -> String {
     let error = |notice: &Notice| {
         let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;
         text.as_str().map(str::to_owned)

@@ -120,6 +120,7 @@ impl Findings {
 
     /// Checks until the member stops.
     pub(crate) async fn run(self: Arc<Self>, own: Own, site: Site, port: node::Port) {
+        let compacts = own.compacts;
         let own = Arc::new(own);
         let examinations = async {
             loop {
@@ -128,10 +129,10 @@ impl Findings {
                 self.examine_now.notified().await;
             }
         };
-        tokio::join!(self.check(&site), examinations);
+        tokio::join!(self.check(&site, compacts), examinations);
     }
 
-    async fn check(&self, site: &Site) {
+    async fn check(&self, site: &Site, compacts: bool) {
         let mut window = vitals::Window::new();
         // Members that start together have no quorum and no backup at first, so the first check leaves out the cluster.
         let _ = timeout(FRESH_WAIT, self.examined.subscribe().changed()).await;
@@ -142,7 +143,9 @@ impl Findings {
             sleep(interval()).await;
             self.checks_since.fetch_add(1, Relaxed);
             self.refresh(FRESH_WAIT.min(interval())).await;
-            *lock(&self.vitals) = window.advance();
+            let mut vitals = window.advance();
+            vitals.is_never_compacted &= !compacts;
+            *lock(&self.vitals) = vitals;
             found = self.of_cluster(&site.seen().await);
         }
     }

@@ -18,7 +18,7 @@ use config::{Settings, Url};
 use proto::etcdserverpb as pb;
 use telemetry::log;
 
-pub(crate) use self::address::{Held, NOTE, settle};
+pub(crate) use self::address::{Held, NOTE, own_address, settle};
 use crate::others::{Others, Trouble, joining, member_at};
 
 /// Pause between two attempts.
@@ -146,6 +146,21 @@ pub(crate) fn join(
             return Ok(None);
         }
     }
+}
+
+/// The checks of [`join`], for a caller that adds the member itself.
+pub(crate) fn check_addable(
+    config: &node::Config,
+    settings: &Settings,
+    members: &[pb::Member],
+) -> Result<()> {
+    if let Step::Wait(why) | Step::Refuse(why) = next_step(config, members, false, is_remote) {
+        return Err(anyhow!(why));
+    }
+    Others::new(config, settings)?.check_peers(members).map_err(|trouble| match trouble {
+        Trouble::Now(why) => anyhow!(why),
+        Trouble::Forever(error) => error,
+    })
 }
 
 /// Removes a member from the cluster after its first start has failed. A leftover learner would block other joins.

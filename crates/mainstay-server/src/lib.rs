@@ -72,6 +72,7 @@ mod plan;
 mod port;
 mod removed;
 mod replace;
+mod root_login;
 mod running;
 mod scrape;
 mod self_signed;
@@ -85,6 +86,7 @@ mod storage;
 mod temporary;
 mod test_cluster;
 mod tokens;
+mod trial;
 
 pub use builder::{Config, Level};
 pub use error::Error;
@@ -95,6 +97,7 @@ pub use test_cluster::TestCluster;
 #[doc(hidden)]
 pub mod program {
     pub use crate::{
+        builder::reason,
         causes::text_of,
         dry_start::check_settings,
         life::{Host, Prepared},
@@ -106,4 +109,9 @@ pub mod program {
         stop::Stop,
         temporary::new_dir,
     };
+
+    /// For `mainstay trial`.
+    pub mod trial {
+        pub use crate::trial::{RECORD, check_addable, client_tls, own_address, restrain, set_members};
+    }
 }

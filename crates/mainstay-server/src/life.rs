@@ -67,12 +67,25 @@ impl Prepared {
         Ok(Prepared { settings, command_line, plan, backup, held, embedded: Embedded::default() })
     }
 
+    /// Like [`Prepared::run`], for the member of a trial.
+    ///
+    /// # Errors
+    /// Also fails if its database is damaged, which a repair would hide.
+    pub fn run_trial(mut self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
+        self.embedded.is_trial = true;
+        crate::trial::restrain_plan(&mut self.plan);
+        self.run(stop, host)
+    }
+
     /// Runs the member until it exits or is stopped. Returns whether it was stopped.
     ///
     /// # Errors
     /// Fails if the member does not start or cannot continue.
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         let Prepared { mut settings, command_line, mut plan, backup, mut held, embedded } = self;
+        if !embedded.is_trial {
+            crate::trial::check_not_a_trial(&settings)?;
+        }
         let Some(storage) = open_storage(&plan, &settings, stop)? else { return Ok(true) };
         let known = backup.as_ref().map(backups::Plan::known);
         let ignored = settings.ignored.clone();
@@ -122,7 +135,7 @@ impl Prepared {
             let replaces = !is_stopped && settings.cluster.replace_lost_member;
             if replaces && stopped.as_ref().is_err_and(replace::would_help) {
                 lost = stopped.err();
-            } else if is_stopped || !damaged || repairs == REPAIRS_MAX {
+            } else if is_stopped || !damaged || repairs == REPAIRS_MAX || embedded.is_trial {
                 return stopped.map(|()| is_stopped);
             } else {
                 // The log is intact, so nothing is lost. The next start receives a valid database from another

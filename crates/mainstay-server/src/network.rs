@@ -39,6 +39,8 @@ pub(crate) struct Network {
     pub(crate) host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`.
     pub(crate) gateway: bool,
+    /// `--gateway-cert-auth`.
+    pub(crate) gateway_cert_auth: bool,
     /// `--mainstay-audit-log`.
     pub(crate) audit: Option<config::Audit>,
     /// `--enable-distributed-tracing`.
@@ -124,6 +126,7 @@ pub(crate) fn rpc_config(
             cors: network.cors.clone(),
             host_whitelist: network.host_whitelist.clone(),
             gateway: network.gateway,
+            gateway_cert_auth: network.gateway_cert_auth,
         },
         routes: Routes::default(),
         peer_guard: None,

@@ -32,8 +32,11 @@ impl From<client::Error> for Trouble {
         match error.reason() {
             Some(Reason::NoUser | Reason::UserNotFound | Reason::PermissionDenied) => {
                 Trouble::Forever(anyhow!(
-                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; otherwise an operator has to add the member. If a member of this name was removed, `mainstay del mainstay/removed/NAME` lets it join again"
+                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root, or --root-password-file; otherwise an operator has to add the member. If a member of this name was removed, `mainstay del mainstay/removed/NAME` lets it join again"
                 ))
+            }
+            Some(Reason::AuthenticationFailed) => {
+                Trouble::Forever(anyhow!("--root-password-file does not hold the password of root"))
             }
             _ => Trouble::Now(error.to_string()),
         }
@@ -79,7 +82,12 @@ impl Others {
         let peer_urls = if endpoints.is_empty() { config.urls_of_others() } else { endpoints.clone() };
         Ok(Others {
             runtime: runtime::Builder::new_current_thread().enable_all().build()?,
-            settings: client::Settings { tls, request_timeout: Some(TIMEOUT), ..client::Settings::default() },
+            settings: client::Settings {
+                tls,
+                login: crate::root_login::read(settings)?,
+                request_timeout: Some(TIMEOUT),
+                ..client::Settings::default()
+            },
             endpoints,
             peer_urls,
             way: peers::plan(settings).way,

@@ -242,6 +242,7 @@ fn network(settings: &Settings) -> Network {
         cors: listeners.cors.clone(),
         host_whitelist: listeners.host_whitelist.clone(),
         gateway: listeners.grpc_gateway,
+        gateway_cert_auth: settings.auth.gateway_cert_auth,
         audit: settings.monitoring.audit.clone(),
         tracing: settings.monitoring.tracing.clone(),
         slow: rpc::Slow {
@@ -266,6 +267,7 @@ pub(crate) fn network_defaults() -> Network {
         cors: Vec::new(),
         host_whitelist: Vec::new(),
         gateway: true,
+        gateway_cert_auth: false,
         audit: None,
         tracing: None,
         slow: rpc::Slow::default(),

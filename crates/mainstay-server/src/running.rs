@@ -211,8 +211,12 @@ impl Running {
         config.routes =
             site.mount_for_members(peer_server.as_ref().map_or_else(Routes::default, peers::routes));
         if let Some(server) = peer_server {
-            let guard =
-                peer_port::Guard { exposure: Arc::clone(&exposure), summary: handle.summary(), server };
+            let guard = peer_port::Guard {
+                exposure: Arc::clone(&exposure),
+                summary: handle.summary(),
+                server,
+                is_trial: setup.embedded.is_trial,
+            };
             config.peer_guard = Some(Arc::new(guard));
         }
         config.network_threads = 1;
@@ -352,6 +356,11 @@ impl Running {
             exposure,
             backup: None,
         }))
+    }
+
+    /// The way to the member's core.
+    pub fn handle(&self) -> node::NodeHandle {
+        self.member.handle()
     }
 
     /// Whether the member or one of its servers has exited by itself.

@@ -23,4 +23,6 @@ pub(crate) struct Embedded {
     pub(crate) campaigns_first: bool,
     /// How long a stop waits for clients, overriding etcd's timeout.
     pub(crate) grace: Option<Duration>,
+    /// Whether this is the member of a trial.
+    pub(crate) is_trial: bool,
 }

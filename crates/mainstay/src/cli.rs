@@ -84,7 +84,8 @@ fn mainstay(args: &[String], run_server: RunServer) -> ExitCode {
         }
         Some("etcdutl") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run(args))),
         Some("bbolt") => as_text(&args[2..], |args| ExitCode::from(etcdutl::run_bbolt(args))),
-        Some("migrate") => as_text(&args[2..], |args| ExitCode::from(etcdutl::migrate_check(args))),
+        Some("migrate") => migrate(&args[1..]),
+        Some("trial") => as_text(&args[1..], trial),
         Some("repair") => as_text(&args[2..], |args| ExitCode::from(etcdutl::repair(args))),
         Some("gateway" | "grpc-proxy") => as_text(args, proxy),
         _ => cli::run(&args[1..]),
@@ -104,6 +105,61 @@ fn demo(args: &[String]) -> ExitCode {
             complain(&format!("Error: {}\n", text_of(&error)));
             ExitCode::from(FAILED)
         }
+    }
+}
+
+/// `migrate check` reads files, like etcdutl. `migrate from` is a client, like the other commands.
+fn migrate(args: &[String]) -> ExitCode {
+    let words = &args[1..];
+    match cli::command_at(words).filter(|at| words[*at] == "from") {
+        Some(at) => cli::run(&[&args[..1], &words[at..], &words[..at]].concat()),
+        None if words == ["help", "from"] => cli::run(&["migrate", "from", "--help"].map(str::to_owned)),
+        None => as_text(words, |words| ExitCode::from(etcdutl::migrate_check(words))),
+    }
+}
+
+/// Runs a trial, or one of its subcommands.
+fn trial(args: &[String]) -> ExitCode {
+    let command = cli::command_at(&args[1..]).map(|at| args[at + 1].as_str());
+    let (own, server) = match command {
+        Some("report" | "remove") => (args[1..].to_vec(), Vec::new()),
+        _ => mainstay::trial::split(&args[1..]),
+    };
+    let flags = match cli::flags_of(&[&args[..1], &own].concat()) {
+        Ok(flags) => flags,
+        Err(code) => return code,
+    };
+    // The declared flags tell which command the parser has chosen.
+    let ended = match (flags.find("join"), flags.find("for")) {
+        (None, _) => mainstay::trial::report(&flags),
+        (Some(_), None) => mainstay::trial::remove(&flags),
+        (Some(_), Some(_)) => match trial_settings(&[&args[..1], &server].concat()) {
+            Ok(settings) => mainstay::trial::run(&flags, settings, logging::start),
+            Err(why) => {
+                complain(&format!("Error: {why}\nTry:   mainstay trial --help\n"));
+                return ExitCode::from(MISUSED);
+            }
+        },
+    };
+    telemetry::log::flush();
+    ended.unwrap_or_else(|error| {
+        complain(&usertext::escape::controls(format!("Error: {}\n", text_of(&error))));
+        ExitCode::from(FAILED)
+    })
+}
+
+fn trial_settings(args: &[String]) -> Result<config::Settings, String> {
+    let sources = Sources {
+        args,
+        variables: &variables(),
+        read: &usertext::read_file,
+        default_host: &config::default_host,
+    };
+    match config::load(&sources) {
+        Ok(Command::Start(settings)) => Ok(*settings),
+        Ok(Command::Help | Command::Version) => Err("these flags start no member".to_owned()),
+        Err(LoadError::Logged { notices, .. }) => Err(mainstay_server::program::reason(&notices)),
+        Err(error) => Err(error.to_string()),
     }
 }
 

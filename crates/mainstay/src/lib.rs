@@ -8,3 +8,4 @@ mod memory;
 pub mod server;
 mod signals;
 pub mod systemd;
+pub mod trial;

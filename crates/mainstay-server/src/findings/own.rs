@@ -36,6 +36,8 @@ pub(crate) struct Own {
     ignored: Vec<config::Ignored>,
     usages: PeerUsages,
     next_start: NextStart,
+    /// Whether this member compacts when it leads.
+    pub(super) compacts: bool,
 }
 
 impl Own {
@@ -54,6 +56,7 @@ impl Own {
             ignored: ignored.to_vec(),
             usages,
             next_start,
+            compacts: !matches!(config.auto_compaction, node::AutoCompaction::Off),
         }
     }
 

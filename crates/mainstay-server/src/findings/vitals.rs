@@ -22,6 +22,7 @@ fn totals() -> Vitals {
         descriptors: telemetry::open_fds().map(|open| (open, telemetry::fd_limit())),
         panics: telemetry::panics::count().unwrap_or(0),
         elections: m.server_leader_changes_seen_total.value(),
+        is_never_compacted: m.debugging_mvcc_compact_revision.value() <= 0,
         old_revisions: Some(
             m.debugging_mvcc_current_revision.value() - m.debugging_mvcc_compact_revision.value().max(0),
         ),

@@ -233,7 +233,7 @@ fn write(path: &Path, address: &ChosenAddress) -> io::Result<()> {
 }
 
 /// The address of this machine for connections to the cluster. No packet is sent.
-fn own_address(addresses: &[String]) -> Result<IpAddr> {
+pub(crate) fn own_address(addresses: &[String]) -> Result<IpAddr> {
     let mut last = None;
     for address in addresses {
         match way_to(address) {

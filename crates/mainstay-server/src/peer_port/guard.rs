@@ -17,6 +17,7 @@ pub(crate) struct Guard {
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) summary: Arc<node::Summary>,
     pub(crate) server: peer::Server,
+    pub(crate) is_trial: bool,
 }
 
 /// Who a caller is, according to its certificate.
@@ -35,6 +36,12 @@ impl rpc::PeerGuard for Guard {
 
 impl Guard {
     async fn judge(&self, route: Route, peer: &Peer, request: &Parts) -> Result<(), Answer> {
+        if self.is_trial && matches!(route, Route::Hash | Route::RepairEntries | Route::RepairDatabase) {
+            return Err(Answer::error(
+                StatusCode::NOT_FOUND,
+                "this member is a trial, which keeps its data to itself",
+            ));
+        }
         let access = route.access();
         if access != Access::MemberAlways && !self.summary.auth_enabled() {
             return Ok(());

@@ -172,6 +172,7 @@ fn check(words: &[String]) -> Result<(), String> {
     let texts: Vec<&str> = words.iter().map(String::as_str).collect();
     match texts[..] {
         ["mainstay", "etcdctl" | "etcdutl", ..] => check(&words[1..]),
+        ["mainstay", "migrate", "from", ..] => cli::check_words(&words[1..]),
         ["mainstay", program @ ("migrate" | "repair"), ..] => etcdutl::check_words(program, &words[2..]),
         // The values are placeholders, so only the names of the flags can be checked.
         ["mainstay", "server", ref flags @ ..] => {

@@ -96,7 +96,7 @@ table! {
     Zones "zones" Advises "a zone has half of the voting members or more, or a member has no zone";
     MixedVersions "mixed-versions" Advises "members report different versions of etcd";
     LeaderChanges "leader-changes" Advises "the leader has changed more than five times in 15 minutes";
-    OldRevisions "old-revisions" Advises "more than a million revisions are not compacted";
+    OldRevisions "old-revisions" Advises "more than a million revisions are not compacted, or 10,000 in a cluster that was never compacted";
     FreeSpace "free-space" Advises "more than half of a large database file is free";
     SpaceHolders "space-holders" FoundByCommands "the prefixes that fill a database";
     SeparateClusters "separate-clusters" FoundByCommands "the endpoints belong to different clusters";

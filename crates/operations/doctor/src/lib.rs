@@ -40,3 +40,6 @@ pub use seen::{Absence, Cause, Seen, alarms, label_of, states};
 pub use space::{has_room, is_filling};
 pub use start::Awaited;
 pub use vitals::{ELECTION_PERIOD, Latencies, Vitals};
+
+/// The name of the learner that `mainstay trial` runs. It has no client URL.
+pub const TRIAL_NAME: &str = "mainstay-trial";

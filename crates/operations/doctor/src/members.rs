@@ -75,6 +75,19 @@ fn without_leader(one: &Seen, quorum: Quorum) -> Finding {
 fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
     let absence = one.status.as_ref().err()?;
     let argument = one.argument(all);
+    if one.learner && one.name == crate::TRIAL_NAME {
+        return Some(Finding {
+            kind: Kind::Unchecked,
+            weight: Weight::Note,
+            what: "the member is a trial, which answers no client".into(),
+            at: vec![one.label()],
+            why: "it has no vote, but takes the seat for a learner".into(),
+            next: format!(
+                "read its report on its machine. If it no longer runs: mainstay member remove {argument}"
+            ),
+            cure: Vec::new(),
+        });
+    }
     let unchecked =
         |next| Finding::unchecked(format!("the member could not be asked: {absence}"), one.label(), next);
     let down = |what: String, why: &str, next, step| Finding {

@@ -14,6 +14,8 @@ const SLOW_MIN: u64 = 3;
 pub const ELECTION_PERIOD: Duration = Duration::from_secs(15 * 60);
 const ELECTIONS_MAX: u64 = 5;
 const OLD_REVISIONS_MAX: i64 = 1_000_000;
+/// From this many revisions on, a cluster is in use, and should have been compacted.
+const IN_USE_REVISIONS: i64 = 10_000;
 
 /// A histogram: the lower bound of each bucket in seconds, with its own count.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +90,8 @@ pub struct Vitals {
     pub elections: u64,
     /// Revisions since the last compaction.
     pub old_revisions: Option<i64>,
+    /// Whether there has been no compaction, and none is known to be planned.
+    pub is_never_compacted: bool,
 }
 
 impl Vitals {
@@ -105,6 +109,7 @@ impl Vitals {
             panics: count("mainstay_panics_total").unwrap_or(0),
             elections: count("etcd_server_leader_changes_seen_total").unwrap_or(0) / periods,
             old_revisions: revisions.map(|(now, compacted)| (now - compacted.max(0.0)) as i64),
+            is_never_compacted: revisions.is_some_and(|(_, compacted)| compacted <= 0.0),
         }
     }
 
@@ -151,6 +156,17 @@ impl Vitals {
             next: "set `--auto-compaction-retention` on the members, or run `mainstay compact`".into(),
             cure: vec![Step::run(["compact", "--yes"])],
         }));
+        let is_early =
+            self.old_revisions.is_some_and(|old| (IN_USE_REVISIONS..=OLD_REVISIONS_MAX).contains(&old));
+        found.extend((self.is_never_compacted && is_early).then(|| Finding {
+            kind: Kind::OldRevisions,
+            weight: Weight::Note,
+            what: "the cluster has never been compacted".into(),
+            at: Vec::new(),
+            why: "it keeps every old value until the database is full, and few clients but Kubernetes compact".into(),
+            next: "set `--auto-compaction-retention=1h` on the members".into(),
+            cure: vec![Step::run(["compact", "--yes"])],
+        }));
         found
     }
 }
@@ -194,6 +210,13 @@ mod tests {
         for (page, minutes, expected) in [
             ("process_open_fds 80\nprocess_max_fds 100", 1, None),
             ("process_open_fds 81\nprocess_max_fds 100", 1, Some(Kind::Descriptors)),
+            (
+                "etcd_debugging_mvcc_current_revision 2e4\netcd_debugging_mvcc_compact_revision 0",
+                1,
+                Some(Kind::OldRevisions),
+            ),
+            ("etcd_debugging_mvcc_current_revision 2e4\netcd_debugging_mvcc_compact_revision 5", 1, None),
+            ("etcd_debugging_mvcc_current_revision 50\netcd_debugging_mvcc_compact_revision 0", 1, None),
             ("mainstay_panics_total 1", 1, Some(Kind::Panic)),
             ("etcd_server_leader_changes_seen_total 6", 15, Some(Kind::LeaderChanges)),
             ("etcd_server_leader_changes_seen_total 60", 1500, None),

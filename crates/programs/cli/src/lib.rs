@@ -24,6 +24,7 @@ use std::process::ExitCode;
 use cmdline::{Call, Flags, Outcome};
 
 pub use table::wrap_help;
+pub use tree::moving::TRIAL_FLAGS;
 pub use usual::UsualFlags;
 
 use crate::{commands::status, context::Context, fail::Failed, output::say};

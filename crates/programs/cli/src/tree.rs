@@ -31,6 +31,7 @@ pub(crate) mod foreign;
 mod goals;
 mod keys;
 mod man;
+pub(crate) mod moving;
 mod past;
 mod quota;
 mod recover;
@@ -52,8 +53,8 @@ use self::{
     recover::RECOVER,
     restore::RESTORE,
     tools::{
-        APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, MIGRATE,
-        REPAIR, SERVER, VERSION,
+        APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, REPAIR, SERVER,
+        VERSION,
     },
     undo::UNDO,
 };
@@ -77,6 +78,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
         commands: &[
             &SERVER,
             &DEMO,
+            &moving::TRIAL,
             &APISERVER,
             &GATEWAY,
             &GRPC_PROXY,
@@ -112,7 +114,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
             &ETCDCTL,
             &ETCDUTL,
             &BBOLT,
-            &MIGRATE,
+            &moving::MIGRATE,
             &REPAIR,
             &COMPLETION,
             &MAN,

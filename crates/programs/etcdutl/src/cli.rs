@@ -20,7 +20,10 @@ use crate::{
     print,
 };
 
-pub use self::{check::migrate_check, repair::repair};
+pub use self::{
+    check::{database_problems, migrate_check},
+    repair::repair,
+};
 
 /// The etcdutl version whose output, files and exit codes this tool matches.
 const VERSION: &str = "3.7.4";

@@ -233,6 +233,10 @@ pub struct Auth {
     pub token_ttl: Duration,
     /// Whether to end open watches when their user loses the permission to read. Not available in etcd.
     pub end_revoked_watches: bool,
+    /// Whether a certificate names the user of a JSON request.
+    pub gateway_cert_auth: bool,
+    /// The file with the password of root, for the calls of this member.
+    pub root_password_file: Option<PathBuf>,
 }
 
 /// Metrics, profiles, warnings, traces and the audit log.

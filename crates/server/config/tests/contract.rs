@@ -41,6 +41,8 @@ const OWN: [&str; 23] = [
     "auto-maintenance",
     "certs-dir",
     "auth-end-revoked-watches",
+    "gateway-cert-auth",
+    "root-password-file",
     "backup-to",
     "backup-schedule",
     "backup-keep",

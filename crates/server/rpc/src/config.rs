@@ -125,6 +125,8 @@ pub struct Pages {
     pub host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`: JSON under `/v3/`, for clients.
     pub gateway: bool,
+    /// `--gateway-cert-auth`.
+    pub gateway_cert_auth: bool,
 }
 
 /// The metrics as text.

@@ -3,7 +3,8 @@
 //! A request becomes an ordinary call: its JSON becomes a message, and its headers become metadata. The call
 //! runs in the connection's task, and only as fast as the client reads: its replies pass through a
 //! [`ReplyBuffer`] one at a time and are sent as JSON. Only a token identifies the user of such a call. The
-//! name in the client certificate is ignored, except for the built-in page ([`crate::PageCalls`]).
+//! name in the client certificate is ignored, except for the built-in page ([`crate::PageCalls`]) and with
+//! `--gateway-cert-auth`.
 
 use std::rc::Rc;
 
@@ -41,36 +42,48 @@ pub(crate) struct InTime;
 /// a user. The client might expect to be logged in as that user, but the gateway ignores the name.
 pub(crate) fn refuses(thread: &Thread, peer: &Peer) -> Option<&'static str> {
     let named = peer.secure && peer.common_name.as_ref().is_some_and(|name| !name.is_empty());
-    (named && thread.member.summary.auth_enabled()).then_some(
+    (named && !thread.common.pages.gateway_cert_auth && thread.member.summary.auth_enabled()).then_some(
         "CommonName of client sending a request against gateway will be ignored and not used as expected",
     )
 }
 
 /// Returns a reason to refuse a browser's request if it is cross-site. Browsers attach their client
 /// certificate to requests from any site, and any site can read from a WebSocket, but the certificate is
-/// meant for the built-in page. Sites in `--cors` are allowed.
+/// not meant for them. Sites in `--cors` are allowed, unless the certificate would log them in.
 pub(crate) fn refuses_site(thread: &Thread, peer: &Peer, request: &Parts) -> Option<&'static str> {
-    if thread.common.page_calls.is_none() || peer.certificate.is_none() {
+    let logs_in = user_of(thread, peer).is_some();
+    if !logs_in && thread.common.page_calls.is_none() || peer.certificate.is_none() {
         return None;
     }
     let text = |name: HeaderName| request.headers.get(name).and_then(|value| value.to_str().ok());
-    let origin = text(ORIGIN)?;
+    // Browsers send this with every POST and WebSocket, and no other request becomes a call.
+    let origin = request.headers.get(ORIGIN)?.to_str().unwrap_or_default();
     // In HTTP/2, the host may be part of the URI.
     let authority = request.uri.authority().map(http::uri::Authority::as_str);
     let host = authority.or_else(|| text(HOST)).unwrap_or_default();
-    let allowed = origin.strip_prefix("https://") == Some(host)
-        || thread.common.pages.cors.iter().any(|allowed| allowed == origin);
+    if origin.strip_prefix("https://") == Some(host) {
+        return None;
+    }
+    if logs_in {
+        return Some("Other sites may not log in with a browser's client certificate.");
+    }
+    let allowed = thread.common.pages.cors.iter().any(|allowed| allowed == origin);
     (!allowed).then_some("Other sites may not use a browser's client certificate unless --cors lists them.")
 }
 
-/// Answers a request. Dropping the answer cancels the call.
+/// The user that the certificate names, with `--gateway-cert-auth`.
+fn user_of<'a>(thread: &Thread, peer: &'a Peer) -> Option<&'a String> {
+    peer.common_name.as_ref().filter(|name| thread.common.pages.gateway_cert_auth && !name.is_empty())
+}
+
+/// Answers a request that [`refuses_site`] has let pass. Dropping the answer cancels the call.
 pub(crate) async fn serve(
     thread: &Rc<Thread>,
     peer: &Peer,
     request: &Parts,
     body: Inbound,
 ) -> Response<Streamed> {
-    serve_as(thread, peer, None, request, body).await
+    serve_as(thread, peer, user_of(thread, peer).cloned(), request, body).await
 }
 
 /// Like [`serve`], for a client that is identified by its certificate.

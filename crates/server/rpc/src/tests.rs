@@ -100,6 +100,7 @@ fn defaults() -> Config {
             cors: vec!["*".into()],
             host_whitelist: vec![],
             gateway: true,
+            gateway_cert_auth: false,
         },
         routes: Routes::default(),
         peer_guard: None,

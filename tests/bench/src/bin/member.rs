@@ -59,6 +59,7 @@ fn settings() -> rpc::Config {
             cors: Vec::new(),
             host_whitelist: Vec::new(),
             gateway: false,
+            gateway_cert_auth: false,
         },
         routes: serve::Routes::default(),
         peer_guard: None,

@@ -1,6 +1,7 @@
 //! `history`: the versions of keys, from the cluster or from a backup.
 
 mod cluster;
+mod indent;
 mod timeline;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -19,7 +20,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    kubernetes::Viewer,
+    kubernetes::{Decoded, Viewer},
     kv::{self, Span},
     output::{self, Format, indented, shown},
     table::Row,
@@ -153,7 +154,10 @@ impl Printer {
         self.ends_deleted = *change != Change::Written;
         let decoded =
             self.viewer.as_mut().filter(|_| *change == Change::Written).map(|viewer| viewer.view(pair));
-        let text = decoded.as_ref().filter(|_| self.format == Format::Plain).map(|own| own.text(&pair.value));
+        let text = decoded.as_ref().filter(|_| self.format == Format::Plain).map(|own| {
+            let json = (*own == Decoded::Other).then(|| indent::json(&pair.value));
+            json.flatten().unwrap_or_else(|| own.text(&pair.value))
+        });
         let before = match &text {
             Some(text) => self.texts.insert(Bytes::copy_from_slice(&pair.key), text.clone()),
             None => self.texts.remove(&pair.key),

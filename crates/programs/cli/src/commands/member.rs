@@ -330,6 +330,10 @@ fn label(member: &pb::Member) -> String {
 pub(crate) async fn promote(context: Context) -> Done {
     let client = context.connect().await?;
     let mut member = find(&client, context.arg(0)).await?;
+    if member.name == doctor::TRIAL_NAME {
+        return Err(Failed::new("a trial never becomes a voter")
+            .next("stop it, and move one of the voters to Mainstay"));
+    }
     client.member_promote(pb::MemberPromoteRequest { id: member.id }).await?;
     member.is_learner = false;
     output::one(context.format, row(&member), format!("member {} is a voting member now\n", label(&member)))

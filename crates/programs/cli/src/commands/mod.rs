@@ -19,6 +19,7 @@ pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod member;
+pub(crate) mod migrate;
 mod placement;
 pub(crate) mod quota;
 pub(crate) mod recover;

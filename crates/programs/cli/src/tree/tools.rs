@@ -71,6 +71,8 @@ macro_rules! elsewhere {
     };
 }
 
+pub(super) use elsewhere;
+
 pub(super) static SERVER: Command<Run> = Command {
     example: "  mainstay server --data-dir data   # one member, on localhost\n  mainstay server --data-dir data --certs-dir certs   # with TLS\n  mainstay server --data-dir data --certs-dir certs --join db1   # a further member\n  mainstay server --data-dir data --backup-to /var/backups/etcd --ui\n  mainstay server --config-file etcd.conf.yml --check-config",
     ..elsewhere!("server", SERVE, "[flags of etcd]", "Start a member; flags are those of etcd")
@@ -106,15 +108,6 @@ pub(super) static ETCDUTL: Command<Run> = Command {
 pub(super) static BBOLT: Command<Run> = Command {
     example: "  mainstay bbolt check snapshot.db",
     ..elsewhere!("bbolt", TOOLS, "...", "Inspect database files: check, stats, buckets, keys, pages ...")
-};
-pub(super) static MIGRATE: Command<Run> = Command {
-    example: "  mainstay migrate check /var/lib/etcd",
-    ..elsewhere!(
-        "migrate",
-        TOOLS,
-        "check DIRECTORY",
-        "Check a data directory or snapshot before another server takes it over"
-    )
 };
 pub(super) static REPAIR: Command<Run> = Command {
     example: "  mainstay repair --show-loss /var/lib/etcd",

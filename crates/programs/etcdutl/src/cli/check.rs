@@ -27,12 +27,21 @@ const CHECK: Command<Run> = Command {
     ..Command::NEW
 };
 
+/// For the help page. The binary passes this command to the crate `cli`.
+const FROM: Command<Run> = Command {
+    name: "from",
+    usage: "<endpoint>",
+    short: "Copies the keys of any server of etcd's API, such as kine, into a new data directory",
+    action: Action::Run(Run(|_| Err(Failure::bad_args("write the flags after the word from")))),
+    ..Command::NEW
+};
+
 pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {
         plain: true,
         name: "mainstay migrate",
-        short: "What to know before another server uses a data directory",
-        commands: &[&CHECK, &HELP],
+        short: "Check etcd's files before a move, or copy the keys of another server",
+        commands: &[&CHECK, &FROM, &HELP],
         ..Command::NEW
     },
     groups: &[],
@@ -44,6 +53,21 @@ pub(super) static PROGRAM: Program<Run> = Program {
 /// read or a server would not start with them, otherwise 0, even if there are warnings.
 pub fn migrate_check(words: &[String]) -> u8 {
     answer(&PROGRAM, words)
+}
+
+/// What the check finds in the database of a data directory, apart from notes: the weight and the text of each remark.
+///
+/// # Errors
+/// When the database cannot be read at all.
+pub fn database_problems(
+    data_dir: &std::path::Path,
+    key: Option<&keysource::Settings>,
+) -> Result<Vec<(&'static str, String)>, Failure> {
+    let source = key.map(keysource::Source::new).transpose().map_err(Failure::new)?;
+    let key = source.map(|source| cipher::KeySource::new(std::sync::Arc::new(source)));
+    let report = report::read(&data_dir.join("member/snap/db"), report::Start::default(), key.as_ref())?;
+    let problems = report.remarks.into_iter().filter(|remark| remark.weight > report::Weight::Note);
+    Ok(problems.map(|remark| (remark.weight.name(), remark.text)).collect())
 }
 
 fn run_check(call: &Call<Run>) -> Result<String, Failure> {

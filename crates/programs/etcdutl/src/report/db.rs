@@ -181,7 +181,12 @@ fn members(small: &SmallState, remarks: &mut Remarks) -> Group {
             })
         })
         .collect();
-    let learners: Vec<String> = cluster.learners().map(|member| member.id.to_string()).collect();
+    let (trials, learners): (Vec<_>, Vec<_>) =
+        cluster.learners().partition(|member| member.name == doctor::TRIAL_NAME);
+    if !trials.is_empty() {
+        remarks.note("a trial is among the members: stop it before the move");
+    }
+    let learners: Vec<String> = learners.iter().map(|member| member.id.to_string()).collect();
     if !learners.is_empty() {
         remarks.surprise(format!(
             "learners are among the members ({}): promote or remove them first, because a snapshot restore creates only voters",

@@ -14,6 +14,9 @@ use wal::{Recovered, SegmentName, WalError, snap};
 
 use super::{Group, db::Facts, remarks::Remarks};
 
+/// Maximum number of v2 requests that a remark names.
+const V2_NAMED_MAX: usize = 5;
+
 /// Reads the log and lists the directory.
 pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &mut Remarks) -> Vec<Group> {
     let mut groups = Vec::new();
@@ -69,12 +72,7 @@ fn log(
             "{unreadable} entries that the database lacks cannot be applied: they are from another version, or are v2 API writes; start the server that wrote them, then stop it again"
         ));
     }
-    let old = recovered.entries.iter().filter(|entry| V2Request::of_client(entry).is_some()).count();
-    if old > 0 {
-        remarks.surprise(format!(
-            "{old} entries of the log are requests of the v2 API, which are skipped: let etcd 3.5 make a snapshot first"
-        ));
-    }
+    let old = judge_clients(&recovered.entries, remarks);
     let facts = vec![
         ("segments", segments.into()),
         ("size", size(bytes).into()),
@@ -89,6 +87,28 @@ fn log(
         ("requests of the v2 API", old.into()),
     ];
     Group { name: "log", facts }
+}
+
+/// Counts the requests of v2 clients. They block a move even if they are applied: the next one would stop the new
+/// member, and the log has no times that could show that these clients are gone.
+fn judge_clients(entries: &[Entry], remarks: &mut Remarks) -> usize {
+    let mut count = 0;
+    let mut newest = Vec::new();
+    for request in entries.iter().rev().filter_map(V2Request::of_client) {
+        count += 1;
+        // The log has a client's keys below `/1`.
+        let text = usertext::escape::controls(request.to_string().replacen(" /1", " /v2/keys", 1));
+        if newest.len() < V2_NAMED_MAX && !newest.contains(&text) {
+            newest.push(text);
+        }
+    }
+    if count > 0 {
+        remarks.blocks(format!(
+            "clients use the v2 API, and their next write would stop a member of Mainstay: the log has {count} such requests, most recently {}. Move these clients to v3 (for Patroni, the section etcd3), and delete their v2 keys. Then restart each member without --enable-v2, once with --snapshot-count=1, and check again",
+            newest.join(", ")
+        ));
+    }
+    count
 }
 
 /// Adds the errors that a starting server would report about the log and the database. Returns the index of the
@@ -176,7 +196,7 @@ fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
         old_keys.and_then(|snapshot| V2Tree::parse(&snapshot.data)).map_or(0, |tree| tree.client_keys());
     if old_keys > 0 {
         remarks.surprise(format!(
-            "the newest .snap file holds {old_keys} keys of the v2 API: versions 3.6 and later do not read them; export them with etcd 3.5 if they matter"
+            "the newest .snap file holds {old_keys} keys of the v2 API: versions 3.6 and later do not read them; export them with etcd 3.5 if they matter. Run all members without --enable-v2 before the move, since one write of a remaining client would stop a member of Mainstay"
         ));
     }
     Group {

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use super::{Report, Weight};
 
 impl Weight {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Weight::Note => "note",
             Weight::Surprise => "surprise",

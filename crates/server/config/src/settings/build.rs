@@ -372,6 +372,10 @@ fn auth(values: &Values, notices: &mut Vec<Notice>) -> Result<Auth, Problem> {
         bcrypt_cost,
         token_ttl: Duration::from_secs(values.unsigned_or("auth-token-ttl", TTL_SECS)),
         end_revoked_watches: values.bool("auth-end-revoked-watches"),
+        gateway_cert_auth: values.bool("gateway-cert-auth"),
+        root_password_file: Some(values.text("root-password-file"))
+            .filter(|file| !file.is_empty())
+            .map(Into::into),
     })
 }
 

@@ -119,6 +119,18 @@ pub(super) const AUTH: &[Flag] = &[
         "false",
         "End open watches when their user loses the permission to read. Not available in etcd, which keeps them open.",
     ),
+    Flag::own(
+        "gateway-cert-auth",
+        Kind::Bool,
+        "false",
+        "With --client-cert-auth, the common name of a client's certificate is its user over JSON too. Not available in etcd.",
+    ),
+    Flag::own(
+        "root-password-file",
+        Kind::Text,
+        "",
+        "File with the password of root, with which this member joins, has itself replaced, and keeps a backup. Not available in etcd.",
+    ),
 ];
 
 /// Settings that exist only in the configuration file.

@@ -45,6 +45,7 @@ fn sync_of(one: &Seen) -> String {
 
 fn state_of(one: &Seen) -> (&'static str, Option<Tone>) {
     match one.status.as_ref().map_err(|absence| absence.cause) {
+        Err(Cause::NotStarted) if one.name == doctor::TRIAL_NAME => ("trial", None),
         Err(Cause::NotStarted) => ("not started", Some(Tone::Warn)),
         Err(Cause::Waiting) => ("waiting", Some(Tone::Bad)),
         Err(Cause::Denied | Cause::Unreachable) => ("unknown", Some(Tone::Warn)),

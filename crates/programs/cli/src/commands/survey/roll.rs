@@ -102,7 +102,11 @@ async fn ask_all(members: Vec<pb::Member>, settings: &Settings) -> Vec<Seen> {
 /// One member with its status.
 pub(in crate::commands) async fn ask(member: pb::Member, settings: Settings) -> Seen {
     let endpoint = member.client_ur_ls.first().cloned().unwrap_or_default();
-    let status = status(member.id, &endpoint, &settings).await;
+    let status = if endpoint.is_empty() && member.name == doctor::TRIAL_NAME {
+        Err(Cause::NotStarted.because("a trial, which answers no client"))
+    } else {
+        status(member.id, &endpoint, &settings).await
+    };
     Seen { id: member.id, name: member.name, learner: member.is_learner, endpoint, status }
 }
 

@@ -1,0 +1,258 @@
+//! `mainstay trial`: a learner in a running cluster that stays one, and compares its data with the voters'.
+//!
+//! The member runs on its own thread ([`learner`]), restrained by `mainstay_server::program::trial`. This thread adds it
+//! after the checks of [`admission`], watches it, and removes it, whatever ends it. The removal comes before the
+//! member's stop: if it was promoted, the quorum may need it for that.
+
+mod admission;
+mod cluster;
+mod compare;
+mod learner;
+mod observe;
+mod options;
+mod record;
+mod remarks;
+mod report;
+mod usage;
+
+use std::{
+    io::{self, IsTerminal, Write},
+    path::Path,
+    process::ExitCode,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use config::Settings;
+use mainstay_server::program::{text_of, trial as member};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
+use tokio::runtime::{self, Runtime};
+use usertext::escape::shell_path;
+
+pub use self::options::split;
+use self::{
+    cluster::Cluster,
+    learner::Learner,
+    options::Options,
+    record::{Directory, Ending, Record, Verdict},
+};
+
+/// Interval between two looks at the signals, the member's role and the free space.
+const GUARD_INTERVAL: Duration = Duration::from_millis(100);
+/// The exit code for a difference, which other commands have for an unhealthy cluster.
+const DIFFERENT: u8 = 3;
+
+/// Starts the process's log.
+pub type StartLog = fn(&config::Log) -> io::Result<()>;
+
+/// Runs a trial until it is stopped, and prints its report. `settings` come from the server's flags.
+///
+/// # Errors
+/// Fails if the trial is refused or ends by itself, or if it is still a member at its end.
+pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) -> Result<ExitCode> {
+    let options = Options::of(flags)?;
+    let earlier = Directory::inspect(&options.data_dir)?;
+    let mut record = earlier.clone().unwrap_or_default();
+    record.access = options.access(member::client_tls(&settings))?;
+    options.apply(&mut settings);
+    let runtime = event_loop()?;
+    let mut cluster = Cluster::new(&record, options.login.clone());
+    // A trial that resumes asks nothing first: if it was promoted meanwhile, the quorum may be waiting for it.
+    let resumes = record.is_member && options.data_dir.join("member/wal").exists();
+    if resumes {
+        admission::keep_address(&mut settings, &record)?;
+        tell("Resuming the trial.");
+    } else {
+        tell(&admission::check(&runtime, &mut cluster, &mut settings, &mut record, &options)?);
+    }
+    settings.ignored.iter().for_each(|ignored| tell(&format!("Warning: {}: {}", ignored.what, ignored.next)));
+    if options.is_dry_run {
+        tell("dry run: nothing was changed");
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !resumes && options.asks {
+        ask()?;
+    }
+    let directory = Directory::lock(&options.data_dir)?;
+    ensure!(Record::read(&options.data_dir)? == earlier, "another trial has used the directory meanwhile");
+    start_log(&settings.log).context("the log cannot be opened")?;
+    let is_stopped = catch_signals()?;
+    // If the machine runs out of memory, Linux should end the trial rather than a voter. Other systems lack the file.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    record.is_member = true;
+    record.ending = None;
+    record.database_remarks = None;
+    directory.save(&record)?;
+
+    let mut start = || {
+        if !resumes {
+            let members = runtime.block_on(cluster.enter(&mut record))?;
+            directory.save(&record)?;
+            directory.remove_data()?;
+            member::set_members(&mut settings, &members)?;
+        }
+        Learner::start(settings.clone())
+    };
+    let (learner, ending) = match start() {
+        Ok(learner) => {
+            tell(&format!(
+                "Running. `mainstay trial report --data-dir {}` shows the results so far; Ctrl-C ends the trial.",
+                shell_path(&options.data_dir)
+            ));
+            let guard = guard(&learner, &is_stopped, &options, record.db_bytes);
+            let ending = runtime.block_on(async {
+                tokio::select! {
+                    ending = guard => ending,
+                    ending = observe::run(&learner, &mut cluster, &mut record, &directory, &options) => ending,
+                }
+            });
+            (Some(learner), ending)
+        }
+        Err(error) => (None, Ending::Failed(text_of(&error))),
+    };
+    let votes = |own: &Learner| own.votes() || ending == Ending::Promoted && own.failure().is_none();
+    let left = runtime.block_on(cluster.leave(&record, || learner.as_ref().is_some_and(votes)));
+    let has_served = learner.as_ref().is_some_and(|learner| learner.handle().is_some());
+    drop(learner);
+    runtime.shutdown_background();
+    record.ending = Some(match &left {
+        Ok(Some(seat)) if !seat.is_learner => Ending::Promoted,
+        Ok(None) if record.member.is_some() => Ending::Removed,
+        Ok(_) | Err(_) => ending,
+    });
+    record.is_member = left.is_err();
+    if has_served {
+        record.database_remarks = Some(remarks::of_database(&settings));
+    }
+    let closed = directory.close(&record);
+    print_report(&record, false, &options);
+    left.with_context(|| still_a_member(&options.data_dir))?;
+    closed?;
+    Ok(exit_code(&record))
+}
+
+/// `mainstay trial report`.
+///
+/// # Errors
+/// Fails if the directory is not that of a trial.
+pub fn report(flags: &cmdline::Flags) -> Result<ExitCode> {
+    let options = Options::of(flags)?;
+    let is_running = Directory::is_locked(&options.data_dir);
+    let mut record = Record::require(&options.data_dir)?;
+    if is_running {
+        // A trial that hangs saves nothing, and its verdict must age all the same.
+        let saved = options.data_dir.join(member::RECORD).metadata()?.modified()?;
+        record.seconds += saved.elapsed().unwrap_or_default().as_secs_f64();
+    }
+    print_report(&record, is_running, &options);
+    let is_left_over = record.is_member && !is_running && record.verdict() != Verdict::Different;
+    Ok(if is_left_over { ExitCode::FAILURE } else { exit_code(&record) })
+}
+
+/// `mainstay trial remove`: ends a trial that was killed.
+///
+/// # Errors
+/// Fails if the trial runs, or if the cluster does not confirm that it is gone.
+pub fn remove(flags: &cmdline::Flags) -> Result<ExitCode> {
+    let options = Options::of(flags)?;
+    Record::require(&options.data_dir)?;
+    let directory = Directory::lock(&options.data_dir)?;
+    let mut record = Record::require(&options.data_dir)?;
+    let mut access = options.access(record.access.tls())?;
+    access.endpoints.append(&mut record.access.endpoints);
+    record.access = access;
+    let mut cluster = Cluster::new(&record, options.login.clone());
+    let seat =
+        event_loop()?.block_on(cluster.leave(&record, || false)).context("the trial was not removed")?;
+    record.is_member = false;
+    if seat.is_some_and(|seat| !seat.is_learner) {
+        record.ending = Some(Ending::Promoted);
+    }
+    record.ending.get_or_insert(Ending::Stopped);
+    directory.close(&record)?;
+    print_report(&record, false, &options);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns as soon as the trial must end. `db_bytes` is the size of the voters' databases at the start.
+async fn guard(learner: &Learner, is_stopped: &AtomicBool, options: &Options, db_bytes: u64) -> Ending {
+    let begun = Instant::now();
+    let database = options.data_dir.join("member/snap/db");
+    loop {
+        if let Some(why) = learner.failure() {
+            return Ending::Failed(why);
+        }
+        if learner.votes() {
+            return Ending::Promoted;
+        }
+        if is_stopped.load(Ordering::Relaxed) || options.duration.is_some_and(|time| begun.elapsed() >= time)
+        {
+            return Ending::Stopped;
+        }
+        let db_bytes = database.metadata().map_or(db_bytes, |file| file.len().max(db_bytes));
+        if admission::free_bytes(&options.data_dir).is_ok_and(|free| free < admission::kept_free(db_bytes)) {
+            return Ending::LowSpace;
+        }
+        tokio::time::sleep(GUARD_INTERVAL).await;
+    }
+}
+
+fn catch_signals() -> Result<Arc<AtomicBool>> {
+    let is_stopped = Arc::<AtomicBool>::default();
+    // A closed terminal ends the trial. Under nohup, neither output is a terminal.
+    let has_terminal = io::stdout().is_terminal() || io::stderr().is_terminal();
+    for signal in [SIGINT, SIGTERM, SIGQUIT].into_iter().chain(has_terminal.then_some(SIGHUP)) {
+        signal_hook::flag::register(signal, Arc::clone(&is_stopped))?;
+    }
+    // After Ctrl-Z, it would keep its seat and could not react to a promotion.
+    for signal in [SIGTSTP, SIGHUP] {
+        signal_hook::flag::register(signal, Arc::default())?;
+    }
+    Ok(is_stopped)
+}
+
+fn ask() -> Result<()> {
+    let _ = io::stderr().write_all(b"Continue? [y/N] ");
+    match io::stdin().lines().next().transpose()?.as_deref().map(str::trim) {
+        Some("y" | "Y" | "yes") => Ok(()),
+        _ => bail!("not done"),
+    }
+}
+
+fn event_loop() -> io::Result<Runtime> {
+    runtime::Builder::new_current_thread().enable_all().build()
+}
+
+fn exit_code(record: &Record) -> ExitCode {
+    match (record.verdict(), &record.ending) {
+        (Verdict::Different, _) => ExitCode::from(DIFFERENT),
+        (Verdict::Equal, None | Some(Ending::Stopped | Ending::Removed)) => ExitCode::SUCCESS,
+        (Verdict::Equal | Verdict::Outdated | Verdict::NotCompared, _) => ExitCode::FAILURE,
+    }
+}
+
+fn still_a_member(dir: &Path) -> String {
+    format!(
+        "the trial still has its seat in the cluster. Start it again, or run `mainstay trial remove --data-dir {}`",
+        shell_path(dir)
+    )
+}
+
+fn print_report(record: &Record, is_running: bool, options: &Options) {
+    let text = if options.is_json {
+        report::json(record, is_running)
+    } else {
+        report::text(record, is_running, &options.data_dir)
+    };
+    // A closed output must not end a trial before it has left.
+    let _ = io::stdout().write_all(usertext::escape::controls(text).as_bytes());
+}
+
+/// Writes a line to standard error. It may quote a server.
+fn tell(text: &str) {
+    let _ = io::stderr().write_all(usertext::escape::controls(format!("{text}\n")).as_bytes());
+}

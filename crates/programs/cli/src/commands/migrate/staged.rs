@@ -1,0 +1,149 @@
+//! The database of a copy, until it is verified and becomes a data directory.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::{self, File},
+    hash::{DefaultHasher, Hasher},
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+use bolt::{BoltError, Db};
+use prost::Message;
+use proto::{leasepb, mvccpb::KeyValue};
+use snapshots::{
+    LocalFile, NewMember,
+    dbfile::{self, For},
+};
+use types::{Revision, Write, bucket};
+
+use crate::fail::{Done, Failed};
+
+/// A restore takes a directory that has only such an entry for empty.
+const STAGING: &str = "migrate.restore.tmp";
+/// A commit follows after this many bytes. Rows arrive in no order of revisions, so each may change a page of its own.
+const BATCH_BYTES: usize = 64 << 20;
+const PAGE_BYTES: usize = 4096;
+
+/// A summary of keys with their values, revisions and leases, whatever their order.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Digest {
+    pub(super) keys: i64,
+    pub(super) leased: i64,
+    pub(super) leases: BTreeSet<i64>,
+    sum: u64,
+}
+
+impl Digest {
+    pub(super) fn add(&mut self, pair: &KeyValue) {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&pair.encode_to_vec());
+        self.sum = self.sum.wrapping_add(hasher.finish());
+        self.keys += 1;
+        if pair.lease != 0 {
+            self.leased += 1;
+            self.leases.insert(pair.lease);
+        }
+    }
+}
+
+pub(super) struct Staged {
+    db: Db,
+    file: LocalFile,
+    /// The number of rows at each revision.
+    rows: HashMap<i64, i64>,
+    uncommitted_bytes: usize,
+    dir: StagingDir,
+}
+
+/// Locked against a second copy, and removed when it is dropped.
+struct StagingDir {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl Drop for StagingDir {
+    fn drop(&mut self) {
+        // If this fails, the next copy replaces the file.
+        let _ = fs::remove_dir_all(&self.path);
+    }
+}
+
+fn broken(error: BoltError) -> Failed {
+    Failed::new(format!("not done: the new database: {}", dbfile::text_of(&error)))
+}
+
+impl Staged {
+    pub(super) fn create(member: &NewMember) -> Done<Staged> {
+        let data_dir = Path::new(&member.data_dir);
+        // The file is moved later, and a directory that exists may be a file system of its own.
+        let path =
+            if data_dir.exists() { data_dir.join(STAGING) } else { data_dir.with_added_extension(STAGING) };
+        let made =
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(&path).and_then(|()| File::open(&path));
+        let lock = made.map_err(|error| Failed::new(format!("cannot create {}: {error}", path.display())))?;
+        lock.try_lock()
+            .map_err(|_| Failed::new(format!("another copy is being made in {}", path.display())))?;
+        let file = member.file(path.join("db"));
+        let dir = StagingDir { path, _lock: lock };
+        // What an interrupted copy has left. If it stays, the verification fails.
+        let _ = fs::remove_file(&file.path);
+        let mut db = dbfile::open_raw(&file, For::Writing, None).map_err(broken)?;
+        bucket::ALL.into_iter().try_for_each(|name| db.create_bucket(name)).map_err(broken)?;
+        Ok(Staged { db, file, rows: HashMap::new(), uncommitted_bytes: 0, dir })
+    }
+
+    pub(super) fn put(&mut self, pair: &KeyValue) -> Done {
+        let rows = self.rows.entry(pair.mod_revision).or_default();
+        let key = Revision::new(pair.mod_revision, *rows).encode().to_vec();
+        *rows += 1;
+        self.db.apply(&Write::put(bucket::KEY, key, pair.encode_to_vec())).map_err(broken)?;
+        self.uncommitted_bytes += pair.encoded_len() + PAGE_BYTES;
+        if self.uncommitted_bytes >= BATCH_BYTES {
+            self.db.commit().map_err(broken)?;
+            self.uncommitted_bytes = 0;
+        }
+        Ok(())
+    }
+
+    /// Adds leases with their times to live.
+    pub(super) fn grant(&mut self, leases: &BTreeMap<i64, i64>) -> Done {
+        for (&id, &ttl) in leases {
+            let lease = leasepb::Lease { id, ttl, remaining_ttl: 0 }.encode_to_vec();
+            self.db.apply(&Write::put(bucket::LEASE, id.to_be_bytes().to_vec(), lease)).map_err(broken)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the file back, and makes the member's directory if it holds what is `expected`. Returns the file's size.
+    pub(super) fn finish(self, member: &NewMember, expected: &Digest, raised_to: i64) -> Done<u64> {
+        let Staged { mut db, file, rows, dir: _dir, .. } = self;
+        db.commit().map_err(broken)?;
+        let bytes = db.size();
+        drop(db);
+        if !holds(&file, expected).map_err(broken)? {
+            return Err(
+                Failed::new("not done: the new database differs from the source").next("another disk")
+            );
+        }
+        member.start_from(&file, raised_to.abs_diff(rows.into_keys().max().unwrap_or(0)))?;
+        Ok(bytes)
+    }
+}
+
+fn holds(file: &LocalFile, expected: &Digest) -> Result<bool, BoltError> {
+    let db = dbfile::open_raw(file, For::ReadingCopy, None)?;
+    let snapshot = db.snapshot();
+    let mut cursor = snapshot.cursor(bucket::KEY)?;
+    let mut found = Digest::default();
+    while let Some((_, row)) = cursor.next()? {
+        let Ok(pair) = KeyValue::decode(row) else { return Ok(false) };
+        found.add(&pair);
+    }
+    for id in &found.leases {
+        if snapshot.get(bucket::LEASE, &id.to_be_bytes())?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(found == *expected)
+}

@@ -1,0 +1,108 @@
+package moving
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/starter"
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+func everything(t *testing.T, c *harness.Client) *pb.RangeResponse {
+	t.Helper()
+	return ok(c.KV.Range(t.Context(), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}))(t)
+}
+
+// TestCopy also starts etcd on a copy, which keeps the way back open.
+func TestCopy(t *testing.T) {
+	t.Parallel()
+	source := harness.Start(t, harness.MustEtcd(t, "3.5"), harness.Options{})
+	c := source.Client(t)
+	lease := ok(c.Lease.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 900}))(t).ID
+	var together pb.TxnRequest
+	for i := range 120 {
+		request := &pb.PutRequest{Key: []byte{byte(i * 17), 0xff}, Value: make([]byte, i*50), Lease: lease * int64(i%2)}
+		together.Success = append(together.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: request}})
+	}
+	ok(c.KV.Txn(t.Context(), &together))(t)
+	for _, key := range []string{"\x00", "twice", "twice", "gone"} {
+		put(t, c, key, key)
+	}
+	ok(c.KV.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("gone")}))(t)
+	before := everything(t, c)
+	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+		dir := filepath.Join(t.TempDir(), "data")
+		expect(t, 0, "122 keys copied and verified, 60 with a lease", "migrate", "from", source.Addr, "--data-dir", dir, "--quiet-for=0s")
+		expect(t, 0, "", "migrate", "check", dir)
+		copied := harness.Start(t, bin, harness.Options{DataDir: dir}).Client(t)
+		if after := everything(t, copied); fmt.Sprint(after.Kvs) != fmt.Sprint(before.Kvs) || after.Header.Revision != before.Header.Revision+1e9 {
+			t.Fatal("the copy differs, at", after.Header)
+		}
+		if _, err := copied.KV.Range(t.Context(), &pb.RangeRequest{Key: []byte("gone"), Revision: before.Header.Revision}); !strings.Contains(fmt.Sprint(err), "compacted") {
+			t.Error("a revision of the source:", err)
+		}
+		if life := ok(copied.Lease.LeaseTimeToLive(t.Context(), &pb.LeaseTimeToLiveRequest{ID: lease, Keys: true}))(t); life.GrantedTTL != 900 || len(life.Keys) != 60 {
+			t.Error(life)
+		}
+	})
+}
+
+func TestCopyNotDone(t *testing.T) {
+	t.Parallel()
+	source := harness.Start(t, harness.MustEtcd(t, "3.7"), harness.Options{})
+	c := source.Client(t)
+	dir := t.TempDir()
+	from := []string{"migrate", "from", source.Addr, "--data-dir", dir, "--quiet-for=2s"}
+	stop := write(t, c)
+	expect(t, 1, "still written to", from...)
+	expect(t, 0, "copied and verified", append(from, "--allow-writes", "--data-dir", t.TempDir())...)
+	stop()
+	expect(t, 2, "not empty", append(from, "--data-dir", source.DataDir)...)
+	enableUsers(t, c)
+	expect(t, 1, "--without-users", append(from, "--user=root:secret")...)
+	if left := ok(os.ReadDir(dir))(t); len(left) > 0 {
+		t.Fatal(left)
+	}
+	expect(t, 0, "copied and verified", append(from, "--user=root:secret", "--without-users", "--quiet-for=0s")...)
+}
+
+// TestV2ClientsBlock also follows the advice.
+func TestV2ClientsBlock(t *testing.T) {
+	t.Parallel()
+	etcd := harness.MustEtcd(t, "3.5")
+	old := alone(t, etcd, "--enable-v2")
+	for _, method := range []string{http.MethodPut, http.MethodDelete} {
+		request := ok(http.NewRequest(method, "http://"+old.Addr+"/v2/keys/leader?value=a", nil))(t)
+		must(t, ok(http.DefaultClient.Do(request))(t).Body.Close())
+	}
+	put(t, old.Client(t), "later", "")
+	expect(t, 1, "BLOCKS: clients use the v2 API", newTrial(t, old, nil, "--for=1ms").args...)
+	must(t, old.Stop())
+	expect(t, 1, "PUT /v2/keys/leader", "migrate", "check", old.DataDir)
+	must(t, harness.Start(t, etcd, harness.Options{DataDir: old.DataDir, Args: []string{"--snapshot-count=1"}}).Stop())
+	expect(t, 0, "", "migrate", "check", old.DataDir)
+}
+
+// TestJoinWithPassword is what a new pod does in a release that comes from Bitnami's chart.
+func TestJoinWithPassword(t *testing.T) {
+	t.Parallel()
+	first := alone(t, harness.MustEtcd(t, "3.6"))
+	enableUsers(t, first.Client(t))
+	ports := ok(starter.FreePorts(2))(t)
+	url := fmt.Sprint("http://127.0.0.1:", ports[0])
+	join := []string{"server", "--join", first.Addr, "--data-dir", t.TempDir(), "--listen-client-urls", url, "--advertise-client-urls", url,
+		"--listen-peer-urls", fmt.Sprint("http://127.0.0.1:", ports[1])}
+	expect(t, 1, "--root-password-file", join...)
+	file := filepath.Join(t.TempDir(), "password")
+	must(t, os.WriteFile(file, []byte("wrong"), 0o600))
+	expect(t, 1, "does not hold the password", append(join, "--root-password-file", file)...)
+	must(t, os.WriteFile(file, []byte("\ufeffsecret\r\n"), 0o600))
+	starter.Run(t, command(t, append(join, "--root-password-file", file)...))
+	ok(first.AwaitLog(t.Context(), limit, `(promote member)`))(t)
+}
