@@ -7,6 +7,11 @@ replicas: 3
 # Argo CD, set this after the first start.
 existingCluster: false
 
+# Takes over a release of another chart in place, with its volumes, names, password and certificates. Keep it set afterwards.
+adopt:
+  from: ""           # bitnami
+  statefulSet: {}    # the StatefulSet that it had, for tools that only render the chart
+
 # `helm upgrade` first checks that each member may be stopped. Set this for an upgrade that repairs a member that is down.
 skipStopCheck: false
 

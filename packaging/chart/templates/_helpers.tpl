@@ -4,12 +4,18 @@ Names and addresses. Values that an older chart lacked are read as (.Values.grou
 */}}
 
 {{- define "mainstay.name" -}}
-{{- .Values.fullnameOverride | default (printf "%s-mainstay" .Release.Name) | trunc 50 | trimSuffix "-" -}}
+{{- $usual := printf "%s-mainstay" .Release.Name -}}
+{{- if (.Values.adopt).from }}{{ $usual = contains "etcd" .Release.Name | ternary .Release.Name (printf "%s-etcd" .Release.Name) }}{{ end -}}
+{{- .Values.fullnameOverride | default $usual | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 
 {{- define "mainstay.selector" -}}
+{{- with (include "mainstay.adopted" . | fromJson).selector -}}
+{{ toYaml . }}
+{{- else -}}
 app.kubernetes.io/name: mainstay
 app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
 {{- end -}}
 
 {{- define "mainstay.labels" -}}
@@ -18,9 +24,13 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
+{{- define "mainstay.membersService" -}}
+{{ (include "mainstay.adopted" . | fromJson).serviceName | default (printf "%s-members" (include "mainstay.name" .)) }}
+{{- end -}}
+
 {{/* The domain below which each pod has a name. */}}
 {{- define "mainstay.domain" -}}
-{{ include "mainstay.name" . }}-members.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{ include "mainstay.membersService" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
 {{/* Not empty if members have a directory with one certificate, which marks them as members. */}}
@@ -29,11 +39,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
 {{- define "mainstay.peerScheme" -}}
-{{ if or (include "mainstay.hasCertsDir" .) .Values.tls.peerSecret }}https{{ else }}http{{ end }}
+{{ if or (include "mainstay.hasCertsDir" .) .Values.tls.peerSecret }}https{{ else }}{{ (include "mainstay.adopted" . | fromJson).peerScheme | default "http" }}{{ end }}
 {{- end -}}
 
 {{- define "mainstay.clientScheme" -}}
-{{ if or (include "mainstay.hasCertsDir" .) .Values.tls.clientSecret }}https{{ else }}http{{ end }}
+{{ if or (include "mainstay.hasCertsDir" .) .Values.tls.clientSecret }}https{{ else }}{{ (include "mainstay.adopted" . | fromJson).clientScheme | default "http" }}{{ end }}
 {{- end -}}
 
 {{/* The names of the service for clients, as a list. */}}
@@ -78,7 +88,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Not empty if this is the first start of the cluster. */}}
 {{- define "mainstay.isFirstStart" -}}
-{{ if and .Release.IsInstall (not .Values.existingCluster) }}true{{ end }}
+{{ if and .Release.IsInstall (not .Values.existingCluster) (not (.Values.adopt).from) }}true{{ end }}
 {{- end -}}
 
 {{/* Not empty if an earlier installation has failed before the cluster answered. */}}

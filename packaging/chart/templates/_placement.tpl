@@ -1,7 +1,8 @@
 {{/* Keeps members on separate nodes and in separate zones, where there are enough of them. */}}
 {{- define "mainstay.placement" -}}
+{{- $adopted := include "mainstay.adopted" . | fromJson -}}
 {{- $members := dict "matchLabels" (include "mainstay.selector" . | fromYaml) -}}
-{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- $affinity := deepCopy (.Values.affinity | default $adopted.affinity | default dict) -}}
 {{- if not (hasKey $affinity "podAntiAffinity") -}}
 {{- $term := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members) -}}
 {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) -}}
@@ -10,7 +11,7 @@
 affinity:
   {{- toYaml $affinity | nindent 2 }}
 topologySpreadConstraints:
-  {{- range .Values.topologySpreadConstraints | default (list $overZones) }}
+  {{- range .Values.topologySpreadConstraints | default $adopted.topologySpreadConstraints | default (list $overZones) }}
   - {{ hasKey . "labelSelector" | ternary . (set (deepCopy .) "labelSelector" $members) | toYaml | indent 4 | trim }}
   {{- end }}
 {{- end -}}

@@ -1,13 +1,14 @@
 {{/* What the pods of members and of jobs have in common. */}}
 
 {{- define "mainstay.pod" -}}
+{{- $adopted := include "mainstay.adopted" . | fromJson -}}
 # Variables of services whose names begin with "etcd" would be taken for settings.
 enableServiceLinks: false
 automountServiceAccountToken: false
 {{- with include "mainstay.serviceAccount" . }}
 serviceAccountName: {{ quote . }}
 {{- end }}
-{{- with .Values.priorityClassName }}
+{{- with .Values.priorityClassName | default $adopted.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
 {{- with .Values.imagePullSecrets }}
@@ -17,16 +18,16 @@ imagePullSecrets:
 {{- $own := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" }}
 {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
 {{- /* OpenShift assigns the ids itself, so a context of the user's replaces ours. */}}
-{{- range $field, $value := .Values.podSecurityContext | default $own }}
+{{- range $field, $value := .Values.podSecurityContext | default $adopted.securityContext | default $own }}
 {{- $_ := set $context $field $value }}
 {{- end }}
 securityContext:
   {{- toYaml $context | nindent 2 }}
-{{- with .Values.nodeSelector }}
+{{- with .Values.nodeSelector | default $adopted.nodeSelector }}
 nodeSelector:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .Values.tolerations }}
+{{- with .Values.tolerations | default $adopted.tolerations }}
 tolerations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -38,9 +39,10 @@ tolerations:
 {{- end -}}
 
 {{- define "mainstay.container" -}}
+{{- $adopted := include "mainstay.adopted" . | fromJson -}}
 image: "{{ .Values.image.repository }}:{{ include "mainstay.text" (.Values.image.tag | default .Chart.AppVersion) }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-{{- with .Values.resources }}
+{{- with .Values.resources | default $adopted.resources }}
 resources:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -75,7 +77,12 @@ storageClassName: {{ quote . }}
 {{- end }}
 resources:
   requests:
-    storage: {{ include "mainstay.text" .Values.storage.size | quote }}
+    storage: {{ include "mainstay.sizeBefore" . | default (include "mainstay.text" .Values.storage.size) | quote }}
+{{- end -}}
+
+{{/* The size of new claims in the running StatefulSet, which Kubernetes does not allow to change. */}}
+{{- define "mainstay.sizeBefore" -}}
+{{- with include "mainstay.setBefore" . | fromJson | dig "spec" "volumeClaimTemplates" list }}{{ (first .).spec.resources.requests.storage }}{{ end -}}
 {{- end -}}
 
 {{/* A job up to its containers. Takes the root context, a name, the hooks that run it, and `retries`. Without hooks, it
@@ -134,6 +141,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{/* A container of a job that is a client of the cluster, without its name and command. */}}
 {{- define "mainstay.client" -}}
+{{- $adopted := include "mainstay.adopted" . | fromJson -}}
 {{ include "mainstay.container" . }}
 env:
   - name: ETCDCTL_ENDPOINTS
@@ -146,7 +154,13 @@ env:
   - name: ETCDCTL_KEY
     value: /etc/tls/tls.key
   {{- end }}
+  {{- with $adopted.client }}
+  {{- include "mainstay.variables" . | trim | nindent 2 }}
+  {{- end }}
 volumeMounts:
+  {{- with $adopted.mounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   - name: tmp
     mountPath: /tmp
   {{- if include "mainstay.adminSecret" . }}
@@ -157,7 +171,11 @@ volumeMounts:
 {{- end -}}
 
 {{- define "mainstay.clientVolumes" -}}
+{{- $adopted := include "mainstay.adopted" . | fromJson -}}
 volumes:
+  {{- with $adopted.volumes }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   - name: tmp
     emptyDir: {}
   {{- with include "mainstay.adminSecret" . }}

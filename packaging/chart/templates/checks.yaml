@@ -56,6 +56,20 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* Helm 4 would notice this conflict only after the job that removes members. */}}
+{{- $set := include "mainstay.setBefore" . | fromJson }}
+{{- $managers := dig "metadata" "managedFields" list $set }}
+{{- $applies := false }}
+{{- range $managers }}
+{{- $applies = or $applies (and (eq .manager "helm") (eq .operation "Apply")) }}
+{{- end }}
+{{- range $index, $entry := $managers }}
+{{- if and $applies (ne .manager "helm") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") (ne (int $set.spec.replicas) (int $.Values.replicas)) }}
+{{- $path := printf "/metadata/managedFields/%d" $index }}
+{{- $patch := list (dict "op" "test" "path" (printf "%s/manager" $path) "value" .manager) (dict "op" "remove" "path" $path) }}
+{{- fail (printf "replicas: %s has scaled the StatefulSet, so Helm may not. Nothing was changed. Hand the field back, and upgrade again: kubectl patch statefulset/%s --namespace=%s --type=json --patch='%s'" .manager $name $.Release.Namespace (toJson $patch)) }}
+{{- end }}
+{{- end }}
 {{- $before := int (include "mainstay.membersBefore" .) }}
 {{- if and (include "mainstay.isUnfinished" .) $before (ne $before (int .Values.replicas)) }}
 {{- fail (printf "replicas cannot change before the installation has succeeded: upgrade with replicas=%d first, or uninstall" $before) }}

@@ -23,7 +23,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "mainstay.name" . }}-members
+  name: {{ include "mainstay.membersService" . }}
   labels:
     {{- include "mainstay.labels" . | nindent 4 }}
 spec:

@@ -1,7 +1,12 @@
 {{- $name := include "mainstay.name" . }}
 {{- $secrets := include "mainstay.secrets" . | fromYaml }}
 {{- $env := .Values.env | default dict }}
-{{- $settings := include "mainstay.settings" . | fromYaml }}
+{{- $adopted := include "mainstay.adopted" . | fromJson }}
+{{- $settings := merge (include "mainstay.settings" . | fromYaml) ($adopted.env | default dict) ($adopted.client | default dict) }}
+{{- /* Its retention is a time, whatever the adopted mode was. */}}
+{{- if (.Values.autoMaintenance).enabled }}
+{{- $_ := unset $settings "ETCD_AUTO_COMPACTION_MODE" }}
+{{- end }}
 {{- range keys $env }}
 {{- $_ := unset $settings . }}
 {{- end -}}
@@ -11,18 +16,22 @@ metadata:
   name: {{ $name }}
   labels:
     {{- include "mainstay.labels" . | nindent 4 }}
+  {{- with $adopted }}
+  annotations:
+    mainstay/adopted: {{ toJson . | quote }}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ $name }}-members
+  serviceName: {{ include "mainstay.membersService" . }}
   # A new cluster needs all its members before the first one is ready.
-  podManagementPolicy: Parallel
+  podManagementPolicy: {{ $adopted.policy | default "Parallel" }}
   selector:
     matchLabels:
       {{- include "mainstay.selector" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- merge (include "mainstay.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- merge (include "mainstay.labels" . | fromYaml) (.Values.podLabels | default dict) ($adopted.labels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -70,7 +79,7 @@ spec:
             - secretRef:
                 name: {{ quote . }}
             {{- end }}
-            {{- with .Values.envFrom }}
+            {{- with .Values.envFrom | default $adopted.envFrom }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
@@ -133,6 +142,9 @@ spec:
               mountPath: {{ last $secret }}
               readOnly: true
             {{- end }}
+            {{- with $adopted.mounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -156,12 +168,19 @@ spec:
           secret:
             secretName: {{ first $secret | quote }}
         {{- end }}
+        {{- with $adopted.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- include "mainstay.placement" . | nindent 6 }}
   volumeClaimTemplates:
+    {{- with $adopted.claims }}
+    {{- toYaml . | nindent 4 }}
+    {{- else }}
     - metadata:
         name: data
       spec:
         {{- include "mainstay.claim" . | nindent 8 }}
+    {{- end }}

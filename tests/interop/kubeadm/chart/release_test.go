@@ -22,6 +22,8 @@ type release struct {
 	*node.Node
 	t         *testing.T
 	namespace string
+	// name is that of the StatefulSet, and headless that of its service.
+	name, headless string
 	// helm and chart are the paths that the next command uses.
 	helm, chart string
 	// tls is the TLS configuration of the test's clients; nil for plaintext.
@@ -31,6 +33,7 @@ type release struct {
 func newRelease(t *testing.T, n *node.Node) *release {
 	_, namespace, _ := strings.Cut(t.Name(), "/")
 	r := &release{Node: n.For(t), t: t, namespace: namespace, helm: "helm", chart: node.Path(t, "packaging/chart")}
+	r.name, r.headless = "store-mainstay", "store-mainstay-members"
 	r.Run("kubectl", "create", "namespace", namespace)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -85,17 +88,19 @@ func (r *release) uninstall() {
 
 func pod(ordinal int) string { return fmt.Sprintf("store-mainstay-%d", ordinal) }
 
-func (r *release) service() string { return "store-mainstay." + r.namespace }
+func (r *release) pod(ordinal int) string { return fmt.Sprintf("%s-%d", r.name, ordinal) }
+
+func (r *release) service() string { return r.name + "." + r.namespace }
 
 func (r *release) host(ordinal int) string {
-	return fmt.Sprintf("%s.store-mainstay-members.%s.svc.cluster.local", pod(ordinal), r.namespace)
+	return fmt.Sprintf("%s.%s.%s.svc.cluster.local", r.pod(ordinal), r.headless, r.namespace)
 }
 
 // settle waits until this many pods are ready with the current template, and the cluster's voters are exactly these
 // pods. It returns the ids of the members.
 func (r *release) settle(replicas int) []uint64 {
 	r.t.Helper()
-	r.kubectl("rollout", "status", "statefulset/store-mainstay", "--timeout="+node.Timeout.String())
+	r.kubectl("rollout", "status", "statefulset/"+r.name, "--timeout="+node.Timeout.String())
 	ids := make([]uint64, replicas)
 	r.Await("the members", func() error {
 		for i := range replicas {
@@ -103,9 +108,9 @@ func (r *release) settle(replicas int) []uint64 {
 			if err != nil {
 				return err
 			}
-			votes := func(member *pb.Member) bool { return member.Name == pod(i) && !member.IsLearner }
+			votes := func(member *pb.Member) bool { return member.Name == r.pod(i) && !member.IsLearner }
 			if len(list.Members) != replicas || !slices.ContainsFunc(list.Members, votes) {
-				return fmt.Errorf("%s lists %v", pod(i), list.Members)
+				return fmt.Errorf("%s lists %v", r.pod(i), list.Members)
 			}
 			ids[i] = list.Header.MemberId
 		}
@@ -117,10 +122,10 @@ func (r *release) settle(replicas int) []uint64 {
 // loseVolume deletes a member's claim and pod, and returns when a new pod has a new claim.
 func (r *release) loseVolume(ordinal int) {
 	r.t.Helper()
-	r.t.Log("losing the volume of", pod(ordinal))
-	claim := "pvc/data-" + pod(ordinal)
+	r.t.Log("losing the volume of", r.pod(ordinal))
+	claim := "pvc/data-" + r.pod(ordinal)
 	r.kubectl("delete", claim, "--wait=false")
-	r.kubectl("delete", "pod", pod(ordinal))
+	r.kubectl("delete", "pod", r.pod(ordinal))
 	r.Await("a new volume", func() error {
 		state, err := r.Try("", "kubectl", "--namespace="+r.namespace, "get", claim, "--output=jsonpath={.status.phase}{.metadata.deletionTimestamp}")
 		if err == nil && state != "Bound" {
@@ -137,7 +142,7 @@ func (r *release) replace(ordinal, replicas int) {
 	r.loseVolume(ordinal)
 	for i, id := range r.settle(replicas) {
 		if (id != before[i]) != (i == ordinal) {
-			r.t.Fatalf("%s was %x, and is %x", pod(i), before[i], id)
+			r.t.Fatalf("%s was %x, and is %x", r.pod(i), before[i], id)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (w *writes) resume() {
 			if status, err := call(w.tls, w.host(i), pb.NewMaintenanceClient, pb.MaintenanceClient.Status, &pb.StatusRequest{}); err == nil {
 				w.mutex.Lock()
 				defer w.mutex.Unlock()
-				w.clusters[status.Header.ClusterId] = pod(i)
+				w.clusters[status.Header.ClusterId] = w.pod(i)
 			}
 		})
 	}
@@ -188,7 +188,7 @@ func (w *writes) check(replicas int) {
 			}
 		}
 		if len(lost) > 0 {
-			w.t.Fatalf("%s lacks %d of %d acknowledged writes", pod(i), len(lost), len(expected))
+			w.t.Fatalf("%s lacks %d of %d acknowledged writes", w.pod(i), len(lost), len(expected))
 		}
 	}
 	w.mutex.Lock()

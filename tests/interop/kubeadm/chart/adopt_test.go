@@ -1,0 +1,175 @@
+package chart
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"mainstay.dev/tests/interop/kubeadm/node"
+)
+
+const (
+	standIn = "tests/interop/kubeadm/chart/testdata/stand-in"
+	noHook  = "removeMemberOnContainerTermination: false"
+)
+
+// standInScript does what the scripts in Bitnami's image do: a stopping pod may remove its member, and then returns as a new one.
+const standInScript = `#!/bin/busybox sh
+own="${ETCD_ADVERTISE_CLIENT_URLS%,*}" service="${ETCD_ADVERTISE_CLIENT_URLS#*,}"
+ctl() { etcdctl --cacert="$ETCD_TRUSTED_CA_FILE" --cert="$ETCD_CERT_FILE" --key="$ETCD_KEY_FILE" --user="root:$ETCD_ROOT_PASSWORD" --endpoints "$@"; }
+listed() { ctl "$service" member list | busybox grep "$ETCD_INITIAL_ADVERTISE_PEER_URLS"; }
+case "$1" in
+check) ctl "$own" endpoint health ;;
+users) ctl "$own" user add "root:$ETCD_ROOT_PASSWORD" && ctl "$own" user grant-role root root && ctl "$own" auth enable ;;
+leave) ctl "$service" member remove "$(listed | busybox cut -d, -f1)" ;;
+*)
+  if [ "$ETCD_INITIAL_CLUSTER_STATE" = existing ]; then
+    until listed; do
+      ctl "$service" member add "$ETCD_NAME" --peer-urls="$ETCD_INITIAL_ADVERTISE_PEER_URLS" && busybox rm -r "$ETCD_DATA_DIR"
+      busybox sleep 2
+    done
+  fi
+  exec etcd ;;
+esac
+`
+
+func TestAdoptionIsRendered(t *testing.T) {
+	const set = "StatefulSet/store-etcd"
+	valuesFor := func(theirs any) string {
+		text, err := json.Marshal(theirs)
+		must(t, err)
+		return "adopt: {from: bitnami, statefulSet: " + string(text) + "}\n"
+	}
+	theirs := renderChart(t, node.Path(t, standIn), noHook)[set]
+	values := valuesFor(theirs)
+	all := render(t, values)
+	const env = "template.spec.containers.etcd.env."
+	for _, path := range []string{"selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates", "template.spec.securityContext.fsGroup",
+		"template.spec.volumes.etcd-jwt-token", env + "ETCD_AUTH_TOKEN", env + "ETCD_QUOTA_BACKEND_BYTES", env + "ETCD_LISTEN_CLIENT_URLS"} {
+		if before, after := at(theirs, "spec."+path), at(all[set], "spec."+path); before == nil || !reflect.DeepEqual(before, after) {
+			t.Errorf("%s was %v, and is %v", path, before, after)
+		}
+	}
+	if at(all["ConfigMap/store-etcd-founding"], "data") != nil {
+		t.Error("an adopted pod may make a new cluster")
+	}
+	if !reflect.DeepEqual(render(t, valuesFor(all[set])), all) {
+		t.Error("the next upgrade changes something")
+	}
+	for text, wrong := range map[string]string{
+		"there is no StatefulSet":                  "adopt: {from: bitnami}",
+		"removeMemberOnContainerTermination=false": valuesFor(renderChart(t, node.Path(t, standIn), "")[set]),
+		"set replicas=3":                           values + "replicas: 1",
+		"Set clusterDomain":                        values + "clusterDomain: other",
+		"leave out tls":                            values + "tls: {secret: other}",
+		"does not keep all its data":               strings.ReplaceAll(values, "/bitnami/etcd/data", "/data"),
+		"3.5 or 3.6 first":                         strings.ReplaceAll(values, ":3.5", ":3.4.16"),
+	} {
+		if out, err := helm(t, helms[1], wrong, "template", "store", node.Path(t, "packaging/chart")); err == nil || !strings.Contains(out, text) {
+			t.Errorf("expected a refusal with %q, got %.300s", text, out)
+		}
+	}
+}
+
+func TestAdoptionOnKubernetes(t *testing.T) {
+	if !node.Inside(t) {
+		return
+	}
+	n := node.StartWith(t, node.Real(t))
+	program := n.Program("usr/local/bin/mainstay", node.Binary(t))
+	for _, name := range []string{"etcd", "etcdctl"} {
+		program["usr/local/bin/"+name] = node.File{Target: "mainstay"}
+	}
+	n.Import(node.Image, node.Process{}, program)
+	for _, minor := range []string{"3.5", "3.6"} {
+		n.Import("node.test/stand-in:"+minor, node.Process{Entrypoint: []string{"/stand-in"}, User: "1001"},
+			n.Program("bin/busybox", node.Installed(t, "debian/bin/busybox")), node.Layer{"stand-in": {Data: []byte(standInScript)}},
+			n.Program("bin/etcd", node.Path(t, "tests/interop/bin/etcd-"+minor)), n.Program("bin/etcdctl", node.Path(t, "tests/interop/bin/etcdctl-3.5")))
+	}
+	t.Run("there-and-back", func(t *testing.T) { adoptAndReturn(newRelease(t, n)) })
+	t.Run("subchart", func(t *testing.T) { adoptSubchart(newRelease(t, n)) })
+}
+
+const adopting = "{adopt: {from: bitnami}, image: {repository: node.test/mainstay, tag: tested}}"
+
+// startStandIn installs r.chart. The members' certificate is no user's, so they depend on the password.
+func (r *release) startStandIn(values string) *writes {
+	r.name, r.headless = "store-etcd", "store-etcd-headless"
+	dir := r.t.TempDir()
+	for _, args := range [][]string{{"init"}, {"user", "root"}, {"member", "etcd", r.service(), r.host(0), r.host(1), r.host(2)}} {
+		r.Run(node.Binary(r.t), slices.Concat([]string{"cert"}, args, []string{"--dir", dir})...)
+	}
+	read := func(name string) string { return string(r.Read(filepath.Join(dir, name)).Data) }
+	r.addSecret("certificate", map[string]string{"ca.crt": read("ca.crt"), "cert.pem": read("etcd.crt"), "key.pem": read("etcd.key")})
+	r.addSecret("root", map[string]string{"ca.crt": read("ca.crt"), "tls.crt": read("root.crt"), "tls.key": read("root.key")})
+	r.tls = r.identity("root")
+	r.install(values)
+	r.settle(3)
+	r.kubectl("exec", r.pod(0), "--", "/stand-in", "users")
+	return r.startWrites()
+}
+
+// changeChart upgrades to another chart, which must keep the members, their writes and the Secrets.
+func (w *writes) changeChart(chart, values, image string) {
+	w.t.Helper()
+	secrets := func() string {
+		return w.kubectl("get", "secret", "store-etcd", "store-etcd-jwt-token", "--output=jsonpath={.items[*].data}")
+	}
+	members, before := w.settle(3), secrets()
+	w.chart = chart
+	must(w.t, w.try("upgrade", values, "--reset-values"))
+	w.check(3)
+	images := w.kubectl("get", "pods", "--selector=app.kubernetes.io/name=etcd", "--output=jsonpath={.items[*].spec.containers[0].image}")
+	if now := w.settle(3); !slices.Equal(now, members) || secrets() != before || strings.Count(images, image) != 3 {
+		w.t.Fatalf("the members were %x, and are %x with %s; or a Secret has changed", members, now, images)
+	}
+}
+
+// adoptAndReturn uses Helm 3, with which most such releases were made.
+func adoptAndReturn(r *release) {
+	ours, theirs := r.chart, node.Path(r.t, standIn)
+	r.helm, r.chart = node.Installed(r.t, "helm3/bin/helm"), theirs
+	w := r.startStandIn("")
+	r.chart = ours
+	r.refuses("adopt.from=bitnami", "upgrade", "", "--reset-values")
+	r.refuses("removeMemberOnContainerTermination", "upgrade", adopting, "--reset-values")
+	r.chart = theirs
+	r.upgrade(noHook)
+	w.check(3)
+	w.changeChart(ours, adopting, node.Image)
+	r.upgrade("")
+	r.refuses("adopt.from=bitnami", "upgrade", "", "--reset-values")
+	r.replace(1, 3)
+	w.changeChart(theirs, noHook+"\ntag: '3.6'", "stand-in:3.6")
+}
+
+// adoptSubchart uses Helm 4, and also scales behind its back.
+func adoptSubchart(r *release) {
+	parentOf := func(chart string) string {
+		dir := r.t.TempDir()
+		must(r.t, os.CopyFS(filepath.Join(dir, "charts/store"), os.DirFS(chart)))
+		must(r.t, os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte("{apiVersion: v2, name: shop, version: 1.0.0}"), 0o644))
+		return dir
+	}
+	ours := parentOf(r.chart)
+	r.chart = parentOf(node.Path(r.t, standIn))
+	w := r.startStandIn("etcd: {" + noHook + "}")
+	w.changeChart(ours, "mainstay: "+adopting, node.Image)
+
+	r.kubectl("scale", "statefulset/store-etcd", "--replicas=2")
+	r.kubectl("scale", "statefulset/store-etcd", "--replicas=3")
+	const shrunk = "mainstay: {replicas: 1}"
+	err := r.try("upgrade", shrunk, "--reuse-values")
+	if err == nil {
+		r.t.Fatal("Helm has seen no conflict")
+	}
+	w.check(3)
+	r.Run("sh", "-c", regexp.MustCompile(`kubectl patch .*'`).FindString(err.Error()))
+	r.upgrade(shrunk)
+	w.check(1)
+}

@@ -1,0 +1,2 @@
+tag: "3.5"
+removeMemberOnContainerTermination: true
