@@ -81,6 +81,8 @@ func TestDebian(t *testing.T) {
 	system.run("systemctl enable --now mainstay")
 	system.run("mainstay status && mainstay etcdctl put k v && mainstay etcdctl get k")
 
+	system.run(`grep -x 'auto-compaction-retention: "1h"' /etc/mainstay/etcd.conf.yml && sed -i 's/"1h"/"0"/' /etc/mainstay/etcd.conf.yml`)
+
 	// The next package has the same files and a newer version.
 	system.run(`dpkg-deb -R mainstay.deb new && sed -i 's/^Version: .*/&+next/' new/DEBIAN/control && dpkg-deb -b new next.deb`)
 	before := system.run("systemctl show -P MainPID mainstay")
@@ -91,6 +93,7 @@ func TestDebian(t *testing.T) {
 	if found := system.run("mainstay etcdctl get --prefix load/ --count-only --write-out fields | grep Count"); !strings.HasSuffix(found, fmt.Sprintf(" %d\n", written)) {
 		t.Errorf("%d writes were acknowledged, but there are %s", written, found)
 	}
+	system.run(`grep -x 'auto-compaction-retention: "0"' /etc/mainstay/etcd.conf.yml`)
 	t.Logf("%d writes during the upgrade", written)
 
 	system.run("dpkg -r mainstay && test -d /var/lib/mainstay/default && ! systemctl is-active mainstay")
@@ -98,6 +101,7 @@ func TestDebian(t *testing.T) {
 	system.run("dpkg -P mainstay && ! test -e /var/lib/mainstay && ! test -e /etc/mainstay && ! getent passwd mainstay")
 
 	system.run("dpkg -i mainstay.deb names.deb && systemctl is-active etcd && etcdctl put k v && etcdutl version && test -f /usr/share/man/man1/etcd.1.gz && test -d /var/lib/etcd/default/member")
+	system.run("grep -x ETCD_AUTO_COMPACTION_RETENTION=1h /etc/default/etcd")
 	system.run("dpkg -P mainstay-etcd mainstay && ! test -e /var/lib/etcd && ! getent passwd etcd")
 }
 
@@ -120,6 +124,7 @@ func TestDebianOverEtcd(t *testing.T) {
 			system.add(names, "names.deb")
 			system.run("dpkg -i etcd-server_*.deb etcd-client_*.deb && systemctl is-active etcd && etcdctl put k v")
 			system.run(install + " ./mainstay.deb ./names.deb")
+			system.run("! grep ^ETCD_AUTO_COMPACTION /etc/default/etcd")
 			system.run("systemctl is-enabled etcd && systemctl cat etcd | grep Mainstay && systemctl is-active etcd")
 			system.run("systemctl restart etcd && etcdctl get k | grep -x v && etcdctl put k w && etcd --version | grep Mainstay")
 			system.run("dpkg -r mainstay-etcd && ! test -e /usr/lib/systemd/system/etcd.service")
