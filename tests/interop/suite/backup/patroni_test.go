@@ -26,7 +26,7 @@ const patroniSettings = `
 scope: shop
 name: NAME
 restapi: {listen: "API", connect_address: "API"}
-etcd3: {host: "STORE"}
+STORE
 bootstrap:
   dcs:
     ttl: 130
@@ -64,9 +64,10 @@ func testPatroni(t *testing.T, leader, rows string, flags ...string) {
 	target := t.TempDir()
 	store := harness.Start(t, harness.MustTarget(t), harness.Options{Args: []string{"--backup-to", target}})
 	reached(t, target, 1)
-	a := startPatroni(t, "a", store.Addr)
+	section := fmt.Sprintf("etcd3: {host: %q}", store.Addr)
+	a := startPatroni(t, "a", section)
 	a.awaits("select pg_is_in_recovery()", "f")
-	b := startPatroni(t, "b", store.Addr)
+	b := startPatroni(t, "b", section)
 	const streams = "select status from pg_stat_wal_receiver"
 	b.awaits(streams, "streaming")
 	a.query("create table orders (id int)")
