@@ -128,6 +128,7 @@ fn start_programs(clock: &Clock, endpoint: &str) -> Vec<Program> {
     let serve = "--secure-port=0 --bind-address=127.0.0.1";
     let at = format!("--endpoints={endpoint}");
     let leasing = "--experimental-leasing-prefix=leasing/";
+    let peer = starter::ports::free(1).unwrap()[0];
     let programs = [
         (format!("mainstay apiserver {serve} --data-dir=own-store"), "https://"),
         (format!("kube-apiserver {serve} --etcd-servers=http://{endpoint} --cert-dir=certs"), "https://"),
@@ -142,6 +143,7 @@ fn start_programs(clock: &Clock, endpoint: &str) -> Vec<Program> {
         (format!("mainstay lock lock --ttl={TTL} {at}"), "lock"),
         (format!("mainstay elect election value --ttl={TTL} {at}"), "election"),
         (format!("mainstay lease keep-alive {LEASE:x} {at}"), ""),
+        (format!("mainstay trial --join={endpoint} --data-dir=trial --listen-peer-urls=http://{peer} --yes"), "equals"),
         ("mainstay demo --stay".to_owned(), "Ctrl-C"),
     ];
     programs.iter().map(|(line, ready)| Program::start(clock, line, ready)).collect()

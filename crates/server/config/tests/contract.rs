@@ -30,7 +30,7 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 23] = [
+const OWN: [&str; 25] = [
     "network-threads",
     "emulate-version",
     "join",

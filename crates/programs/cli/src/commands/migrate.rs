@@ -73,7 +73,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let write = later_write(&source, revision, &copied, begun + golang::duration::wait(quiet)).await?;
     match &write {
         Some(what) if allows_writes => {
-            output::eprint_text(&format!("Warning: the copy lacks later writes: {what}\n"))
+            output::eprint_text(&format!("Warning: the copy lacks later writes: {what}\n"));
         }
         Some(what) => {
             return Err(Failed::new(format!("not done: the source is still written to: {what}"))
