@@ -64,6 +64,7 @@ func TestCopyNotDone(t *testing.T) {
 	expect(t, 0, "copied and verified", append(from, "--allow-writes", "--data-dir", t.TempDir())...)
 	stop()
 	expect(t, 2, "not empty", append(from, "--data-dir", source.DataDir)...)
+	expect(t, 2, "the address of a source", append(from, "--context=other")...)
 	enableUsers(t, c)
 	expect(t, 1, "--without-users", append(from, "--user=root:secret")...)
 	if left := ok(os.ReadDir(dir))(t); len(left) > 0 {

@@ -42,7 +42,12 @@ pub(super) fn choose(
     file: &ContextFile,
 ) -> Done<Choice> {
     let is_typed = flags.changed(flag::CONTEXT);
-    if path.first() == Some(&"context") || !is_typed && flags.changed(flag::ENDPOINTS) {
+    let has_address = path == ["migrate", "from"];
+    if has_address && is_typed {
+        return Err(Failed::misused("--context cannot be combined with the address of a source")
+            .next("--cacert, --cert, --key and --user"));
+    }
+    if path.first() == Some(&"context") || has_address || !is_typed && flags.changed(flag::ENDPOINTS) {
         return Ok(Choice::Flags);
     }
     let name =

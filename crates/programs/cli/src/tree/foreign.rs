@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub(super) fn is_foreign(command: &Command<Run>) -> bool {
-    command.alone && command.flags.is_empty() && command.commands.is_empty()
+    command.alone && command.flags.is_empty()
 }
 
 pub(crate) fn find(name: &str) -> Option<&'static Command<Run>> {
