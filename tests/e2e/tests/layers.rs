@@ -21,6 +21,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "os",
             "vfs",
             "telemetry",
+            "crypto",
             "tls",
             "signing",
             "proto",

@@ -143,7 +143,12 @@ fn start_programs(clock: &Clock, endpoint: &str) -> Vec<Program> {
         (format!("mainstay lock lock --ttl={TTL} {at}"), "lock"),
         (format!("mainstay elect election value --ttl={TTL} {at}"), "election"),
         (format!("mainstay lease keep-alive {LEASE:x} {at}"), ""),
-        (format!("mainstay trial --join={endpoint} --data-dir=trial --listen-peer-urls=http://{peer} --yes"), "equals"),
+        (
+            format!(
+                "mainstay trial --join={endpoint} --data-dir=trial --listen-peer-urls=http://{peer} --yes"
+            ),
+            "equals",
+        ),
         ("mainstay demo --stay".to_owned(), "Ctrl-C"),
     ];
     programs.iter().map(|(line, ready)| Program::start(clock, line, ready)).collect()

@@ -3,16 +3,16 @@
 //! `ring` computes the signatures, and the RustCrypto crates parse the keys. Callers read the claims
 //! themselves, because etcd and Kubernetes accept different formats.
 
-use pkcs8::{
-    ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef,
-    der::{Decode, Encode, SliceReader, asn1::UintRef},
-};
-use ring::{
+use crypto::{
     rand::SystemRandom,
     signature::{
         self as known, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, UnparsedPublicKey,
         VerificationAlgorithm,
     },
+};
+use pkcs8::{
+    ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef,
+    der::{Decode, Encode, SliceReader, asn1::UintRef},
 };
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");

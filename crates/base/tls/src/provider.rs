@@ -1,10 +1,10 @@
-//! The cryptography for TLS: `ring`'s algorithms plus the curve P-521.
+//! The cryptography for TLS: the provider's algorithms plus the curve P-521.
 
 use std::sync::{Arc, LazyLock};
 
 use rustls::{
     Error, SignatureScheme,
-    crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms, ring},
+    crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms},
     sign::SigningKey,
 };
 use rustls_pki_types::PrivateKeyDer;
@@ -16,16 +16,19 @@ pub fn provider() -> CryptoProvider {
     CryptoProvider {
         signature_verification_algorithms: *ALGORITHMS,
         key_provider: &Keys,
-        ..ring::default_provider()
+        ..crypto::tls_provider()
     }
 }
 
 /// The supported signatures.
 pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let ring = ring::default_provider().signature_verification_algorithms;
-    let mut mapping = ring.mapping.to_vec();
+    let provided = crypto::tls_provider().signature_verification_algorithms;
+    let mut mapping = provided.mapping.to_vec();
     mapping.push((SignatureScheme::ECDSA_NISTP521_SHA512, &curve::HANDSHAKE));
-    WebPkiSupportedAlgorithms { all: [ring.all, &curve::SIGNATURES].concat().leak(), mapping: mapping.leak() }
+    WebPkiSupportedAlgorithms {
+        all: [provided.all, &curve::SIGNATURES].concat().leak(),
+        mapping: mapping.leak(),
+    }
 });
 
 #[derive(Debug)]
@@ -35,7 +38,7 @@ impl KeyProvider for Keys {
     fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
         match curve::signing_key(&key) {
             Some(key) => Ok(key),
-            None => ring::default_provider().key_provider.load_private_key(key),
+            None => crypto::signing_key(&key),
         }
     }
 }

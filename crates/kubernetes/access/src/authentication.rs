@@ -229,7 +229,7 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 
 /// Secrets are compared by hash, so that response times do not reveal how much of a guess was correct.
 fn hash(secret: &[u8]) -> Vec<u8> {
-    ring::digest::digest(&ring::digest::SHA256, secret).as_ref().to_vec()
+    crypto::digest::digest(&crypto::digest::SHA256, secret).as_ref().to_vec()
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crypto::digest::{SHA256, digest};
 use kube_json::{Value, json};
 use os::IgnorePoison;
-use ring::digest::{SHA256, digest};
 
 use crate::{
     files::FileError,

@@ -86,7 +86,7 @@ fn subresource_entry(resource: &Resource, subresource: &Subresource) -> Value {
 /// The hash changes when the storage version changes. Clients use it to detect that.
 fn storage_hash(resource: &Resource) -> String {
     let text = format!("{}/{}/{}", resource.storage.group, resource.storage.version, resource.kind);
-    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    let digest = crypto::digest::digest(&crypto::digest::SHA256, text.as_bytes());
     STANDARD.encode(&digest.as_ref()[..8])
 }
 

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
+use crypto::digest::{SHA256, digest};
 use kube_model::{catalog::Catalog, status::Result};
 use os::IgnorePoison;
-use ring::digest::{SHA256, digest};
 
 use crate::aggregated::{self, Aggregated};
 

@@ -38,6 +38,6 @@ pub fn jitter() -> u32 {
 
 fn random<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
-    let filled = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes);
+    let filled = crypto::rand::SecureRandom::fill(&crypto::rand::SystemRandom::new(), &mut bytes);
     filled.map(|()| bytes).map_err(|_| Status::internal("the system's random number generator failed"))
 }

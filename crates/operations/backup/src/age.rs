@@ -10,7 +10,7 @@ mod stream;
 
 use std::io;
 
-use ring::rand::{SecureRandom, SystemRandom};
+use crypto::rand::{SecureRandom, SystemRandom};
 
 pub use self::keys::{Identity, Recipient};
 pub(crate) use self::stream::{Reader, Writer};
@@ -31,7 +31,7 @@ fn damaged(what: &str) -> io::Error {
 
 /// Derives a key of 32 bytes, by HKDF with SHA-256.
 fn derive(secret: &[u8], salt: &[u8], label: &[u8]) -> io::Result<[u8; 32]> {
-    use ring::hkdf::{HKDF_SHA256, Salt};
+    use crypto::hkdf::{HKDF_SHA256, Salt};
     let mut key = [0; 32];
     let labels = [label];
     let derived = Salt::new(HKDF_SHA256, salt).extract(secret);
@@ -40,9 +40,9 @@ fn derive(secret: &[u8], salt: &[u8], label: &[u8]) -> io::Result<[u8; 32]> {
 }
 
 /// A key for ChaCha20-Poly1305.
-fn cipher(key: &[u8; 32]) -> io::Result<ring::aead::LessSafeKey> {
-    let key = ring::aead::UnboundKey::new(&ring::aead::CHACHA20_POLY1305, key);
-    key.map(ring::aead::LessSafeKey::new).map_err(|_| io::Error::other("a key has the wrong length"))
+fn cipher(key: &[u8; 32]) -> io::Result<crypto::aead::LessSafeKey> {
+    let key = crypto::aead::UnboundKey::new(&crypto::aead::CHACHA20_POLY1305, key);
+    key.map(crypto::aead::LessSafeKey::new).map_err(|_| io::Error::other("a key has the wrong length"))
 }
 
 #[cfg(test)]
@@ -154,7 +154,7 @@ mod tests {
             let found = decrypt(file, &[identity]);
             assert_eq!(found.is_ok(), wanted == "success", "{}: {found:?}", path.display());
             if let (Ok(plain), Some(payload)) = (found, value("payload:")) {
-                let digest = ring::digest::digest(&ring::digest::SHA256, &plain);
+                let digest = crypto::digest::digest(&crypto::digest::SHA256, &plain);
                 assert_eq!(hexadecimal(digest.as_ref()), payload, "{}", path.display());
             }
         }

@@ -13,7 +13,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use ring::digest;
+use crypto::digest;
 
 use crate::{
     error::{Error, Result, file},

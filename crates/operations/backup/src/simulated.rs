@@ -78,7 +78,7 @@ pub fn store_full(
     let Extent { revision, compacted, .. } = Extent::of(db)?;
     check_current(revision, reached)?;
     let name = FullName { lineage, revision, time };
-    let sha256 = ring::digest::digest(&ring::digest::SHA256, file);
+    let sha256 = crypto::digest::digest(&crypto::digest::SHA256, file);
     let snapshot = [file, sha256.as_ref()].concat();
     let seal = Seal {
         format: FORMAT,

@@ -8,8 +8,8 @@ use std::{
 };
 
 use cipher::{KeyBytes, KeyWrapper, WrapError, WrappedKey};
+use crypto::digest::{Digest, SHA256, digest};
 use os::IgnorePoison;
-use ring::digest::{Digest, SHA256, digest};
 use zeroize::Zeroizing;
 
 use crate::{kms::Kms, local::Local, parse};

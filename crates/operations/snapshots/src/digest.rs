@@ -2,8 +2,8 @@
 
 use std::{io, path::Path, sync::Arc};
 
+use crypto::digest::Context;
 use golang::{byte_list, path_error};
-use ring::digest::Context;
 use vfs::{File, OpenMode};
 
 use crate::{

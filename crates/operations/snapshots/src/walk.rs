@@ -2,8 +2,8 @@
 //! it, checks its pages and rows, copies it, and shows each row to its user.
 
 use bolt::{ByteSink, Db, Layout, Snapshot};
+use crypto::digest::{Context, SHA256};
 use golang::path_error;
-use ring::digest::{Context, SHA256};
 use types::bucket;
 
 pub use crate::intact::Row;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crypto::digest::{SHA256, digest};
 use kube_json::{Value, json};
 use kube_model::{
     codec::{self, Media},
@@ -9,7 +10,6 @@ use kube_model::{
     object::{self, DEPTH_MAX, text},
 };
 use proto::mvccpb::KeyValue;
-use ring::digest::{SHA256, digest};
 
 use crate::{context::Context, flag, kv, output::shown, table::Row};
 

@@ -2,8 +2,8 @@
 
 use std::io;
 
+use crypto::{digest, hmac, rand::SystemRandom};
 use http::HeaderValue;
-use ring::{digest, hmac, rand::SystemRandom};
 use types::MemberId;
 
 /// The key from which a member derives its proofs.

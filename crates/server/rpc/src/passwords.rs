@@ -16,8 +16,8 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use crypto::rand::{SecureRandom, SystemRandom};
 use os::IgnorePoison;
-use ring::rand::{SecureRandom, SystemRandom};
 use sha2::{Digest, Sha256};
 use tokio::sync::oneshot;
 

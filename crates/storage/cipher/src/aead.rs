@@ -2,7 +2,7 @@
 
 use std::{ops::RangeFrom, sync::Arc};
 
-use ring::{
+use crypto::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, Tag, UnboundKey},
     hkdf::{HKDF_SHA256, Salt},
 };

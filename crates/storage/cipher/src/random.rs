@@ -2,7 +2,7 @@
 
 use std::{fmt::Debug, io, sync::Arc};
 
-use ring::rand::{SecureRandom, SystemRandom};
+use crypto::rand::{SecureRandom, SystemRandom};
 
 /// A source of unpredictable bytes.
 pub trait Randomness: Debug + Send + Sync {

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use crypto::digest::{SHA256, digest};
 use kube_json::{Value, json};
 use rcgen::PublicKeyData;
-use ring::digest::{SHA256, digest};
 use rustls_pki_types::pem::{PemObject, SectionKind};
 use signing::{Algorithm, KeyType, PrivateKey};
 

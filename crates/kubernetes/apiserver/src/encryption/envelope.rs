@@ -14,6 +14,7 @@ use std::{
 };
 
 use cipher::{KeyBytes, WrapError, WrappedKey};
+use crypto::hkdf::{HKDF_SHA256, Prk};
 use golang::duration;
 use keysource::Kms;
 use kube_access::files::check_fields;
@@ -21,7 +22,6 @@ use kube_json::Value;
 use kube_model::object::text;
 use os::IgnorePoison;
 use prost::Message;
-use ring::hkdf::{HKDF_SHA256, Prk};
 use telemetry::log;
 use tokio::sync::{Notify, watch};
 

@@ -12,8 +12,8 @@ use aes_gcm::{
     AesGcm,
     aead::{Aead, Payload},
 };
+use crypto::rand::{SecureRandom, SystemRandom};
 use crypto_secretbox::XSalsa20Poly1305;
-use ring::rand::{SecureRandom, SystemRandom};
 
 const BLOCK: usize = 16;
 const WRONG_LENGTH: &str = "the key has the wrong length";

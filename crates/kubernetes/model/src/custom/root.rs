@@ -2,12 +2,12 @@
 
 use std::{io::Read, ops::Deref, sync::OnceLock};
 
+use crypto::digest::{Digest, SHA256, digest};
 use flate2::{
     Compression,
     bufread::{DeflateDecoder, DeflateEncoder},
 };
 use kube_json::Value;
-use ring::digest::{Digest, SHA256, digest};
 
 use crate::{json, object::STORED_DEPTH_MAX};
 

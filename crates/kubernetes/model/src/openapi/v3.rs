@@ -1,7 +1,7 @@
 //! `/openapi/v3`: an index, and a document for each group and version.
 
+use crypto::digest;
 use kube_json::{Map, Value, json};
-use ring::digest;
 
 use super::{Dialect, Members, built_in::BuiltIn, custom, info, paths, security_schemes};
 use crate::{

@@ -1,10 +1,10 @@
 //! Verifies the signature of a signing request.
 
-use p256::ecdsa::signature::hazmat::PrehashVerifier;
-use ring::{
+use crypto::{
     digest,
     signature::{self as schemes, UnparsedPublicKey, VerificationAlgorithm},
 };
+use p256::ecdsa::signature::hazmat::PrehashVerifier;
 use x509_cert::{
     AlgorithmIdentifier,
     der::{

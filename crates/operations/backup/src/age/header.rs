@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read, Write};
 
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
-use ring::{
+use crypto::{
     aead::{Aad, Nonce},
     hmac,
 };
@@ -26,7 +26,7 @@ fn wrapping(
     shared: &[u8; 32],
     share: &[u8; 32],
     recipient: &[u8; 32],
-) -> io::Result<Option<ring::aead::LessSafeKey>> {
+) -> io::Result<Option<crypto::aead::LessSafeKey>> {
     if *shared == [0; 32] {
         return Ok(None);
     }

@@ -3,7 +3,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use ring::aead::{Aad, LessSafeKey, Nonce};
+use crypto::aead::{Aad, LessSafeKey, Nonce};
 
 use super::{FileKey, Identity, Recipient, cipher, damaged, derive, header, random};
 

@@ -1,6 +1,6 @@
 //! Groups the events of a watch into complete revisions, and detects missing ones.
 
-use ring::hmac;
+use crypto::hmac;
 use serde::{Deserialize, Serialize};
 
 use super::delta::Row;

@@ -5,8 +5,8 @@ use std::{
     path::Path,
 };
 
+use crypto::digest::{Context, SHA256};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use ring::digest::{Context, SHA256};
 use snapshots::{LocalFile, Stream};
 
 use super::{COPY_BYTES, Target};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bolt::Db;
+use crypto::digest::{Context, SHA256};
 use keyspace::Class;
 use mvcc::KeyValue;
-use ring::digest::{Context, SHA256};
 use snapshots::{ledger::Ledger, walk::Row};
 use types::Revision;
 

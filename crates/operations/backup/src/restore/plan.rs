@@ -4,7 +4,7 @@ mod text;
 
 use std::hash::{BuildHasher, RandomState};
 
-use ring::digest::{SHA256, digest};
+use crypto::digest::{SHA256, digest};
 
 use self::text::Word;
 use super::{Amendment, Restore, Until, users::Wanted};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cipher::{KeyBytes, KeySource, WrapError, WrappedKey};
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use crypto::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use crate::error::{Error, Result};
 

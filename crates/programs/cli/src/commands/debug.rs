@@ -13,12 +13,12 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::Settings;
 use cmdline::words;
-use doctor::Seen;
-use flate2::{Compression, write::GzEncoder};
-use ring::{
+use crypto::{
     hmac,
     rand::{SecureRandom, SystemRandom},
 };
+use doctor::Seen;
+use flate2::{Compression, write::GzEncoder};
 use serde_json::{Map, Value, json};
 
 use super::{survey::Survey, top};

@@ -11,11 +11,11 @@ use std::{net::SocketAddr, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use client::Interrupt;
-use http::{Method, Request, StatusCode};
-use ring::{
+use crypto::{
     digest::{Digest, SHA256, digest},
     rand,
 };
+use http::{Method, Request, StatusCode};
 use routes::{Access, Mount, Program, Route};
 use serve::{Answer, Config, Listen, Listener, RequestBody, Routes, Traffic};
 use webpage::{

@@ -4,8 +4,8 @@
 use std::{pin::pin, time::Instant};
 
 use bytes::Bytes;
+use crypto::digest::{Context, SHA256};
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use ring::digest::{Context, SHA256};
 
 use crate::{call::Call, errors::Reason, port::SnapshotImage};
 use serve::exchange::End;

@@ -1,6 +1,6 @@
 //! Keys for signing tokens, from the files that etcd accepts.
 
-use ring::hmac;
+use crypto::hmac;
 use signing::{Algorithm, KeyType, PrivateKey, PublicKey};
 
 /// Keys for signed tokens: the contents of the files.

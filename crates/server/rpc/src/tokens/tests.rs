@@ -44,8 +44,8 @@ fn signer(method: &str, keys: &SigningKeys) -> Signer {
 /// A token with arbitrary content.
 fn token(signer_key: &[u8], header: &str, claims: &str) -> String {
     let message = format!("{}.{}", URL_SAFE_NO_PAD.encode(header), URL_SAFE_NO_PAD.encode(claims));
-    let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, signer_key);
-    format!("{message}.{}", URL_SAFE_NO_PAD.encode(ring::hmac::sign(&key, message.as_bytes())))
+    let key = crypto::hmac::Key::new(crypto::hmac::HMAC_SHA256, signer_key);
+    format!("{message}.{}", URL_SAFE_NO_PAD.encode(crypto::hmac::sign(&key, message.as_bytes())))
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Mutex, time::Instant};
 
+use crypto::digest::{SHA256, digest};
 use kube_json::Value;
 use os::IgnorePoison;
-use ring::digest::{SHA256, digest};
 
 use crate::{
     admission::config::{check_type, items, word},

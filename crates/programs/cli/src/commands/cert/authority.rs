@@ -3,12 +3,12 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::certs_dir::{AUTHORITY, MEMBERS};
+use crypto::rand::{SecureRandom, SystemRandom};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams, CustomExtension,
     DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
     RevokedCertParams, SerialNumber,
 };
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::ServerName;
 use tls::der::{ALTERNATIVE_NAMES, EXTENDED_KEY_USAGE, extension};
 

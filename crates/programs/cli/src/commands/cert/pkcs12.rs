@@ -9,6 +9,10 @@ use aes::{
     Aes256,
     cipher::{BlockEncryptMut, KeyIvInit, block_padding::Pkcs7},
 };
+use crypto::{
+    digest, hmac, pbkdf2,
+    rand::{SecureRandom, SystemRandom},
+};
 use pkcs12::{
     CertBag, DigestInfo, MacData, PKCS_12_CERT_BAG_OID, PKCS_12_PKCS8_KEY_BAG_OID, PKCS_12_X509_CERT_OID,
     cms::content_info::ContentInfo,
@@ -16,10 +20,6 @@ use pkcs12::{
     pbe_params::{EncryptedPrivateKeyInfo, Pbes2Params, Pbkdf2Params},
     pfx::{Pfx, Version},
     safe_bag::SafeBag,
-};
-use ring::{
-    digest, hmac, pbkdf2,
-    rand::{SecureRandom, SystemRandom},
 };
 use x509_cert::{
     attr::{Attribute, Attributes},

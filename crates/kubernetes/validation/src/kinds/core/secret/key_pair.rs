@@ -1,6 +1,6 @@
 //! Whether the certificate and the key of a TLS secret can be used together.
 
-use rustls::{crypto::ring::sign::any_supported_type, pki_types::PrivateKeyDer};
+use rustls::pki_types::PrivateKeyDer;
 
 use crate::x509::{self, Certificate, PublicKey};
 
@@ -26,7 +26,7 @@ pub(super) fn check(certificates: &[u8], keys: &[u8]) -> Result<(), String> {
     })?;
     let wanted = Certificate::parse(&leaf)?.public_key;
     let key = PrivateKeyDer::try_from(key).map_err(|_| "tls: failed to parse private key")?;
-    let found = any_supported_type(&key).ok().and_then(|key| PublicKey::parse(&key.public_key()?));
+    let found = crypto::signing_key(&key).ok().and_then(|key| PublicKey::parse(&key.public_key()?));
     match found {
         Some(found) if !found.is_of_same_algorithm(&wanted) => {
             Err("tls: private key type does not match public key type".to_owned())

@@ -7,6 +7,7 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use crypto::{digest, hmac};
 use http::{
     HeaderName, Method, Response, StatusCode,
     header::{AUTHORIZATION, DATE},
@@ -16,7 +17,6 @@ use object_store::{
     client::HttpRequest,
 };
 use reqwest::Url;
-use ring::{digest, hmac};
 
 use super::{
     super::{
