@@ -77,7 +77,7 @@ fn client_settings(service: &DiscoveryService) -> client::Settings {
             skip_verify: service.skip_verify,
             server_name: None,
         },
-        login: service.login.clone(),
+        login: service.login.as_ref().map(|(user, password)| (user.clone(), password.expose().clone())),
         dial_timeout: service.dial_timeout,
         request_timeout: Some(service.request_timeout),
         keepalive_time: keepalive(service.keepalive_time),

@@ -29,6 +29,8 @@ pub(crate) type RunServer = fn(config::Settings) -> anyhow::Result<ExitCode>;
 /// Runs the program for these arguments, of which the first is the name of the program.
 pub(crate) fn run(args: impl Iterator<Item = OsString>, run_server: RunServer) -> ExitCode {
     let args: Vec<String> = args.map(|argument| words::from_os(&argument)).collect();
+    let variables = std::env::vars_os().map(|(name, value)| (words::from_os(&name), words::from_os(&value)));
+    usertext::secret::learn(&args, variables);
     let program = args.first().and_then(|path| Path::new(path).file_name()?.to_str()).unwrap_or_default();
     match program {
         "etcd" => etcd(&args, run_server),
@@ -378,7 +380,7 @@ fn print(text: &str) {
 
 /// Prints to standard error.
 fn complain(text: &str) {
-    let _ = io::stderr().write_all(text.as_bytes());
+    let _ = io::stderr().write_all(usertext::secret::scrub(text).as_bytes());
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use std::{
 
 use os::IgnorePoison;
 use serde_json::Value;
+use usertext::secret::scrub;
 
 use self::journal::Journal;
 pub use crate::level::Level;
@@ -260,7 +261,7 @@ fn json(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> 
         line.push_str(&format!(",{}:{value}", Value::from(*key)));
     }
     line.push_str("}\n");
-    usertext::escape::controls(line)
+    usertext::escape::controls(scrub(&line).into_owned())
 }
 
 fn console(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) -> String {
@@ -268,7 +269,8 @@ fn console(level: Level, caller: &str, message: &str, fields: &[(&str, Value)]) 
     let fields: Vec<String> = fields.map(|(key, value)| pair(key, value)).collect();
     let tail = if fields.is_empty() { String::new() } else { format!("\t{{{}}}", fields.join(", ")) };
     let time = local_timestamp(SystemTime::now());
-    usertext::escape::controls(format!("{time}\t{}\t{caller}\t{message}{tail}\n", level.name()))
+    let line = format!("{time}\t{}\t{caller}\t{message}{tail}\n", level.name());
+    usertext::escape::controls(scrub(&line).into_owned())
 }
 
 /// Formats a field with spaces for the console format, like zap.

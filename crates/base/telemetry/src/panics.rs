@@ -87,7 +87,7 @@ fn abort(info: &PanicHookInfo<'_>) -> ! {
     let report = format!("{command:?}, thread {:?} {info}\n", thread::current().name().unwrap_or_default());
     // Rust's test runner captures what the earlier hook has printed, and an abort would lose that. Errors are
     // ignored, because the abort is the report of last resort.
-    let _ = std::io::stderr().write_all(report.as_bytes());
+    let _ = std::io::stderr().write_all(usertext::secret::scrub(&report).as_bytes());
     if let Some(path) = env::var_os(LOG_VARIABLE) {
         let file = OpenOptions::new().create(true).append(true).open(path);
         let _ = file.and_then(|mut file| file.write_all(report.as_bytes()));

@@ -4,6 +4,7 @@
 pub mod encoding;
 pub mod escape;
 pub mod html;
+pub mod secret;
 pub mod spelling;
 
 use std::{
@@ -25,6 +26,7 @@ pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(io::Error::other("file too large"));
     }
+    secret::learn_file(&bytes);
     Ok(bytes)
 }
 

@@ -31,7 +31,7 @@ pub use crate::{
 };
 
 /// How to connect to a cluster, and the limits of calls.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Options {
     /// Server addresses in the format of [`Endpoint::parse`].
     pub endpoints: Vec<String>,
@@ -54,6 +54,17 @@ pub struct Options {
     pub request_bytes_max: usize,
     /// Maximum size of a reply in bytes.
     pub reply_bytes_max: usize,
+}
+
+impl std::fmt::Debug for Options {
+    /// Leaves out the password and the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let endpoints: Vec<String> = self.endpoints.iter().map(|text| without_login(text)).collect();
+        f.debug_struct("Options")
+            .field("endpoints", &endpoints)
+            .field("tls", &self.tls)
+            .finish_non_exhaustive()
+    }
 }
 
 /// Whether a request may be repeated if its result is unknown.

@@ -29,6 +29,7 @@ impl FileError {
 /// When the file cannot be read, or has another encoding.
 pub fn text(path: &Path) -> Result<String, FileError> {
     let bytes = fs::read(path).map_err(|error| FileError::new(path, error))?;
+    usertext::secret::learn_file(&bytes);
     let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
         String::from_utf16(&units).ok().filter(|_| rest.len().is_multiple_of(2))

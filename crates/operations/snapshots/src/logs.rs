@@ -48,7 +48,7 @@ impl Log {
         let location = Location::caller();
         let line = line(SystemTime::now(), level, &caller(location.file(), location.line()), message, fields);
         // Errors are ignored, because standard error may be closed.
-        let _ = io::stderr().write_all(line.as_bytes());
+        let _ = io::stderr().write_all(usertext::secret::scrub(&line).as_bytes());
     }
 }
 

@@ -128,7 +128,7 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 
 /// Writes to standard error, and ignores errors.
 pub(crate) fn eprint_text(text: &str) {
-    let _ = io::stderr().write_all(&words::to_bytes(text));
+    let _ = io::stderr().write_all(&words::to_bytes(&usertext::secret::scrub(text)));
 }
 
 /// A number with a noun, such as `1 key` or `2 keys`.

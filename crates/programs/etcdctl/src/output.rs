@@ -24,7 +24,7 @@ pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
 
 /// Writes to standard error. Errors are ignored, since they cannot be reported.
 pub(crate) fn eprint_text(text: &str) {
-    let _ = io::stderr().write_all(&words::to_bytes(text));
+    let _ = io::stderr().write_all(&words::to_bytes(&usertext::secret::scrub(text)));
 }
 
 /// Prints the cause of an error, for commands that print the error message themselves. etcdctl logs such causes.

@@ -128,11 +128,11 @@ pub(crate) fn run(words: &[String], out: &mut dyn Write, complaints: &mut dyn Wr
     match PROGRAM.parse(words) {
         Outcome::Print { stdout, stderr } => {
             let _ = out.write_all(stdout.as_bytes());
-            let _ = complaints.write_all(stderr.as_bytes());
+            let _ = complaints.write_all(usertext::secret::scrub(&stderr).as_bytes());
             0
         }
         Outcome::Failed(failure) => {
-            let _ = complaints.write_all(failure.text().as_bytes());
+            let _ = complaints.write_all(usertext::secret::scrub(&failure.text()).as_bytes());
             1
         }
         Outcome::Run(call) => match (call.run.0)(&call, out).and_then(|()| out.flush().map_err(unwritten)) {
@@ -140,7 +140,7 @@ pub(crate) fn run(words: &[String], out: &mut dyn Write, complaints: &mut dyn Wr
             Err(failure) => {
                 let _ = out.flush();
                 let text = format!("Error: {failure}\n{}\n", PROGRAM.usage_of(&call));
-                let _ = complaints.write_all(text.as_bytes());
+                let _ = complaints.write_all(usertext::secret::scrub(&text).as_bytes());
                 failure.code as u8
             }
         },

@@ -119,7 +119,7 @@ fn print(text: &str) {
 }
 
 fn complain(text: &str) {
-    let _ = io::stderr().write_all(text.as_bytes());
+    let _ = io::stderr().write_all(usertext::secret::scrub(text).as_bytes());
 }
 
 /// Returns the value of `--timeout`. Zero or less means that there is no timeout.

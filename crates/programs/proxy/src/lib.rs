@@ -73,5 +73,5 @@ pub fn run(words: &[String], process: Process) -> ExitCode {
 
 /// Writes to a stream. Ignores errors, so that a closed stream does not cause a panic.
 fn write(stream: &mut dyn Write, text: &str) {
-    let _ = stream.write_all(text.as_bytes());
+    let _ = stream.write_all(usertext::secret::scrub(text).as_bytes());
 }

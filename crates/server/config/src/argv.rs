@@ -130,7 +130,7 @@ fn hide_password(flag: &str, value: &str) -> String {
         // A key passed by mistake instead of a file name has at least 43 characters.
         ("encryption-key-file", _) if value.len() >= 43 && !value.contains('.') => "left out".to_owned(),
         ("discovery-user", Some((name, _))) => format!("{name}:left out"),
-        _ => value.to_owned(),
+        _ => usertext::secret::scrub(value).into_owned(),
     }
 }
 

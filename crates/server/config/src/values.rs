@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use golang::duration;
+use usertext::secret::is_private_key;
 
 use crate::{
     effect::Effect,
@@ -79,8 +80,19 @@ impl Given {
     /// Replaces old names with the current ones and adds warnings.
     ///
     /// # Errors
-    /// Returns the error text of etcd 3.6 if an old name and its replacement are both given.
+    /// Returns the error text of etcd 3.6 if an old name and its replacement are both given. Also fails if a value is
+    /// a private key.
     pub(crate) fn settle(mut self, notices: &mut Vec<Notice>) -> Result<Values, String> {
+        // Names and zones are published, and paths become files, which no filter of messages could prevent.
+        for (name, value) in &self.values {
+            if !matches!(*name, "discovery-password" | "encryption-key-command")
+                && is_private_key(&format!("{value:?}"))
+            {
+                return Err(format!(
+                    "--{name} was given a private key: a flag takes the name of a key's file, or a public key such as age1..."
+                ));
+            }
+        }
         for name in self.ignored {
             notices.push(Notice::warn("flag is no longer supported - ignoring").with("flag-name", name));
         }

@@ -51,7 +51,7 @@ pub(crate) struct Endpoint {
 
 #[derive(Debug)]
 enum Token {
-    Text(String),
+    Text(usertext::secret::Secret),
     /// A token file. It is read for each call, because such tokens are rotated.
     File(PathBuf),
 }
@@ -168,8 +168,15 @@ impl Endpoint {
             );
         if let Some(token) = &self.token {
             let token = match token {
-                Token::Text(token) => token.clone(),
-                Token::File(path) => files::text(path).map_err(|error| error.to_string())?,
+                Token::Text(token) => token.expose().clone(),
+                Token::File(path) => {
+                    let path = path.clone();
+                    let read = tokio::task::spawn_blocking(move || {
+                        files::text(&path).map_err(|error| error.to_string())
+                    });
+                    let read = tokio::time::timeout(TIMEOUT, read).await.ok().and_then(Result::ok);
+                    read.ok_or_else(|| "the token file cannot be read in time".to_owned())??
+                }
             };
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
@@ -237,7 +244,7 @@ fn of_kubeconfig(config: &Value, dir: &Path, egress: &Egress) -> Result<Endpoint
     let given = |holder, field| Some(text(holder, field).to_owned()).filter(|text| !text.is_empty());
     let token = given(user, "tokenFile")
         .map(|path| Token::File(dir.join(path)))
-        .or(given(user, "token").map(Token::Text));
+        .or(given(user, "token").map(|token| Token::Text(token.into())));
     let server = text(cluster, "server");
     let endpoint =
         Endpoint::new(server, tls, given(cluster, "tls-server-name"), egress, &egress.control_plane)?;

@@ -43,7 +43,7 @@ pub(super) enum Provider {
     Key {
         prefix: Vec<u8>,
         mode: Mode,
-        secret: Vec<u8>,
+        secret: usertext::secret::Secret<Vec<u8>>,
     },
     Kms(Arc<Envelope>),
 }
@@ -94,7 +94,7 @@ impl Provider {
             let lengths = if mode == Mode::Secretbox { "32" } else { "16, 24 or 32" };
             return Err(format!("the secret of key {name:?} must be {lengths} bytes in base64"));
         }
-        Ok(Provider::Key { prefix: format!("k8s:enc:{kind}:v1:{name}:").into(), mode, secret })
+        Ok(Provider::Key { prefix: format!("k8s:enc:{kind}:v1:{name}:").into(), mode, secret: secret.into() })
     }
 }
 
@@ -102,7 +102,7 @@ impl catalog::Cipher for Cipher {
     fn seal(&self, key: &[u8], plain: Vec<u8>) -> Result<Vec<u8>, String> {
         match self.providers().first() {
             Some(Provider::Key { prefix, mode, secret }) => {
-                Ok([&prefix[..], &mode.seal(secret, key, &plain)?].concat())
+                Ok([&prefix[..], &mode.seal(secret.expose(), key, &plain)?].concat())
             }
             Some(Provider::Kms(envelope)) => envelope.seal(key, &plain),
             Some(Provider::Identity) | None => Ok(plain),
@@ -124,7 +124,7 @@ impl catalog::Cipher for Cipher {
             let opened = match provider {
                 Provider::Identity if !is_sealed(stored) => Ok(stored.to_vec()),
                 Provider::Key { prefix, mode, secret } if stored.starts_with(prefix) => {
-                    mode.open(secret, key, &stored[prefix.len()..]).map_err(str::to_owned)
+                    mode.open(secret.expose(), key, &stored[prefix.len()..]).map_err(str::to_owned)
                 }
                 Provider::Kms(envelope) if envelope.has_sealed(stored) => envelope.open(key, stored),
                 _ => continue,

@@ -144,7 +144,7 @@ fn open(arguments: &[&str], body: &[u8], identities: &[Identity]) -> io::Result<
         return Err(unfit());
     }
     for identity in identities {
-        let shared = x25519(identity.secret, share);
+        let shared = x25519(*identity.secret.expose(), share);
         let wrapping = wrapping(&shared, &share, &identity.public)?;
         let wrapping = wrapping.ok_or_else(|| damaged("its header has an invalid public key"))?;
         let mut body = body.to_vec();

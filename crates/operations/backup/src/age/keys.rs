@@ -18,7 +18,7 @@ pub struct Recipient(pub(super) [u8; 32]);
 /// A private key. The text form begins with `AGE-SECRET-KEY-1`.
 #[derive(Clone)]
 pub struct Identity {
-    pub(super) secret: [u8; 32],
+    pub(super) secret: usertext::secret::Secret<[u8; 32]>,
     pub(super) public: [u8; 32],
 }
 
@@ -67,7 +67,7 @@ impl Identity {
     }
 
     fn of(secret: [u8; 32]) -> Identity {
-        Identity { secret, public: x25519(secret, X25519_BASEPOINT_BYTES) }
+        Identity { secret: secret.into(), public: x25519(secret, X25519_BASEPOINT_BYTES) }
     }
 
     /// Reads `AGE-SECRET-KEY-1...`.
@@ -94,7 +94,7 @@ impl Identity {
     /// Never fails for keys that were created by this type.
     pub fn secret_text(&self) -> Result<String, String> {
         let name = Hrp::parse(PRIVATE).map_err(|error| error.to_string())?;
-        bech32::encode_upper::<Bech32>(name, &self.secret).map_err(|error| error.to_string())
+        bech32::encode_upper::<Bech32>(name, self.secret.expose()).map_err(|error| error.to_string())
     }
 }
 
@@ -108,7 +108,7 @@ mod tests {
         let text = key.secret_text().unwrap();
         assert!(text.starts_with("AGE-SECRET-KEY-1") && text.len() == 74, "{}", text.len());
         let again = Identity::parse(&text).unwrap();
-        assert_eq!((again.secret, again.recipient()), (key.secret, key.recipient()));
+        assert_eq!((again.secret.expose(), again.recipient()), (key.secret.expose(), key.recipient()));
         let public = key.recipient().to_string();
         assert!(public.starts_with("age1") && public.len() == 62, "{public}");
         assert_eq!(Recipient::parse(&public), Ok(key.recipient()));

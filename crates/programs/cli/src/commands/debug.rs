@@ -309,6 +309,9 @@ impl Archive {
     }
 
     fn add(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let text = String::from_utf8_lossy(bytes);
+        let text = usertext::secret::scrub(&text);
+        let bytes = text.as_bytes();
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);

@@ -46,7 +46,7 @@ pub struct DiscoveryService {
     /// The CA that verifies the service's certificate (PEM).
     pub ca: Option<PathBuf>,
     /// User name and password.
-    pub login: Option<(String, String)>,
+    pub login: Option<(String, usertext::secret::Secret)>,
 }
 
 impl Discovery {
@@ -71,8 +71,8 @@ impl DiscoveryService {
         // without a password.
         let login = values.text_option("discovery-user").and_then(|user| {
             match (values.text_option("discovery-password"), user.split_once(':')) {
-                (Some(password), _) => Some((user, password)),
-                (None, Some((name, password))) => Some((name.to_owned(), password.to_owned())),
+                (Some(password), _) => Some((user, password.into())),
+                (None, Some((name, password))) => Some((name.to_owned(), password.to_owned().into())),
                 (None, None) => None,
             }
         });

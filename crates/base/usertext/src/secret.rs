@@ -1,0 +1,188 @@
+//! Keeps secrets out of messages.
+//!
+//! Where the code expects a secret, it is a [`Secret`], which cannot be printed. One that is given in the wrong place is
+//! ordinary text to the code, and errors quote it. So the log, standard error and archives pass through [`scrub`], which
+//! knows secrets by their shapes, and by what the process was given.
+
+mod shapes;
+
+use std::{
+    borrow::Cow,
+    collections::BTreeSet,
+    fmt,
+    sync::{PoisonError, RwLock},
+};
+
+pub use self::shapes::is_private_key;
+
+/// What messages have in place of a secret.
+pub const LEFT_OUT: &str = "left out";
+/// Flags and variables whose names end like this hold a secret.
+const SECRET_NAMES: [&str; 9] = [
+    "password",
+    "secret",
+    "secret_key",
+    "secret_access_key",
+    "session_token",
+    "account_key",
+    "storage_key",
+    "sas_token",
+    "jwt_token",
+];
+/// A shorter password, or one of only letters, may also be a word of a message, where a gap would give it away.
+const PASSWORD_BYTES_MIN: usize = 8;
+/// Each message is searched for all that was learned.
+const LEARNED_MAX: usize = 256;
+
+static LEARNED: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
+
+/// A password, a token or a key. It has no `Display`, and its `Debug` shows nothing.
+#[derive(Clone, Default)]
+pub struct Secret<T = String>(T);
+
+impl<T> Secret<T> {
+    /// The value, for the code that uses it.
+    pub fn expose(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<T> From<T> for Secret<T> {
+    fn from(value: T) -> Secret<T> {
+        Secret(value)
+    }
+}
+
+impl<T> fmt::Debug for Secret<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(LEFT_OUT)
+    }
+}
+
+/// Remembers the secrets among the arguments and variables of the process that [`scrub`] could not tell by their shapes.
+pub fn learn(args: &[String], variables: impl Iterator<Item = (String, String)>) {
+    for (before, argument) in args.iter().zip(args.iter().skip(1)) {
+        match argument.split_once('=').filter(|_| argument.starts_with('-')) {
+            Some((flag, value)) => learn_value(flag, value),
+            None if before.starts_with('-') && !before.contains('=') && !argument.starts_with('-') => {
+                learn_value(before, argument);
+            }
+            None => learn_value("", argument),
+        }
+    }
+    variables.for_each(|(name, value)| learn_value(&name, &value));
+}
+
+/// The same for a file of settings, or a file with a key that was given in its place.
+pub fn learn_file(bytes: &[u8]) {
+    let bytes = crate::encoding::to_utf8(bytes);
+    let text = String::from_utf8_lossy(&bytes);
+    for line in text.lines() {
+        let (name, value) = line.split_once([':', '=']).unwrap_or(("", line));
+        let around = [' ', '\t', '"', '\'', ','];
+        learn_value(name.trim_matches(around), value.trim_matches(around));
+    }
+}
+
+fn learn_value(name: &str, value: &str) {
+    let name = name.to_ascii_lowercase().replace('-', "_");
+    let value = value.trim();
+    let password = if name.ends_with("user") {
+        value.split_once(':').map(|(_, password)| password)
+    } else {
+        SECRET_NAMES.iter().any(|end| name.ends_with(end)).then_some(value)
+    };
+    let password = password.filter(|text| {
+        text.len() >= PASSWORD_BYTES_MIN && !text.bytes().all(|byte| byte.is_ascii_alphabetic())
+    });
+    if let Some(secret) = password.or(shapes::may_be_key(value).then_some(value)) {
+        let mut learned = LEARNED.write().unwrap_or_else(PoisonError::into_inner);
+        if learned.len() < LEARNED_MAX {
+            learned.insert(secret.to_owned());
+        }
+    }
+}
+
+/// Replaces the secrets in a message. JSON stays valid, unless a password is also one of its numbers.
+pub fn scrub(text: &str) -> Cow<'_, str> {
+    let mut found = shapes::find(text);
+    for secret in LEARNED.read().unwrap_or_else(PoisonError::into_inner).iter() {
+        found.extend(text.match_indices(secret).map(|(at, _)| at..at + secret.len()));
+    }
+    if found.is_empty() {
+        return Cow::Borrowed(text);
+    }
+    found.sort_unstable_by_key(|range| range.start);
+    let mut scrubbed = String::new();
+    let mut copied = 0;
+    for range in found {
+        if range.start >= copied {
+            scrubbed.extend([&text[copied..range.start], LEFT_OUT]);
+        }
+        copied = copied.max(range.end);
+    }
+    Cow::Owned(scrubbed + &text[copied..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "q83vEjRWeJCrze8SNFZ4kKvN7xI0Vni+q83vEjRW/JA=";
+
+    #[test]
+    fn secrets_are_found_by_their_shapes_also_when_they_are_cut() {
+        for (text, expected) in [
+            ("é \"AGE-SECRET-KEY-1QQPZRY9X8\" é", "é \"AGE-SECRET-KEY-1left out\" é"),
+            (
+                r#"{"a":"\"-----BEGIN EC PRIVATE KEY-----\nMHcCAQEEIAAAAAAAAAAA\nAb==\n-----END EC PRIVATE KEY-----\""}"#,
+                r#"{"a":"\"-----BEGIN EC PRIVATE KEY-----left out-----END EC PRIVATE KEY-----\""}"#,
+            ),
+            (
+                r#""\"-----BEGIN PRIVATE KEY----- MIGHAgEAMBMGByqGSM49\" is wrong""#,
+                r#""\"-----BEGIN PRIVATE KEY-----left out\" is wrong""#,
+            ),
+            ("token eyJhbGciOiJ9.eyJzdWIiOiJ9.c2ln-_ is old", "token left out is old"),
+            (
+                "s3://id:a/b+c@bucket/x, https://ann:p@ss@h:1",
+                "s3://id:left out@bucket/x, https://ann:left out@h:1",
+            ),
+            (&format!("open certs/{KEY}: no such file"), "open certs/left out: no such file"),
+        ] {
+            assert_eq!(scrub(text), expected);
+            for (at, _) in text.char_indices() {
+                let twice = [&text[at..], &text[..at]].concat();
+                assert!(scrub(&twice).len() <= twice.len() + 2 * LEFT_OUT.len());
+            }
+        }
+    }
+
+    #[test]
+    fn other_text_stays() {
+        for text in [
+            "a key begins with AGE-SECRET-KEY-1, or with \"-----BEGIN PRIVATE KEY-----\"",
+            "https://a:2379,https://b:2379 ann@example https://a:1/x@y unix://a:b https://[::1]:1/@",
+            "/var/lib/kubelet/pods/volumes/kubernetes/etcd/members=1",
+            &"5f".repeat(32),
+        ] {
+            assert_eq!(scrub(text), text);
+        }
+    }
+
+    #[test]
+    fn what_the_process_was_given_as_a_secret_is_found_everywhere() {
+        let hex = "0a".repeat(32);
+        let args =
+            ["etcd", "--user", "ann:s3cret-one", "--password=password", "--name", &hex, "--zone=zone-one"];
+        learn(
+            &args.map(str::to_owned),
+            [("AWS_SECRET_ACCESS_KEY".into(), "s3cret-two\r".into())].into_iter(),
+        );
+        learn_file(b"discovery-password: 's3cret-three'\n");
+        assert_eq!(
+            scrub(&format!("ann password zone-one s3cret-one,s3cret-two,s3cret-three,{hex}")),
+            "ann password zone-one left out,left out,left out,left out"
+        );
+        assert_eq!(format!("{:?}", Some(Secret::from("x"))), "Some(left out)");
+    }
+}
