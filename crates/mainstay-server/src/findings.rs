@@ -59,7 +59,7 @@ const EXAMINATION_PAUSE: Duration = Duration::from_millis(100);
 /// How long a report waits for the examination that was asked for.
 const FRESH_WAIT: Duration = Duration::from_millis(1500);
 
-fn interval() -> Duration {
+pub(crate) fn interval() -> Duration {
     let millis = env::var(INTERVAL_VARIABLE).ok().and_then(|text| text.parse().ok());
     millis.map_or(INTERVAL, Duration::from_millis).min(INTERVAL)
 }
@@ -273,7 +273,7 @@ impl Findings {
                             Answer::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")
                         }
                         None if route == Route::Authorities => {
-                            page(&json!(findings.certificates.authorities()))
+                            page(&json!(findings.certificates.authorities().await))
                         }
                         None if route == Route::Report => {
                             page(&json!(findings.report(&site, request.uri.query() == Some("fresh")).await))

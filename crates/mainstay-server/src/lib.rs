@@ -70,7 +70,6 @@ mod peers;
 mod placement;
 mod plan;
 mod port;
-mod removed;
 mod replace;
 mod root_login;
 mod running;
@@ -87,6 +86,7 @@ mod temporary;
 mod test_cluster;
 mod tokens;
 mod trial;
+mod trust;
 
 pub use builder::{Config, Level};
 pub use error::Error;

@@ -32,7 +32,7 @@ impl From<client::Error> for Trouble {
         match error.reason() {
             Some(Reason::NoUser | Reason::UserNotFound | Reason::PermissionDenied) => {
                 Trouble::Forever(anyhow!(
-                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root, or --root-password-file; otherwise an operator has to add the member. If a member of this name was removed, `mainstay del mainstay/removed/NAME` lets it join again"
+                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root, or --root-password-file; otherwise an operator has to add the member. If release 1.0 has removed a member of this name, run `mainstay cert revoke NAME --replaced`, and then `mainstay del mainstay/removed/NAME`"
                 ))
             }
             Some(Reason::AuthenticationFailed) => {

@@ -4,34 +4,30 @@ mod guard;
 mod waiting;
 
 use std::{
-    path::Path,
+    convert::Infallible,
+    path::{Path, PathBuf},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
 };
 
 use config::certs_dir::MEMBERS;
 use doctor::PeerPort;
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
-use os::IgnorePoison;
 use routes::{Mount, Route};
 use serve::{Answer, Listen, Routes, Traffic};
 use telemetry::log;
-use tls::der::{self, Certificate, SUBJECT_KEY_ID};
+use tls::{
+    der,
+    issued::{has_signed, key_id},
+    watched::Watched,
+};
 
 pub(crate) use self::{
     guard::Guard,
     waiting::{answer_donors, answer_founders},
 };
-
-/// How long the result of reading the certificate files is used. They may be replaced at any time.
-const FRESH_FOR: Duration = Duration::from_secs(1);
-/// The extension that names the key of the issuer: 2.5.29.35.
-const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 0x23];
-/// The tag of the key's id in that extension (RFC 5280, 4.2.1.1).
-const KEY_ID_TAG: u8 = 0x80;
 
 /// What the certificates of the peer port say about a caller.
 #[derive(Clone, Copy, Debug)]
@@ -44,34 +40,28 @@ struct Trust {
 /// The TLS settings of a member's ports.
 pub(crate) struct Exposure {
     listen: Listen,
-    /// The certificate that this member shows to the others.
-    own_certificate: Option<std::path::PathBuf>,
-    cached: Mutex<Option<(Instant, Trust)>>,
+    trust: Watched<Trust>,
     has_warned: AtomicBool,
 }
 
 impl Exposure {
-    pub(crate) fn new(listen: &Listen, own_certificate: Option<std::path::PathBuf>) -> Arc<Exposure> {
-        Arc::new(Exposure {
-            listen: listen.clone(),
-            own_certificate,
-            cached: Mutex::default(),
-            has_warned: AtomicBool::new(false),
-        })
+    /// `own_certificate` is the one that this member shows to the others.
+    pub(crate) fn new(listen: &Listen, own_certificate: Option<PathBuf>) -> Arc<Exposure> {
+        let authorities = [&listen.peer_tls, &listen.client_tls].map(|tls| tls.as_ref()?.trusted_ca.clone());
+        let files = authorities.into_iter().flatten().chain(own_certificate.clone()).collect();
+        let settings = listen.clone();
+        let Ok(trust) = Watched::new(files, move || {
+            let own =
+                own_certificate.as_deref().and_then(|file| tls::certificates(file).ok()).unwrap_or_default();
+            let marks_members =
+                own.first().and_then(|leaf| der::names(leaf)).is_some_and(|names| is_marked(&names));
+            Ok::<_, Infallible>(Trust { admits: admitted(&settings), marks_members })
+        });
+        Arc::new(Exposure { listen: listen.clone(), trust, has_warned: AtomicBool::new(false) })
     }
 
     fn trust(&self) -> Trust {
-        let mut cached = self.cached.lock().ignore_poison();
-        if let Some((_, trust)) = cached.filter(|(at, _)| at.elapsed() < FRESH_FOR) {
-            return trust;
-        }
-        let own =
-            self.own_certificate.as_deref().and_then(|file| tls::certificates(file).ok()).unwrap_or_default();
-        let marks_members =
-            own.first().and_then(|leaf| der::names(leaf)).is_some_and(|names| is_marked(&names));
-        let trust = Trust { admits: admitted(&self.listen), marks_members };
-        *cached = Some((Instant::now(), trust));
-        trust
+        *self.trust.current()
     }
 
     /// Whom the peer port admits.
@@ -143,30 +133,7 @@ fn are_separate(one: &Path, other: &Path) -> bool {
 /// `None` if a certificate cannot be parsed. Names alone do not decide: `mainstay cert init` gives all authorities the
 /// same one.
 fn are_related(one: &[u8], other: &[u8]) -> Option<bool> {
-    let has_same_key = public_key(one)? == public_key(other)?;
-    let one = Certificate::parse(one)?;
-    let other = Certificate::parse(other)?;
-    Some(has_same_key || may_have_signed(&one, &other) || may_have_signed(&other, &one))
-}
-
-fn public_key(certificate: &[u8]) -> Option<&[u8]> {
-    let (_, _, after_subject) = der::element(der::from_subject(certificate)?)?;
-    Some(der::element(after_subject)?.1)
-}
-
-fn may_have_signed(authority: &Certificate<'_>, signed: &Certificate<'_>) -> bool {
-    if signed.issuer != authority.subject {
-        return false;
-    }
-    let own_id = authority.extension(SUBJECT_KEY_ID).and_then(|value| Some(der::element(value)?.1));
-    let issuer_id = signed.extension(AUTHORITY_KEY_ID).and_then(|value| {
-        let (tag, id, _) = der::element(der::element(value)?.1)?;
-        (tag == KEY_ID_TAG).then_some(id)
-    });
-    match (own_id, issuer_id) {
-        (Some(own_id), Some(issuer_id)) => own_id == issuer_id,
-        _ => signed.issuer != signed.subject,
-    }
+    Some(key_id(one)? == key_id(other)? || has_signed(one, other) || has_signed(other, one))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use rpc::errors::Reason;
 use rustls::ClientConfig;
 use serve::{Answer, DirectBody, Routes, Sockets, Streamed};
 use telemetry::log;
-use tls::{CertNames, ClientTls};
+use tls::{CertNames, ClientTls, distrust::Distrust, watched::Watched};
 use types::MemberId;
 use vfs::{Disk, RealDisk};
 
@@ -55,11 +55,15 @@ pub(crate) fn client_tls(settings: &Settings) -> client::Tls {
 
 /// The settings for connections to other members.
 pub(crate) fn plan(settings: &Settings) -> PeerPlan {
+    plan_with(settings, Distrust::default())
+}
+
+/// Like [`plan`], for a member that knows whom the cluster distrusts.
+pub(crate) fn plan_with(settings: &Settings, distrust: Distrust) -> PeerPlan {
     let tls = settings.peer_tls.clone();
     let certificate = tls.client_cert.clone().or(tls.cert.clone());
     let secure = tls.cert.is_some() || tls.client_cert.is_some() || tls.trusted_ca.is_some();
-    // The files are read for each connection, because certificates may be replaced at any time.
-    let tls = secure.then(|| -> peer::TlsSource { Arc::new(move || client_config(&tls).map(Arc::new)) });
+    let tls = secure.then(|| tls_source(tls, distrust));
     let way = peer::DialOptions { tls, source: source(settings) };
     PeerPlan { read_timeout: settings.raft.read_timeout, way, certificate }
 }
@@ -82,7 +86,18 @@ fn source(settings: &Settings) -> Option<IpAddr> {
     source
 }
 
-fn client_config(tls: &config::Tls) -> Result<ClientConfig, String> {
+fn tls_source(tls: config::Tls, distrust: Distrust) -> peer::TlsSource {
+    let files = [&tls.trusted_ca, &tls.cert, &tls.key, &tls.client_cert, &tls.client_key];
+    let files = files.into_iter().flatten().cloned().collect();
+    let load = move || client_config(&tls, &distrust);
+    match Watched::new(files, load.clone()) {
+        Ok(watched) => Arc::new(move || Ok(watched.current())),
+        // As in etcd, files that no listener needs do not prevent the start. Each connection reports them.
+        Err(_) => Arc::new(move || load().map(Arc::new)),
+    }
+}
+
+fn client_config(tls: &config::Tls, distrust: &Distrust) -> Result<ClientConfig, String> {
     let own = tls.client_cert.clone().zip(tls.client_key.clone());
     let tls = ClientTls {
         ca: tls.trusted_ca.clone(),
@@ -92,7 +107,7 @@ fn client_config(tls: &config::Tls) -> Result<ClientConfig, String> {
         names: CertNames::new(tls.allowed_cns.clone(), &tls.allowed_hostnames)
             .map_err(|error| error.to_string())?,
     };
-    tls.config()
+    tls.load(distrust)
 }
 
 /// Fetches the member list from the cluster that this member is joining, unless it has already joined. A member that

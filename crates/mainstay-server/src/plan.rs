@@ -47,12 +47,11 @@ pub(crate) struct Plan {
 pub(crate) fn plan(settings: &Settings) -> Result<Plan> {
     check_own_certificate(settings)?;
     let (tokens, kind) = tokens::tokens(&settings.auth)?;
-    Ok(Plan {
-        node: node::Config { tokens: kind, ..node(settings) },
-        peers: Some(peers::plan(settings)),
-        checks: checks(settings),
-        network: Network { tokens, ..network(settings) },
-    })
+    let node = node::Config { tokens: kind, ..node(settings) };
+    let mut network = Network { tokens, ..network(settings) };
+    network.listen.distrust = crate::trust::kept::distrust(&node.data_dir);
+    let peers = Some(peers::plan_with(settings, network.listen.distrust.clone()));
+    Ok(Plan { node, peers, checks: checks(settings), network })
 }
 
 /// Checks the certificate in `--client-cert-file` at startup. etcd does too, because its gateway connects with that

@@ -22,7 +22,7 @@ use crate::{
     peers::{self, ToLeader},
     placement,
     plan::{self, Plan},
-    removed, replace,
+    replace,
     setup::{Embedded, Setup},
     site, startup_pages,
     stop::{Stop, WATCH_INTERVAL},
@@ -30,6 +30,7 @@ use crate::{
         Storage,
         encryption::{self, KeyThread},
     },
+    trust::Trust,
 };
 
 /// After a stop, open calls may continue for this long plus two election timeouts. The sum is the request timeout.
@@ -154,6 +155,8 @@ impl Running {
         let peer_sockets = rpc::open(&for_peers)?;
         let sockets = rpc::open(&for_clients)?;
         let metrics_sockets = rpc::open(&for_metrics)?;
+        let all_sockets = [&sockets, &peer_sockets, &metrics_sockets];
+        let trust = Trust::new(&network.listen, all_sockets, &config.data_dir, findings::interval());
         let audit = network.audit.clone().map(open_audit_log).transpose()?;
         #[cfg(feature = "traces")]
         let (tracer, traces) = network.tracing.as_ref().map(start_traces).transpose()?.unzip();
@@ -191,7 +194,7 @@ impl Running {
         let handle = member.handle();
         let counters = Arc::new(OnceLock::new());
         let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
-        let findings = Findings::new(handle.summary(), Certificates::new(&network.listen));
+        let findings = Findings::new(handle.summary(), Certificates::new(Arc::clone(&trust)));
         let _ = questions.clone().map(|questions| findings.belonging.questions.set(questions));
         let server_config =
             || rpc_config(&network, &setup.command_line, election_timeout, &findings, Arc::clone(&counters));
@@ -210,6 +213,7 @@ impl Running {
         let mut config = server_config();
         config.routes =
             site.mount_for_members(peer_server.as_ref().map_or_else(Routes::default, peers::routes));
+        config.routes = trust.mount_for_members(config.routes);
         if let Some(server) = peer_server {
             let guard = peer_port::Guard {
                 exposure: Arc::clone(&exposure),
@@ -237,10 +241,7 @@ impl Running {
             let _ = member.stop();
             return Err(error);
         }
-        if let Some(questions) = questions.clone().filter(|_| network.listen.members.is_some()) {
-            let removed = network.listen.removed.clone();
-            housekeeping.spawn(async move |port| removed::follow(removed, questions, port).await)?;
-        }
+        trust.start(&housekeeping, handle.summary(), questions.clone())?;
         // Before the member waits for its quorum, so that the log and the metrics say what it lacks.
         let checking = Arc::clone(&findings);
         let figures = site.clone();
@@ -301,6 +302,7 @@ impl Running {
                 deadline += PUBLISH_TIMEOUT;
             }
         }
+        trust.catch_up(&housekeeping, timeout)?;
         drop(startup_pages);
         findings.end_wait();
         let mut config = server_config();
@@ -313,6 +315,7 @@ impl Running {
         config.routes = site.mount_events(config.routes);
         config.routes = encryption.mount(config.routes, &site);
         config.routes = exposure.mount(config.routes);
+        config.routes = trust.mount(config.routes, &site);
         config.routes = placement.mount(config.routes, &site);
         config.routes = findings.mount(config.routes, &site);
         if network.ui {
@@ -332,7 +335,6 @@ impl Running {
         let clients = serve(config, sockets, doors, &member, &threads)?;
         // Set only once, because this call creates only one server for clients.
         let _ = counters.set(Arc::clone(clients.metrics()));
-        let _ = findings.certificates.clients.set(clients.client_certificates());
         for (listener, bound) in for_clients.listeners.iter().zip(clients.addresses()) {
             announce(listener, bound);
         }

@@ -33,11 +33,13 @@ pub enum Own {
     Removal,
     /// The note that a tool is about to stop a member.
     Hold,
+    /// A signed list of revoked certificates.
+    Revocation,
 }
 
 impl Own {
     /// All kinds, in the order of their prefixes.
-    pub const ALL: [Own; 4] = [Own::Backup, Own::Limit, Own::Removal, Own::Hold];
+    pub const ALL: [Own; 5] = [Own::Backup, Own::Limit, Own::Removal, Own::Hold, Own::Revocation];
 
     /// The prefix of its keys, which ends with a slash.
     pub const fn prefix(self) -> &'static str {
@@ -46,6 +48,7 @@ impl Own {
             Own::Limit => "mainstay/quota/",
             Own::Removal => "mainstay/removed/",
             Own::Hold => "mainstay/restart/",
+            Own::Revocation => "mainstay/revoked/",
         }
     }
 
@@ -61,6 +64,7 @@ impl Own {
             Own::Limit => "limits",
             Own::Removal => "marks of removed members",
             Own::Hold => "the hold of a restart",
+            Own::Revocation => "revocation lists",
         }
     }
 
@@ -107,6 +111,8 @@ pub enum Restore {
     UnlessEnded,
     /// The keys of the moment, and what was decided about them later.
     Newest,
+    /// The keys of the moment, and those that were written later, even if they were deleted again.
+    Union,
     /// The keys of the moment that have no lease. The processes that held the others are gone.
     Unleased,
 }
@@ -166,6 +172,7 @@ impl Class {
             Class::Own(Own::Limit)   => (Restore::Newest,      [WhenNamed, WhenNamed, WhenNamed, WhenNamed, WhenNamed], NeedsRoot::Always),
             Class::Own(Own::Removal) => (Restore::Newest,      [WhenNamed, WhenNamed, WhenNamed, WhenNamed, WhenNamed], NeedsRoot::Always),
             Class::Own(Own::Hold)    => (Restore::Unleased,    [Never,     WhenNamed, Never,     Never,     WhenNamed], NeedsRoot::No),
+            Class::Own(Own::Revocation) => (Restore::Union,    [Never,     WhenNamed, WhenNamed, WhenNamed, WhenNamed], NeedsRoot::Always),
         };
         Rules { restore, undo, export, import, mirror, delete_all, needs_root }
     }

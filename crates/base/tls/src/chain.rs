@@ -261,7 +261,7 @@ fn ca_flag<'a>(certificate: &Certificate<'a>) -> Option<&'a u8> {
 
 /// Whether a certificate may sign other certificates. X.509 version 1 certificates always may, because they have no
 /// CA flag.
-fn may_sign(certificate: &Certificate<'_>) -> bool {
+pub(crate) fn may_sign(certificate: &Certificate<'_>) -> bool {
     let allows_signing = match certificate.extension(der::KEY_USAGE).map(der::element) {
         None => true,
         // A key usage without any bit restricts nothing.

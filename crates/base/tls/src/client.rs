@@ -8,14 +8,22 @@ use std::{
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
-        Resumption,
+        ResolvesClientCert, Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::CryptoProvider,
+    sign::SingleCertAndKey,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use crate::{identity::Shown, names::CertNames, pem, provider::provider, verifier::Verifier};
+use crate::{
+    distrust::Distrust,
+    identity::{IdentityError, Shown, identity},
+    names::CertNames,
+    pem,
+    provider::provider,
+    verifier::Verifier,
+};
 
 /// The TLS settings for connections to servers.
 #[derive(Clone, Debug, Default)]
@@ -36,21 +44,39 @@ impl ClientTls {
     /// # Errors
     /// Returns the file's name and the reason if a file is invalid.
     pub fn config(&self) -> Result<ClientConfig, String> {
+        self.build(&Distrust::default(), Shown::open)
+    }
+
+    /// Like [`ClientTls::config`], but no handshake reads a file, and servers in `distrust` are refused.
+    #[doc(hidden)]
+    pub fn load(&self, distrust: &Distrust) -> Result<ClientConfig, String> {
+        let mut config =
+            self.build(distrust, |certificate, key| identity(certificate, key).map(SingleCertAndKey::from))?;
+        // In a resumed session, neither side shows its certificate, which may have been replaced or revoked.
+        config.resumption = Resumption::disabled();
+        Ok(config)
+    }
+
+    fn build<T: ResolvesClientCert + 'static>(
+        &self,
+        distrust: &Distrust,
+        open: fn(&Path, &Path) -> Result<T, IdentityError>,
+    ) -> Result<ClientConfig, String> {
         let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(self.verifier()?);
+        let builder = builder.dangerous().with_custom_certificate_verifier(self.verifier(distrust)?);
         let Some((certificate, key)) = &self.identity else {
             return Ok(builder.with_no_client_auth());
         };
-        let shown = Shown::open(certificate, key).map_err(|error| error.to_string())?;
+        let shown = open(certificate, key).map_err(|error| error.to_string())?;
         let mut config = builder.with_client_cert_resolver(Arc::new(shown));
         // A resumed session sends no certificate, so it would keep the old user after the certificate is replaced.
         config.resumption = Resumption::disabled();
         Ok(config)
     }
 
-    fn verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    fn verifier(&self, distrust: &Distrust) -> Result<Arc<dyn ServerCertVerifier>, String> {
         if self.skip_verify {
             return Ok(trust_everybody(Arc::new(provider())));
         }
@@ -59,7 +85,7 @@ impl ClientTls {
         };
         let authorities = pem::certificates(ca).map_err(|error| error.to_string())?;
         let verifier = Verifier::new(authorities, &[], self.names.clone());
-        Ok(Arc::new(verifier.map_err(|error| format!("{}: {error}", ca.display()))?))
+        Ok(Arc::new(verifier.map_err(|error| format!("{}: {error}", ca.display()))?.with(distrust)))
     }
 }
 

@@ -3,13 +3,14 @@
 
 use rustls_pki_types::CertificateDer;
 
-use crate::{chain, curve, der, names::CertNames, pem, provider::provider, verifier::Verifier};
+use crate::{chain, curve, der, issued, names::CertNames, pem, provider::provider, verifier::Verifier};
 
 /// Decodes everything that is read from a certificate.
 pub fn certificate(bytes: &[u8]) {
     let _ = der::names(bytes);
     let _ = der::from_subject(bytes);
     chain::decode(bytes);
+    let _ = (issued::key_since(bytes), issued::has_signed(bytes, bytes));
     let _ = chain::unusable(bytes);
 }
 

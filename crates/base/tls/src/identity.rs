@@ -11,6 +11,7 @@ use crate::{
     chain::unusable,
     pem::{self, FileError},
     provider::provider,
+    watched::Watched,
 };
 
 /// The reason why a certificate is unusable.
@@ -76,6 +77,26 @@ impl ResolvesClientCert for Shown {
             *good = Arc::new(now);
         }
         Some(Arc::clone(&good))
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+impl Watched<CertifiedKey> {
+    /// Like [`Shown`], for threads that must not wait for files. A new pair is used within a second.
+    ///
+    /// # Errors
+    /// Like [`identity`].
+    pub fn identity(certificate: PathBuf, key: PathBuf) -> Result<Self, IdentityError> {
+        Watched::new(vec![certificate.clone(), key.clone()], move || identity(&certificate, &key))
+    }
+}
+
+impl ResolvesClientCert for Watched<CertifiedKey> {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        Some(self.current())
     }
 
     fn has_certs(&self) -> bool {

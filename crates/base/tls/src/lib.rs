@@ -6,7 +6,7 @@
 //! The feature `internal` is for Mainstay's own crates: the settings of listeners, the verifier, and a reader of DER.
 //! Without the feature these items still work, but are deprecated and left out of the documentation.
 
-// Other crates handle sockets and handshakes, and decide when to reload files (`serve`, `client`, `peer`).
+// Other crates handle sockets and handshakes (`serve`, `client`, `peer`).
 
 #![cfg_attr(not(feature = "internal"), allow(deprecated))]
 
@@ -17,16 +17,24 @@ mod curve;
 #[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
 pub mod der;
 #[doc(hidden)]
+pub mod distrust;
+#[doc(hidden)]
 pub mod fuzzing;
 mod identity;
+#[doc(hidden)]
+pub mod issued;
 mod names;
 mod pem;
 mod provider;
+#[doc(hidden)]
+pub mod revocation;
 mod server;
 #[doc(hidden)]
 pub mod validity;
 mod verifier;
 mod version_1;
+#[doc(hidden)]
+pub mod watched;
 
 pub use by_name::NamedCertificate;
 pub use chain::unusable;
@@ -35,5 +43,7 @@ pub use identity::{IdentityError, Shown, identity};
 pub use names::{BadName, CertNames};
 pub use pem::{FileError, RSA_BITS_MIN, certificates, key, revocations};
 pub use provider::provider;
+#[doc(hidden)]
+pub use server::Loaded;
 pub use server::{DeferredTls, Extras, ServerTls, TlsError, TlsSetting, TlsSide, TlsVersion};
 pub use verifier::{Verifier, VerifierError, explain, explained, has_wrong_name};

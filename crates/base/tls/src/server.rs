@@ -5,6 +5,7 @@ use std::{path::PathBuf, sync::Arc};
 use rustls::{
     ConfigBuilder, Error, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion, WantsVerifier,
     crypto::CryptoProvider,
+    pki_types::CertificateDer,
     server::{NoServerSessionStorage, danger::ClientCertVerifier},
     sign::SingleCertAndKey,
     version::{TLS12, TLS13},
@@ -12,10 +13,12 @@ use rustls::{
 
 use crate::{
     by_name::{ByName, NamedCertificate},
+    distrust::Distrust,
     identity::{IdentityError, identity},
     names::{BadName, CertNames},
     pem::{self, FileError},
     provider::provider,
+    revocation::{self, List},
     verifier::{Deferred, Verifier, VerifierError},
 };
 
@@ -71,6 +74,18 @@ pub struct DeferredTls {
     pub users: Option<Arc<Verifier>>,
     /// For the certificates of proxies.
     pub proxies: Option<Arc<Verifier>>,
+}
+
+/// The result of [`ServerTls::load`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Loaded {
+    /// For handshakes, and for verifying certificates afterwards.
+    pub tls: DeferredTls,
+    /// The server's certificate and its chain.
+    pub chain: Vec<CertificateDer<'static>>,
+    /// Whether a list is ignored because it has the name of a trusted authority, but not its signature.
+    pub has_stray_list: bool,
 }
 
 /// The supported versions of TLS.
@@ -216,7 +231,7 @@ impl ServerTls {
     /// Fails if a file is invalid, or if a restriction would have no effect.
     pub fn config(&self, side: TlsSide) -> Result<Arc<ServerConfig>, TlsError> {
         let builder = self.builder()?;
-        self.finish(builder, side, self.verifier()?.map(|verifier| Arc::new(verifier) as _))
+        Ok(self.finish(builder, side, self.verifier()?.map(|verifier| Arc::new(verifier) as _))?.0)
     }
 
     /// Like [`ServerTls::config`], for a server that verifies certificates for each request. The handshake only proves that
@@ -237,8 +252,51 @@ impl ServerTls {
     /// # Errors
     /// As for [`ServerTls::config`].
     pub fn deferred(&self, side: TlsSide, extras: &Extras) -> Result<DeferredTls, TlsError> {
+        Ok(self.defer(self.builder()?, side, extras, self.verifier()?.map(Arc::new))?.tls)
+    }
+
+    /// Reads the files for a listener. Where a certificate is one of several ways to authenticate, a bad one must not fail
+    /// the handshake, so it is [deferred](ServerTls::deferred). With `keeps_lists`, the lists in the file become part of
+    /// `distrust`, and so outlast the file.
+    ///
+    /// # Errors
+    /// As for [`ServerTls::config`].
+    #[doc(hidden)]
+    pub fn load(
+        &self,
+        side: TlsSide,
+        extras: &Extras,
+        distrust: &Distrust,
+        keeps_lists: bool,
+    ) -> Result<Loaded, TlsError> {
         let builder = self.builder()?;
-        let users = self.verifier()?.map(Arc::new);
+        let mut has_stray_list = false;
+        let users = self.verifier_without(|list, authorities| {
+            // The list of an intermediate authority can only be verified with the chain of a client.
+            if !keeps_lists || revocation::named_in(list, authorities).next().is_none() {
+                return false;
+            }
+            match List::verify(list, authorities) {
+                Some(list) => distrust.add(Arc::new(list)),
+                None => has_stray_list = true,
+            }
+            true
+        })?;
+        let users = users.map(|verifier| Arc::new(verifier.with(distrust)));
+        if self.cert_optional {
+            return Ok(Loaded { has_stray_list, ..self.defer(builder, side, extras, users)? });
+        }
+        let (config, chain) = self.finish(builder, side, users.clone().map(|verifier| verifier as _))?;
+        Ok(Loaded { tls: DeferredTls { config, users, proxies: None }, chain, has_stray_list })
+    }
+
+    fn defer(
+        &self,
+        builder: ConfigBuilder<ServerConfig, WantsVerifier>,
+        side: TlsSide,
+        extras: &Extras,
+        users: Option<Arc<Verifier>>,
+    ) -> Result<Loaded, TlsError> {
         let of_proxies =
             ServerTls { trusted_ca: extras.proxy_ca.clone(), cert_optional: true, ..ServerTls::default() };
         let proxies = of_proxies.verifier()?.map(Arc::new);
@@ -246,12 +304,12 @@ impl ServerTls {
         let deferred = verifiers
             .next()
             .map(|first| Deferred::new(Arc::clone(first), verifiers.next().map(|own| &**own)));
-        let mut config = self.finish(builder, side, deferred.map(|own| Arc::new(own) as _))?;
+        let (mut config, chain) = self.finish(builder, side, deferred.map(|own| Arc::new(own) as _))?;
         if !extras.named.is_empty() {
             let by_name = ByName::new(&extras.named, Arc::clone(&config.cert_resolver))?;
             Arc::make_mut(&mut config).cert_resolver = Arc::new(by_name);
         }
-        Ok(DeferredTls { config, users, proxies })
+        Ok(Loaded { tls: DeferredTls { config, users, proxies }, chain, has_stray_list: false })
     }
 
     fn builder(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, TlsError> {
@@ -265,13 +323,14 @@ impl ServerTls {
         builder: ConfigBuilder<ServerConfig, WantsVerifier>,
         side: TlsSide,
         verifier: Option<Arc<dyn ClientCertVerifier>>,
-    ) -> Result<Arc<ServerConfig>, TlsError> {
+    ) -> Result<(Arc<ServerConfig>, Vec<CertificateDer<'static>>), TlsError> {
         let demands_certificates = verifier.is_some();
         let builder = match verifier {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
         let identity = identity(&self.cert, &self.key)?;
+        let chain = identity.cert.clone();
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         config.alpn_protocols = side.protocols();
         if demands_certificates {
@@ -279,20 +338,29 @@ impl ServerTls {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
-        Ok(Arc::new(config))
+        Ok((Arc::new(config), chain))
     }
 
     fn verifier(&self) -> Result<Option<Verifier>, TlsError> {
+        self.verifier_without(|_, _| false)
+    }
+
+    /// `takes` gets each list with the authorities, and returns whether the verifier can do without it.
+    fn verifier_without(
+        &self,
+        mut takes: impl FnMut(&[u8], &[CertificateDer<'_>]) -> bool,
+    ) -> Result<Option<Verifier>, TlsError> {
         let names = CertNames::new(self.allowed_common_names.clone(), &self.allowed_hostnames)?;
         let Some(ca) = &self.trusted_ca else {
             return refuse_without_ca(self).map(|()| None);
         };
         let authorities =
             pem::certificates(ca).map_err(|error| TlsError::File(TlsSetting::TrustedCa, error))?;
-        let revocations = match &self.crl {
+        let mut revocations = match &self.crl {
             Some(crl) => pem::revocations(crl).map_err(|error| TlsError::File(TlsSetting::Crl, error))?,
             None => Vec::new(),
         };
+        revocations.retain(|list| !takes(list, &authorities));
         let verifier = Verifier::new(authorities, &revocations, names).map_err(|error| {
             let file = match &error {
                 VerifierError::Authority(_) => ca,

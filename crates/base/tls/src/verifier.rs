@@ -1,6 +1,6 @@
 //! Verifies the certificate of the other side.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeSet, io, iter, sync::Arc};
 
 use rustls::{
     AlertDescription, CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError,
@@ -13,8 +13,11 @@ use webpki::{BorrowedCertRevocationList, CertRevocationList};
 
 use crate::{
     chain::{Purpose, Trust},
+    distrust::{BARRED, Distrust},
+    issued::key_id,
     names::{CertNames, check_host},
     provider::ALGORITHMS,
+    revocation::{Entries, List},
     version_1::{verify_tls12_signature, verify_tls13_signature},
 };
 
@@ -40,6 +43,11 @@ pub struct Verifier {
     names: CertNames,
     /// Whether clients may connect without a certificate.
     optional: bool,
+    /// The ids of the authorities' keys.
+    keys: BTreeSet<String>,
+    /// The given lists that an authority has signed. `trust` applies only their serial numbers, and only to that authority.
+    lists: Vec<List>,
+    distrust: Distrust,
 }
 
 impl Verifier {
@@ -61,9 +69,13 @@ impl Verifier {
             let read = BorrowedCertRevocationList::from_der(list).and_then(|list| list.to_owned());
             read.map(CertRevocationList::from).map_err(VerifierError::Revocations)
         };
+        let lists = revocations.iter().filter_map(|list| List::verify(list, &authorities)).collect();
         let revocations = revocations.iter().map(list).collect::<Result<_, _>>()?;
         let subjects = roots.subjects();
         Ok(Verifier {
+            keys: authorities.iter().filter_map(|one| key_id(one)).collect(),
+            lists,
+            distrust: Distrust::default(),
             trust: Trust { roots, certificates: authorities, revocations },
             subjects,
             names,
@@ -83,7 +95,51 @@ impl Verifier {
         let mut certificates = rustls_native_certs::load_native_certs().certs;
         certificates.retain(|authority| roots.add(authority.clone()).is_ok());
         let trust = Trust { roots, certificates, revocations: Vec::new() };
-        Verifier { trust, subjects: Vec::new(), names, optional: false }
+        Verifier {
+            trust,
+            subjects: Vec::new(),
+            names,
+            optional: false,
+            keys: BTreeSet::new(),
+            lists: Vec::new(),
+            distrust: Distrust::default(),
+        }
+    }
+
+    /// Also refuses what `distrust` has at the time of each verification.
+    pub(crate) fn with(self, distrust: &Distrust) -> Verifier {
+        Verifier { distrust: distrust.clone(), ..self }
+    }
+
+    /// The trusted certificates.
+    #[doc(hidden)]
+    pub fn authorities(&self) -> &[CertificateDer<'static>] {
+        &self.trust.certificates
+    }
+
+    /// The entries of all lists that are in force.
+    #[doc(hidden)]
+    pub fn revoked(&self) -> Entries {
+        let shared = self.distrust.revocations().lists;
+        let shared = shared.iter().map(|list| &**list).filter(|list| self.keys.contains(&list.key));
+        shared.chain(&self.lists).flat_map(|list| list.entries.iter().cloned()).collect()
+    }
+
+    /// Refuses a chain that the member has learned to distrust, whether or not it is otherwise valid.
+    #[doc(hidden)]
+    pub fn check_distrust(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), CertificateError> {
+        chain.iter().try_for_each(|one| self.distrust.check(one.as_ref(), &self.keys))
+    }
+
+    fn check_revocations(
+        &self,
+        certificate: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+    ) -> Result<(), CertificateError> {
+        if self.lists.iter().any(|list| list.revokes(certificate)) {
+            return Err(CertificateError::Revoked);
+        }
+        iter::once(certificate).chain(others).try_for_each(|one| self.distrust.check(one, &self.keys))
     }
 
     fn check_names(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
@@ -101,6 +157,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.trust.check(certificate, others, now, Purpose::Server)?;
+        self.check_revocations(certificate, others)?;
         check_host(certificate, name)?;
         self.check_names(certificate)?;
         Ok(ServerCertVerified::assertion())
@@ -145,6 +202,7 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.trust.check(certificate, others, now, Purpose::Client)?;
+        self.check_revocations(certificate, others)?;
         self.check_names(certificate)?;
         Ok(ClientCertVerified::assertion())
     }
@@ -241,6 +299,9 @@ pub fn explain(error: &io::Error) -> String {
         }
         Some(Error::InvalidCertificate(CertificateError::NotValidForName)) => {
             "the certificate has none of the names that are allowed".to_owned()
+        }
+        Some(Error::InvalidCertificate(error)) if *error == BARRED => {
+            "tls: the member of this certificate was removed; a successor needs a new key".to_owned()
         }
         Some(Error::AlertReceived(alert)) => match alert_text(*alert) {
             Some(text) => format!("remote error: tls: {text}"),

@@ -4,76 +4,83 @@ use std::{
     collections::BTreeMap,
     fmt::Write,
     path::Path,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex},
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use doctor::{Authorities, Finding, Holder, Kind, Weight, authority_id};
-use serve::{ClientCertificate, ClientCertificates, Listen, Tls, TlsSide, Traffic};
+use doctor::{Action, Authorities, Finding, Holder, Kind, Step, Weight, authority_id, trust::Der};
+use rustls::pki_types::CertificateDer;
+use serve::Acceptor;
 use telemetry::log;
-use tls::{der::Certificate, validity::Validity};
+use tls::{der::Certificate, issued::key_id, validity::Validity};
 use usertext::escape::{shell_path, shell_word};
 
 use super::lock;
+use crate::trust::{Trust, authorities, authority_of};
 
 /// A client whose certificate stays due is logged again after this time.
 const REMINDER: Duration = Duration::from_secs(24 * 3600);
 
+/// A client counts for this long after its last connection, in milliseconds.
+const RECENT: u64 = 3600 * 1000;
+
 /// The files and the clients of a member.
 pub(crate) struct Certificates {
-    /// The settings of the ports that use TLS.
-    ports: Vec<(TlsSide, Tls)>,
-    /// See [`Listen::members`]. With it, the files are those of `mainstay cert`.
-    members: Option<&'static str>,
-    /// Set when the member serves clients.
-    pub(crate) clients: OnceLock<Arc<ClientCertificates>>,
+    trust: Arc<Trust>,
     /// The earliest end for each holder, at the last examination.
     ends: Mutex<BTreeMap<Holder, i64>>,
     /// When each client whose certificate is due was logged.
     logged: Mutex<BTreeMap<String, Instant>>,
 }
 
-/// What is read from a certificate in a file.
+/// What is read from a certificate.
 struct Parsed {
     name: String,
+    key: String,
     subject: String,
     issuer: String,
     validity: Validity,
 }
 
-/// Empty if the file cannot be read, which is a finding of its own.
-fn read(file: &Path) -> Vec<Parsed> {
-    let parse = |der: &[u8]| {
-        let fields = Certificate::parse(der)?;
-        Some(Parsed {
-            name: tls::der::common_name(der).unwrap_or_default(),
-            subject: authority_id(fields.subject),
-            issuer: authority_id(fields.issuer),
-            validity: Validity::of(der)?,
-        })
-    };
-    tls::certificates(file).unwrap_or_default().iter().filter_map(|der| parse(der)).collect()
+/// A recent client, by the newest certificate of its name.
+struct Client {
+    certificate: Parsed,
+    /// The id of its authority's key.
+    authority: Option<String>,
+}
+
+fn parse(der: &[u8]) -> Option<Parsed> {
+    let fields = Certificate::parse(der)?;
+    Some(Parsed {
+        name: tls::der::common_name(der).unwrap_or_default(),
+        key: key_id(der)?,
+        subject: authority_id(fields.subject),
+        issuer: authority_id(fields.issuer),
+        validity: Validity::of(der)?,
+    })
+}
+
+fn parse_all(certificates: &[CertificateDer<'_>]) -> Vec<Parsed> {
+    certificates.iter().filter_map(|der| parse(der)).collect()
 }
 
 impl Certificates {
-    pub(crate) fn new(listen: &Listen) -> Certificates {
-        let is_used = |side: TlsSide| {
-            let mut secure = listen.listeners.iter().filter(|listener| listener.secure);
-            secure.any(|listener| (listener.traffic == Traffic::Peer) == (side == TlsSide::Peer))
-        };
-        let ports = [(TlsSide::Client, &listen.client_tls), (TlsSide::Peer, &listen.peer_tls)];
-        let ports = ports.into_iter().filter(|(side, _)| is_used(*side));
-        Certificates {
-            ports: ports.filter_map(|(side, tls)| Some((side, tls.clone()?))).collect(),
-            members: listen.members,
-            clients: OnceLock::new(),
-            ends: Mutex::default(),
-            logged: Mutex::default(),
-        }
+    pub(crate) fn new(trust: Arc<Trust>) -> Certificates {
+        Certificates { trust, ends: Mutex::default(), logged: Mutex::default() }
     }
 
-    fn recent_clients(&self) -> Vec<ClientCertificate> {
-        self.clients.get().map(|clients| clients.recent(Instant::now())).unwrap_or_default()
+    /// An older certificate may still have connections, which say nothing about the file that the client would use next.
+    fn recent_clients(&self) -> Vec<Client> {
+        let now = backup::clock().0;
+        let recent =
+            self.trust.clients().into_iter().filter(|(client, _)| now.saturating_sub(client.seen) < RECENT);
+        let mut all = Vec::from_iter(recent.filter_map(|(client, Der(der))| Some((client, parse(&der)?))));
+        all.sort_by_key(|(client, certificate)| (certificate.validity.not_before, client.connected));
+        let mut newest = BTreeMap::new();
+        for (client, certificate) in all {
+            newest.insert(client.name, Client { certificate, authority: client.authority });
+        }
+        newest.into_values().collect()
     }
 
     /// The findings, without the affected member. Ports with the same files give equal ones.
@@ -87,19 +94,20 @@ impl Certificates {
             *end = validity.not_after.min(*end);
             found.extend(holder.finding(validity, now, next));
         };
-        for (_, tls) in &self.ports {
-            let chain = read(&tls.cert);
+        for acceptor in &self.trust.acceptors {
+            let (tls, loaded) = (&acceptor.tls, acceptor.files.current());
+            let chain = parse_all(&loaded.chain);
             if let Some(first_to_end) = chain.iter().min_by_key(|one| one.validity.not_after) {
                 judge(Holder::Member, first_to_end.validity, self.renewal(&chain[0].name, &tls.cert));
             }
             let Some(file) = &tls.trusted_ca else { continue };
-            let client_issuers = clients.iter().map(|client| authority_id(&client.issuer));
-            let issuers: Vec<String> =
-                chain.iter().map(|one| one.issuer.clone()).chain(client_issuers).collect();
-            if let Some(validity) = of_authorities(&read(file), &issuers) {
+            let of_clients = clients.iter().filter_map(|client| client.authority.clone());
+            let used = Vec::from_iter(of_clients.chain(authority_of(&loaded.chain, &loaded)));
+            if let Some(validity) = of_authorities(&parse_all(authorities(&loaded)), &used) {
                 judge(Holder::Authority, validity, self.renewal_of_authority(file));
             }
         }
+        let clients = Vec::from_iter(clients.into_iter().map(|client| client.certificate));
         // A short-lived certificate may end first without being due.
         let worst =
             clients.iter().map(|client| client.validity).min_by_key(|one| (!one.is_due(now), one.not_after));
@@ -112,13 +120,16 @@ impl Certificates {
         );
         *lock(&self.ends) = ends;
         self.log_clients(&clients, now);
-        found.extend(self.ports.iter().find_map(|(side, tls)| self.of_files(*side, tls)));
+        for check in [of_files, of_stray_list, of_own_revocation] {
+            found.extend(self.trust.acceptors.iter().find_map(|acceptor| check(acceptor)));
+        }
+        found.extend(self.trust.findings());
         found
     }
 
     fn renewal(&self, name: &str, file: &Path) -> String {
         let file = shell_path(file);
-        match self.members {
+        match self.trust.members {
             Some(_) => format!(
                 "run `mainstay cert renew {}` where ca.key is, and copy the new certificate to {file}; no restart is needed",
                 shell_word(name)
@@ -129,7 +140,7 @@ impl Certificates {
 
     fn renewal_of_authority(&self, file: &Path) -> String {
         let file = shell_path(file);
-        match self.members {
+        match self.trust.members {
             Some(_) => format!(
                 "run `mainstay cert renew ca --days 3650` and `mainstay cert renew` where ca.key is, and copy ca.crt to {file} and to all clients"
             ),
@@ -137,22 +148,8 @@ impl Certificates {
         }
     }
 
-    /// The running member keeps its old files, so only this shows that it would not start again.
-    fn of_files(&self, side: TlsSide, tls: &Tls) -> Option<Finding> {
-        let error = serve::with_revocations(tls, self.members).config(side).err()?;
-        Some(Finding {
-            kind: Kind::TlsFiles,
-            weight: Weight::Fail,
-            what: format!("the files for TLS cannot be used: {error}"),
-            at: Vec::new(),
-            why: "the member goes on with the old ones, but a restart would fail".into(),
-            next: "put valid files back, which the member's user may read; do not restart it before".into(),
-            cure: vec![doctor::Step::of(doctor::Action::FixCertificates)],
-        })
-    }
-
     /// Findings are public, so the names of clients are only in the log.
-    fn log_clients(&self, clients: &[ClientCertificate], now: i64) {
+    fn log_clients(&self, clients: &[Parsed], now: i64) {
         let mut logged = lock(&self.logged);
         let before = std::mem::take(&mut *logged);
         for client in clients.iter().filter(|client| client.validity.is_due(now)) {
@@ -182,39 +179,86 @@ impl Certificates {
         text
     }
 
-    /// Reads the files now. Files that cannot be used count as trusting nobody.
-    pub(super) fn authorities(&self) -> Authorities {
-        let trusted_at = |(side, tls): &(TlsSide, Tls)| {
-            let file = tls.trusted_ca.as_deref().filter(|_| self.of_files(*side, tls).is_none());
-            file.map(read).unwrap_or_default().into_iter().map(|one| one.subject).collect::<Vec<_>>()
+    /// Files that cannot be used count as trusting nobody.
+    pub(super) async fn authorities(&self) -> Authorities {
+        self.trust.refresh().await;
+        let acceptors = &self.trust.acceptors;
+        let trusted_at = |acceptor: &Arc<Acceptor>| {
+            let trusted = parse_all(authorities(&acceptor.files.current())).into_iter();
+            trusted.filter(|_| acceptor.files.error().is_none()).map(|one| one.subject).collect::<Vec<_>>()
         };
         let common =
             |all: Vec<String>, more: Vec<String>| all.into_iter().filter(|id| more.contains(id)).collect();
-        let issuer =
-            |(_, tls): &(TlsSide, Tls)| read(&tls.cert).pop().map(|last| last.issuer).unwrap_or_default();
+        let chains = || acceptors.iter().map(|acceptor| parse_all(&acceptor.files.current().chain));
         let mut client_issuers: Vec<String> =
-            self.recent_clients().iter().map(|client| authority_id(&client.issuer)).collect();
+            self.recent_clients().into_iter().map(|client| client.certificate.issuer).collect();
         client_issuers.sort_unstable();
         client_issuers.dedup();
         Authorities {
-            trusted: self.ports.iter().map(trusted_at).reduce(common).unwrap_or_default(),
-            own_issuers: self.ports.iter().map(issuer).collect(),
+            trusted: acceptors.iter().map(trusted_at).reduce(common).unwrap_or_default(),
+            own_issuers: chains().filter_map(|mut chain| Some(chain.pop()?.issuer)).collect(),
             client_issuers,
-            member_name: self
-                .members
-                .and(self.ports.first())
-                .and_then(|(_, tls)| Some(read(&tls.cert).first()?.name.clone())),
+            member_name: self.trust.members.and(chains().flatten().next()).map(|own| own.name),
         }
     }
 }
 
+/// The running member keeps its old files, so only this shows that it would not start again.
+fn of_files(acceptor: &Acceptor) -> Option<Finding> {
+    Some(Finding {
+        kind: Kind::TlsFiles,
+        weight: Weight::Fail,
+        what: format!("the files for TLS cannot be used: {}", acceptor.files.error()?),
+        at: Vec::new(),
+        why: "the member goes on with the old ones, but a restart would fail".into(),
+        next: "put valid files back, which the member's user may read; do not restart it before".into(),
+        cure: vec![Step::of(Action::FixCertificates)],
+    })
+}
+
+fn of_stray_list(acceptor: &Acceptor) -> Option<Finding> {
+    let authority = acceptor.tls.trusted_ca.as_ref().filter(|_| acceptor.files.current().has_stray_list)?;
+    let next = format!(
+        "copy the current ca.crl to {}, or remove that file",
+        shell_path(&authority.with_extension("crl"))
+    );
+    Some(Finding {
+        kind: Kind::TrustDiffers,
+        weight: Weight::Fail,
+        what: "ca.crl is not signed by an authority that the member trusts".into(),
+        at: Vec::new(),
+        why: "it revokes nothing".into(),
+        next,
+        cure: vec![Step::of(Action::FixCertificates)],
+    })
+}
+
+fn of_own_revocation(acceptor: &Acceptor) -> Option<Finding> {
+    let loaded = acceptor.files.current();
+    loaded.tls.users.as_ref()?.check_distrust(&loaded.chain).err()?;
+    let next = format!(
+        "run `mainstay cert member NAME HOST --overwrite` where ca.key is, and copy both files to {} and {}; or remove the member",
+        shell_path(&acceptor.tls.cert),
+        shell_path(&acceptor.tls.key)
+    );
+    Some(Finding {
+        kind: Kind::MemberCertificate,
+        weight: Weight::Fail,
+        what: "the certificate is revoked, or is that of a removed member".into(),
+        at: Vec::new(),
+        why: "the other members refuse it".into(),
+        next,
+        cure: vec![Step::of(Action::FixCertificates)],
+    })
+}
+
 /// The authority that matters and ends first. A file may also have authorities that nobody uses, and the old certificate of
-/// one that was renewed.
+/// one that was renewed. `issuers` are ids of keys.
 fn of_authorities(trusted: &[Parsed], issuers: &[String]) -> Option<Validity> {
     let last_to_end = |is_meant: &dyn Fn(&Parsed) -> bool| {
         trusted.iter().filter(|one| is_meant(one)).map(|one| one.validity).max_by_key(|one| one.not_after)
     };
-    let used = issuers.iter().filter_map(|issuer| last_to_end(&|one| one.subject == *issuer));
+    let used = issuers.iter().filter_map(|issuer| last_to_end(&|one| one.key == *issuer));
     used.min_by_key(|one| one.not_after).or_else(|| last_to_end(&|_| true))
 }
 
@@ -224,10 +268,11 @@ mod tests {
 
     #[test]
     fn only_authorities_that_are_used_can_end_too_soon() {
-        let authority = |(subject, not_after): (&str, i64)| Parsed {
+        let authority = |(key, not_after): (&str, i64)| Parsed {
             name: String::new(),
-            subject: subject.into(),
-            issuer: subject.into(),
+            key: key.into(),
+            subject: "ca".into(),
+            issuer: "ca".into(),
             validity: Validity { not_before: 0, not_after },
         };
         let trusted = [("old", 1), ("a", 2), ("a", 7), ("b", 5), ("unused", 9)].map(authority);

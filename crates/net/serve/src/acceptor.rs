@@ -1,19 +1,17 @@
 //! TLS handshakes of secure listeners. The certificate files may change while the server runs. All listeners
 //! use this code, so that none can skip a check.
 
-use std::{
-    borrow::Cow,
-    fs, io,
-    os::unix::fs::MetadataExt,
-    sync::{Arc, Mutex, MutexGuard, Weak},
-    time::{Duration, Instant},
-};
+use std::{io, sync::Arc, time::Duration};
 
-use os::IgnorePoison;
-use rustls::ServerConfig;
-use tls::{DeferredTls, Extras, ServerTls, TlsError, TlsSide, der};
+use rustls::{AlertDescription, ServerConfig};
+use tls::{
+    Loaded, ServerTls, TlsError, TlsSide, der,
+    distrust::Distrust,
+    watched::{LOOK_TIME_MAX, Watched},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
+    sync::oneshot,
     time::timeout,
 };
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, server::TlsStream};
@@ -27,14 +25,10 @@ use origin::OriginError;
 pub use standing::RemovedMembers;
 pub(crate) use standing::Standing;
 
-use crate::client_certificates::ClientCertificate;
+use crate::{config::Listen, handshakes::Handshakes};
 
 /// Timeout of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Delay before retrying changed files that failed to load. The failure may be transient: file descriptors
-/// ran out, or a file was read while it was being written.
-const RELOAD_PAUSE: Duration = Duration::from_secs(5);
 
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +41,7 @@ pub(crate) enum HandshakeError {
     Name,
     #[error("tls: the certificate is not a member certificate: it lacks the organization {0}")]
     NoMember(&'static str),
-    #[error("tls: the member {0:?} was removed; docs/certificates.md says how it can return")]
+    #[error("tls: the member {0:?} was removed; docs/machines.md says how it can return")]
     Removed(String),
     #[error("tls: the client does not speak HTTP/1.1, and the server is still starting")]
     NotYet,
@@ -68,8 +62,8 @@ pub(crate) struct Identity {
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
-    /// Its issuer and validity. Boxed, because this is part of the state of every connection.
-    pub(crate) validity: Option<Box<ClientCertificate>>,
+    /// The connection counts as open in [`Handshakes`] until this is dropped.
+    pub(crate) counted: Option<Arc<()>>,
     /// Whether the verified certificate is marked as a member certificate.
     pub(crate) is_member: bool,
     /// A certificate that has not been verified yet.
@@ -79,84 +73,44 @@ pub(crate) struct Identity {
 }
 
 /// Accepts TLS connections with the current certificate files.
-pub(crate) struct Acceptor {
-    side: TlsSide,
-    tls: ServerTls,
-    extras: Extras,
-    /// See [`crate::Listen::members`].
+pub struct Acceptor {
+    /// Whom its listeners serve.
+    pub side: TlsSide,
+    /// Its settings.
+    pub tls: ServerTls,
+    /// What the files had when they were last valid.
+    pub files: Watched<Loaded>,
+    /// The clients that have connected, other than members.
+    pub handshakes: Handshakes,
+    has_proxies: bool,
+    /// See [`Listen::members`].
     members: Option<&'static str>,
     removed: RemovedMembers,
-    created: Instant,
-    current: Mutex<Current>,
-}
-
-struct Current {
-    /// Has verifiers only if certificates are verified after the handshake, or again.
-    loaded: DeferredTls,
-    /// The error from loading changed files. It is kept until it has been reported.
-    error: Option<TlsError>,
-    seen: Vec<Option<Stamp>>,
-    /// When to load the files again, after they could not be loaded.
-    retry: Option<Instant>,
-    /// The second in which a request last triggered a check of the files.
-    checked: u64,
+    distrust: Distrust,
 }
 
 impl Acceptor {
     /// # Errors
     /// Fails if a file or a setting is invalid.
-    pub(crate) fn new(
-        tls: ServerTls,
-        extras: Extras,
-        side: TlsSide,
-        members: Option<&'static str>,
-        removed: RemovedMembers,
-    ) -> Result<Acceptor, TlsError> {
-        let in_force = with_revocations(&tls, members);
-        let seen = stamps(&in_force, &extras);
-        let loaded = load(&in_force, &extras, side, members.is_some())?;
-        let current = Mutex::new(Current { loaded, error: None, seen, retry: None, checked: 0 });
-        Ok(Acceptor { side, tls, extras, members, removed, created: Instant::now(), current })
+    pub(crate) fn new(tls: &ServerTls, side: TlsSide, listen: &Listen) -> Result<Acceptor, TlsError> {
+        Ok(Acceptor {
+            side,
+            tls: tls.clone(),
+            files: watch(tls.clone(), side, listen)?,
+            handshakes: Handshakes::default(),
+            has_proxies: listen.client_extras.proxy_ca.is_some(),
+            members: listen.members,
+            removed: listen.removed.clone(),
+            distrust: listen.distrust.clone(),
+        })
     }
 
-    /// The configuration for the next handshake, and the error if changed files are invalid.
-    fn current(&self) -> (Arc<ServerConfig>, Option<TlsError>) {
-        let mut current = self.refreshed();
-        (Arc::clone(&current.loaded.config), current.error.take())
-    }
-
-    /// Like [`Acceptor::refreshed`], but checks the files at most once per second.
-    fn refreshed_in(&self, second: u64) -> MutexGuard<'_, Current> {
-        let mut current = self.current.lock().ignore_poison();
-        if current.checked != second {
-            drop(current);
-            current = self.refreshed();
-            current.checked = second;
-        }
-        current
-    }
-
-    /// Loads the files again if they have changed.
-    fn refreshed(&self) -> MutexGuard<'_, Current> {
-        let in_force = with_revocations(&self.tls, self.members);
-        let seen = stamps(&in_force, &self.extras);
-        let mut current = self.current.lock().ignore_poison();
-        let has_changed = current.seen != seen;
-        if has_changed || current.retry.is_some_and(|time| time <= Instant::now()) {
-            current.seen = seen;
-            current.retry = None;
-            match load(&in_force, &self.extras, self.side, self.members.is_some()) {
-                Ok(loaded) => current.loaded = loaded,
-                Err(error) => {
-                    current.retry = Some(Instant::now() + RELOAD_PAUSE);
-                    // Broken files are reported only once.
-                    if has_changed {
-                        current.error = Some(error);
-                    }
-                }
-            }
-        }
-        current
+    /// What the files have now; or, if they hang or are invalid, what they had before.
+    pub async fn refreshed(&self) -> Arc<Loaded> {
+        let (done, looked) = oneshot::channel::<()>();
+        self.files.look(move || drop(done));
+        let _ = timeout(LOOK_TIME_MAX, looked).await;
+        self.files.current()
     }
 
     /// Runs the handshake with `remote` within a timeout. The second value is an error from reloading changed
@@ -167,24 +121,41 @@ impl Acceptor {
         remote: &str,
         time_limit: Duration,
         pages_only: bool,
-    ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
-        let (config, reload_error) = self.current();
+    ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<String>) {
+        let loaded = self.refreshed().await;
+        let reload_error = self.files.unreported_error();
         let handshake = async {
             let stream = if pages_only {
-                accept_http1(&config, stream).await?
+                accept_http1(&loaded.tls.config, stream).await?
             } else {
-                TlsAcceptor::from(config).accept(stream).await?
+                TlsAcceptor::from(Arc::clone(&loaded.tls.config)).accept(stream).await?
             };
-            self.identify(stream, remote).await
+            self.identify(stream, remote, &loaded).await
         };
         let result = timeout(time_limit, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
+        if let Err(HandshakeError::Tls(error)) = &result {
+            self.count_refusal(error, remote);
+        }
         (result, reload_error)
+    }
+
+    /// Only failures over a certificate count, because scanners and load balancers cause the others.
+    fn count_refusal(&self, error: &io::Error, remote: &str) {
+        use AlertDescription::{BadCertificate, CertificateUnknown, UnknownCA};
+        match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) => self.handshakes.refused(),
+            Some(rustls::Error::AlertReceived(BadCertificate | CertificateUnknown | UnknownCA)) => {
+                self.handshakes.refused_by(remote);
+            }
+            _ => {}
+        }
     }
 
     async fn identify<S>(
         self: &Arc<Self>,
         stream: TlsStream<S>,
         remote: &str,
+        loaded: &Loaded,
     ) -> Result<(TlsStream<S>, Identity), HandshakeError> {
         let mut identity = Identity::default();
         if let Some(chain @ [leaf, ..]) = stream.get_ref().1.peer_certificates() {
@@ -196,9 +167,9 @@ impl Acceptor {
             } else {
                 identity.common_name = self.tls.client_cert_auth.then(|| der::common_name(leaf)).flatten();
                 identity.certificate = der::names(leaf);
-                identity.validity = ClientCertificate::of(leaf).map(Box::new);
             }
         }
+        let mut member = None;
         if let Some(members) = self.members {
             let mut organizations = identity.certificate.iter().flat_map(|names| &names.organizations);
             identity.is_member = organizations.any(|organization| organization == members);
@@ -206,18 +177,19 @@ impl Acceptor {
                 return Err(HandshakeError::NoMember(members));
             }
             let name = identity.certificate.as_ref().and_then(|names| names.common_name.clone());
-            let mut member = name.filter(|_| identity.is_member);
+            member = name.filter(|_| identity.is_member);
             if let Some(name) = member.take_if(|name| self.removed.contains(name)) {
                 if self.side == TlsSide::Peer {
                     return Err(HandshakeError::Removed(name));
                 }
                 identity.is_member = false;
             }
-            // The first check verifies again, because the files may have changed during the handshake.
-            identity.standing = stream.get_ref().1.peer_certificates().map(|chain| {
-                let acceptor = Arc::clone(self);
-                Box::new(Standing { acceptor, chain: chain.to_vec(), member, verifier: Weak::new() })
-            });
+        }
+        if let Some(chain) = stream.get_ref().1.peer_certificates().filter(|_| !self.tls.cert_optional) {
+            identity.standing = Some(Box::new(Standing::new(Arc::clone(self), chain.to_vec(), member)));
+            if self.side == TlsSide::Client && !identity.is_member {
+                identity.counted = self.handshakes.accepted(chain, &loaded.chain, remote);
+            }
         }
         Ok((stream, identity))
     }
@@ -239,89 +211,18 @@ async fn accept_http1<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(start.into_stream(Arc::new(config)).await?)
 }
 
-/// The settings with the revocation list that belongs to the directory of a member's certificates, if it has one now.
-/// `members` is [`crate::Listen::members`].
-pub fn with_revocations<'a>(tls: &'a ServerTls, members: Option<&str>) -> Cow<'a, ServerTls> {
-    let authority = tls.trusted_ca.as_ref().filter(|_| members.is_some() && tls.crl.is_none());
-    // A list that cannot be examined must cause an error, and must not count as absent.
-    match authority.map(|path| path.with_extension("crl")).filter(|list| list.try_exists().unwrap_or(true)) {
-        Some(list) => Cow::Owned(ServerTls { crl: Some(list), ..tls.clone() }),
-        None => Cow::Borrowed(tls),
-    }
-}
-
-/// Where a certificate is one of several ways to authenticate, a bad certificate must not fail the handshake. It is
-/// kept as a [`Credential`] and verified later.
-fn load(
-    tls: &ServerTls,
-    extras: &Extras,
-    side: TlsSide,
-    verifies_again: bool,
-) -> Result<DeferredTls, TlsError> {
-    if tls.cert_optional {
-        return tls.deferred(side, extras);
-    }
-    let config = tls.config(side)?;
-    let users = if verifies_again { tls.deferred(side, extras)?.users } else { None };
-    Ok(DeferredTls { config, users, proxies: None })
-}
-
-/// Identifies a version of a file. The modification time and the length are not enough: keys of the same type
-/// have the same length, and a copy can keep the modification time. The inode number or the change time
-/// differs even then.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Stamp {
-    number: u64,
-    len: u64,
-    changed: (i64, i64),
-    modified: (i64, i64),
-}
-
-fn stamps(tls: &ServerTls, extras: &Extras) -> Vec<Option<Stamp>> {
-    let stamp = |meta: fs::Metadata| Stamp {
-        number: meta.ino(),
-        len: meta.len(),
-        changed: (meta.ctime(), meta.ctime_nsec()),
-        modified: (meta.mtime(), meta.mtime_nsec()),
-    };
-    [Some(&tls.cert), Some(&tls.key), tls.trusted_ca.as_ref(), tls.crl.as_ref(), extras.proxy_ca.as_ref()]
-        .into_iter()
-        .flatten()
-        .chain(extras.named.iter().flat_map(|own| [&own.cert, &own.key]))
-        .map(|path| fs::metadata(path).map(stamp).ok())
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use rcgen::{CertificateParams, KeyPair};
-
-    use super::*;
-
-    #[test]
-    fn files_that_could_not_be_loaded_are_tried_again() {
-        let dir = tempfile::tempdir().unwrap();
-        let tls =
-            ServerTls { cert: dir.path().join("cert"), key: dir.path().join("key"), ..ServerTls::default() };
-        let key = KeyPair::generate().unwrap();
-        let cert = CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-        fs::write(&tls.cert, cert.pem()).unwrap();
-        fs::write(&tls.key, key.serialize_pem()).unwrap();
-        let acceptor =
-            Acceptor::new(tls.clone(), Extras::default(), TlsSide::Client, None, RemovedMembers::default())
-                .unwrap();
-        let (first, _) = acceptor.current();
-
-        fs::write(&tls.key, "half").unwrap();
-        assert!(acceptor.current().1.is_some());
-        assert!(acceptor.current().1.is_none(), "reported twice");
-        fs::write(&tls.key, key.serialize_pem()).unwrap();
-        // Pretend that these files were read while they were being written, and that the retry delay has passed.
-        let mut current = acceptor.current.lock().unwrap();
-        (current.seen, current.retry) = (stamps(&tls, &Extras::default()), Some(Instant::now()));
-        drop(current);
-        let (second, error) = acceptor.current();
-        assert!(error.is_none() && !Arc::ptr_eq(&first, &second));
-        assert!(Arc::ptr_eq(&second, &acceptor.current().0), "loaded without a reason");
-    }
+fn watch(tls: ServerTls, side: TlsSide, listen: &Listen) -> Result<Watched<Loaded>, TlsError> {
+    let extras = listen.client_extras.clone();
+    let distrust = listen.distrust.clone();
+    let authority = tls.trusted_ca.as_ref().filter(|_| listen.members.is_some() && tls.crl.is_none());
+    let own_list = authority.map(|path| path.with_extension("crl"));
+    let optional = [&tls.trusted_ca, &tls.crl, &own_list, &extras.proxy_ca].into_iter().flatten();
+    let named = extras.named.iter().flat_map(|own| [&own.cert, &own.key]);
+    let files = [&tls.cert, &tls.key].into_iter().chain(optional).chain(named).cloned().collect();
+    Watched::new(files, move || {
+        // A list that cannot be examined must cause an error, and must not count as absent.
+        let present = own_list.clone().filter(|list| list.try_exists().unwrap_or(true));
+        let in_force = ServerTls { crl: present.or_else(|| tls.crl.clone()), ..tls.clone() };
+        in_force.load(side, &extras, &distrust, own_list.is_some())
+    })
 }

@@ -10,6 +10,7 @@ use std::{
 
 use bytes::BytesMut;
 use http2::PREFACE;
+use telemetry::log;
 use tokio::{
     io::AsyncReadExt,
     time::{Instant, sleep, timeout},
@@ -75,7 +76,10 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
     let secure = tls.is_some();
     let local = socket.local_address();
     let (socket, identity) = match handshake(&thread, socket, &remote, tls, pages_only).await {
-        Ok(done) => done,
+        Ok(Some(done)) => done,
+        Ok(None) => {
+            return log!(Debug, "a connection has ended before its first byte", "remote-addr" => remote);
+        }
         Err(error) => {
             return (thread.common.notify)(Notice::Rejected { traffic, remote, error });
         }
@@ -84,10 +88,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         // Members always read, so a connection whose data stays unacknowledged is dead.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let Identity { common_name, certificate, validity, is_member, credential, standing } = identity;
-    let _connected = validity.filter(|_| !is_member).and_then(|validity| {
-        thread.common.client_certificates.connected(*validity, Instant::now().into_std())
-    });
+    let Identity { common_name, certificate, counted: _counted, is_member, credential, standing } = identity;
     let peer = Rc::new(Peer {
         common_name,
         certificate,
@@ -143,35 +144,38 @@ async fn until_stop<T>(thread: &Thread, work: impl Future<Output = T>) -> Option
     }
 }
 
+/// `None` if the client has left without sending anything, as the checks of load balancers do.
 async fn handshake(
     thread: &Thread,
     socket: Socket,
     remote: &str,
     tls: Option<Arc<Acceptor>>,
     pages_only: bool,
-) -> Result<(Socket, Identity), String> {
+) -> Result<Option<(Socket, Identity)>, String> {
     let Some(acceptor) = tls else {
-        return Ok((socket, Identity::default()));
+        return Ok(Some((socket, Identity::default())));
     };
     let begun = Instant::now();
-    // Errors are ignored here: the handshake below reports a client that is silent or gone.
-    let _ = timeout(HANDSHAKE_TIMEOUT, socket.begins_tls()).await;
+    // The handshake below reports a client that stays silent.
+    if let Ok(Err(_)) = timeout(HANDSHAKE_TIMEOUT, socket.begins_tls()).await {
+        return Ok(None);
+    }
     let time_limit = HANDSHAKE_TIMEOUT.saturating_sub(begun.elapsed());
     thread.handshake_permit().await;
     macro_rules! accept {
         ($stream:expr, $secured:ident) => {{
             let (result, reload_error) = acceptor.accept($stream, remote, time_limit, pages_only).await;
             if let Some(error) = reload_error {
-                (thread.common.notify)(Notice::TlsReloadFailed { error: error.to_string() });
+                (thread.common.notify)(Notice::TlsReloadFailed { error });
             }
             let (stream, identity) = result.map_err(|error| error.to_string())?;
-            Ok((Socket::$secured(Box::new(stream)), identity))
+            Ok(Some((Socket::$secured(Box::new(stream)), identity)))
         }};
     }
     match socket {
         Socket::Tcp(stream) => accept!(stream, TlsTcp),
         Socket::Unix(stream) => accept!(stream, TlsUnix),
-        secured @ (Socket::TlsTcp(_) | Socket::TlsUnix(_)) => Ok((secured, Identity::default())),
+        secured @ (Socket::TlsTcp(_) | Socket::TlsUnix(_)) => Ok(Some((secured, Identity::default()))),
     }
 }
 

@@ -40,7 +40,6 @@ impl<A: App> Local<A> {
                 keepalive: config.keepalive,
                 notify: config.notify,
                 offenders: Offenders::default(),
-                client_certificates: Arc::default(),
             }),
             buffer: read_buffer(),
             buffers: Rc::default(),

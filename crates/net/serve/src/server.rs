@@ -22,7 +22,6 @@ use crate::{
     anonymous,
     app::App,
     budget::{Budget, Share},
-    client_certificates::ClientCertificates,
     config::Config,
     connection::{self, Incoming},
     listen::{Accepted, Bound, Dispatcher, Listening, Purpose, RawStream, ThreadQueue},
@@ -57,7 +56,6 @@ pub struct Server {
     threads: Vec<JoinHandle<()>>,
     /// Closed when the last thread has exited.
     ended: std_mpsc::Receiver<()>,
-    client_certificates: Arc<ClientCertificates>,
 }
 
 /// Starts threads that serve connections to `sockets`. `make_app` is called once on each thread, before
@@ -77,7 +75,6 @@ pub fn start<A: App>(
     let (phase, phase_receiver) = watch::channel(Phase::Serving);
     let (ended_sender, ended) = std_mpsc::channel();
     let loads = (0..config.threads).map(|_| Arc::default()).collect();
-    let client_certificates = Arc::default();
     let shared = Shared {
         budget: Budget::new(config.limits.bytes_in_flight_max),
         permits: Arc::new(Semaphore::new(config.limits.connections_max.min(Semaphore::MAX_PERMITS))),
@@ -89,10 +86,9 @@ pub fn start<A: App>(
             keepalive: config.keepalive,
             notify: config.notify,
             offenders: Offenders::default(),
-            client_certificates: Arc::clone(&client_certificates),
         }),
     };
-    let mut server = Server { addresses, phase, loads, threads: Vec::new(), ended, client_certificates };
+    let mut server = Server { addresses, phase, loads, threads: Vec::new(), ended };
     server.start(&shared, listening, make_app, ended_sender)?;
     Ok(server)
 }
@@ -181,11 +177,6 @@ impl Server {
     /// The actual addresses of the listeners, in the order of the configuration.
     pub fn addresses(&self) -> &[Bound] {
         &self.addresses
-    }
-
-    /// The certificates of recent clients, other than members.
-    pub fn client_certificates(&self) -> Arc<ClientCertificates> {
-        Arc::clone(&self.client_certificates)
     }
 
     /// The number of connections of each thread.

@@ -52,6 +52,11 @@ impl Sockets {
         &self.addresses
     }
 
+    /// The acceptor of the first secure listener. All listeners of a side share it.
+    pub fn acceptor(&self) -> Option<Arc<Acceptor>> {
+        self.purposes.iter().find_map(|purpose| purpose.tls.clone())
+    }
+
     /// A second handle of the same listeners, for a server that answers until the real one starts.
     ///
     /// # Errors
@@ -161,9 +166,7 @@ fn acceptor(listen: &Listen, of: TlsSide) -> Result<Option<Arc<Acceptor>>, OpenE
     let Some(tls) = tls.as_ref().filter(|_| is_needed) else {
         return Ok(None);
     };
-    let acceptor =
-        Acceptor::new(tls.clone(), listen.client_extras.clone(), of, listen.members, listen.removed.clone())
-            .map_err(|error| OpenError::Tls { side: of, error })?;
+    let acceptor = Acceptor::new(tls, of, listen).map_err(|error| OpenError::Tls { side: of, error })?;
     Ok(Some(Arc::new(acceptor)))
 }
 

@@ -17,7 +17,6 @@ use tokio::{
 use crate::{
     budget::Share,
     buffers::{Buffered, Buffers},
-    client_certificates::ClientCertificates,
     config::{Keepalive, Limits, Notice},
     offenders::Offenders,
     pacing::Pacer,
@@ -57,7 +56,6 @@ pub(crate) struct Common {
     pub(crate) keepalive: Keepalive,
     pub(crate) notify: Arc<dyn Fn(Notice) + Send + Sync>,
     pub(crate) offenders: Offenders,
-    pub(crate) client_certificates: Arc<ClientCertificates>,
 }
 
 /// State shared by the connections of one network thread and its [`crate::App`].

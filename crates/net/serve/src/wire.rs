@@ -61,21 +61,22 @@ impl Socket {
 const HANDSHAKE: u8 = 0x16;
 
 impl Socket {
-    /// Whether the client's first byte begins a TLS handshake. The byte is not consumed.
+    /// Whether the client's first byte begins a TLS handshake. The byte is not consumed. Fails if the connection ends
+    /// without one.
     pub(crate) async fn begins_tls(&self) -> io::Result<bool> {
         match self {
             Socket::Tcp(stream) => loop {
                 stream.readable().await?;
                 match stream.try_io(Interest::READABLE, || peek(stream)) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    first => return Ok(first? == Some(HANDSHAKE)),
+                    first => return Ok(first?.ok_or(io::ErrorKind::UnexpectedEof)? == HANDSHAKE),
                 }
             },
             Socket::Unix(stream) => loop {
                 stream.readable().await?;
                 match stream.try_io(Interest::READABLE, || peek(stream)) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    first => return Ok(first? == Some(HANDSHAKE)),
+                    first => return Ok(first?.ok_or(io::ErrorKind::UnexpectedEof)? == HANDSHAKE),
                 }
             },
             Socket::TlsTcp(_) | Socket::TlsUnix(_) => Ok(false),

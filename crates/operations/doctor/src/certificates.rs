@@ -84,7 +84,8 @@ pub struct Authorities {
     pub member_name: Option<String>,
 }
 
-/// Identifies an authority by the encoded name in its certificate, which is the issuer in those that it signs.
+/// Identifies an authority by the encoded name in its certificate, which is the issuer in those that it signs. Only
+/// the commands of release 1.0 decide by it; [`crate::trust`] goes by keys.
 pub fn authority_id(name: &[u8]) -> String {
     golang::hex(name)
 }

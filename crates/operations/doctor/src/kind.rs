@@ -77,11 +77,14 @@ table! {
     BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
     MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";
     EncryptionKey "encryption-key" Alerts "the source of a member's key fails, has another key, or a rotation has failed";
-    MemberCertificate "member-certificate" Alerts "a member's certificate ends soon, or has ended";
+    MemberCertificate "member-certificate" Alerts "a member's certificate ends soon, has ended, or is revoked";
     AuthorityCertificate "authority-certificate" Alerts "the same for an authority";
     ClientCertificate "client-certificate" Alerts "the same for a client that was connected in the last hour";
     ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver.md#generated-certificates) was given; only its own metrics and log show this";
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
+    TrustDiffers "trust-differs" AlertsIfLasting "a member trusts other authorities than the rest, or lacks some of their revocations";
+    HandshakesRefused "handshakes-refused" Alerts "20 handshakes of clients in two minutes have failed over a certificate";
+    RevocationUnenforced "revocation-unenforced" Advises "a member runs etcd or an earlier release, and knows revocations only from its file";
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
     SettingsDiffer "settings-differ" Alerts "members have different request limits, quotas, or settings for the backup";
     CertificateUsage "certificate-usage" Alerts "a member's peer certificate lacks a usage, an address or an authority that its peers need";

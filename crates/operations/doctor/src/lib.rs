@@ -20,6 +20,7 @@ mod seen;
 mod settings;
 mod space;
 mod start;
+pub mod trust;
 mod vitals;
 
 pub use certificates::{Authorities, Holder, authority_id};

@@ -117,6 +117,7 @@ fn hint(text: &str) -> &'static str {
         ("certificate has expired", RENEW),
         ("CertificateExpired", RENEW),
         ("CertificateRevoked", "another certificate: this one was revoked"),
+        ("certificate is barred", "another certificate"),
         ("wants a client certificate", "--cert FILE --key FILE"),
         (
             "signed by unknown authority",

@@ -37,6 +37,7 @@ pub(crate) const EXACT: Bool = Bool("exact");
 pub(crate) const FILTER: Text = Text("filter");
 /// For `mainstay demo`.
 pub const FOR: Period = Period("for");
+pub(crate) const FORCE: Bool = Bool("force");
 pub(crate) const FOR_USER: Text = Text("for-user");
 /// Also for `mainstay apiserver`.
 pub const FROM: Text = Text("from");
@@ -90,6 +91,7 @@ pub(crate) const ONCE: Bool = Bool("once");
 pub(crate) const ONLY: List = List("only");
 pub(crate) const OTHER_CLUSTER: Bool = Bool("other-cluster");
 pub(crate) const OUTPUT: Text = Text("output");
+pub(crate) const OFFLINE: Bool = Bool("offline");
 pub(crate) const OVERWRITE: Bool = Bool("overwrite");
 pub(crate) const PASSWORD: Text = Text("password");
 pub(crate) const PASSWORD_FILE: Text = Text("password-file");
@@ -104,6 +106,7 @@ pub(crate) const RESTART: Bool = Bool("restart");
 pub(crate) const RESUME: Bool = Bool("resume");
 /// Also for `mainstay apiserver`.
 pub const REVISION: Int = Int("revision");
+pub(crate) const REPLACED: Bool = Bool("replaced");
 pub(crate) const ROLE: List = List("role");
 pub(crate) const SCHEDULE: Text = Text("schedule");
 pub(crate) const SCRATCH_DIR: Text = Text("scratch-dir");
@@ -126,4 +129,5 @@ pub(crate) const WAL_DIR: Text = Text("wal-dir");
 pub(crate) const WATCHES: Text = Text("watches");
 pub(crate) const WITHIN: Int = Int("within");
 pub(crate) const WRITE_RATE: Text = Text("write-rate");
+pub(crate) const WITHOUT: List = List("without");
 pub(crate) const YES: Bool = Bool("yes");

@@ -14,6 +14,7 @@ mod kv;
 mod left_out;
 mod output;
 mod progress;
+mod secrets;
 mod table;
 mod time;
 mod tree;
@@ -139,6 +140,7 @@ pub fn run(words: &[String]) -> ExitCode {
         Ok(call) => call,
         Err(code) => return code,
     };
+    secrets::check(&call.path, &call.flags);
     let run = call.run;
     let done = Context::new(call, variables()).and_then(|context| {
         let runtime = event_loop()?;

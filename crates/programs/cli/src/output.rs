@@ -120,9 +120,11 @@ pub(crate) fn quoted(word: &str) -> String {
 /// When standard output cannot be written. The error has no text if it is a closed pipe.
 pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
     let mut out = io::stdout().lock();
-    out.write_all(text.as_ref()).and_then(|()| out.flush()).map_err(|error| match error.kind() {
-        io::ErrorKind::BrokenPipe => Failed::quietly(CLOSED_PIPE),
-        _ => Failed::new(format!("cannot write to standard output: {error}")),
+    out.write_all(&crate::secrets::filtered(text.as_ref())).and_then(|()| out.flush()).map_err(|error| {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Failed::quietly(CLOSED_PIPE),
+            _ => Failed::new(format!("cannot write to standard output: {error}")),
+        }
     })
 }
 

@@ -72,6 +72,8 @@ table! {
         "the problems of the cluster, with their cures; they name neither keys nor clients";
     Authorities: Member [Client] "GET" "/mainstay/authorities" => Anyone,
         "the authorities that the member trusts, and those that have signed its certificate and its clients'";
+    Trust: Member [Client] "GET" "/mainstay/trust" => ReaderOfAll,
+        "the member's authorities and revocation lists, and the names and addresses of its recent clients";
     Backup: Member [Client] "GET" "/mainstay/backup" => Anyone,
         "whether the backup can be restored, without its location and the full texts of errors";
     Backups: Member [Client] "GET" "/mainstay/backups" => ReaderOfAll,
@@ -112,6 +114,8 @@ table! {
         "whether this member has sent a certain request";
     Standing: Member [Peer] "GET" "/mainstay/standing" => Anyone,
         "the member's zone and leader priority, and its round trip to a quorum";
+    PeerTrust: Member [Peer] "GET" "/mainstay/trusted" => Anyone,
+        "hashes of the member's authorities and revocations, which the others compare with theirs";
     Promote: Member [Peer] "POST" "/members/promote/" => NotAUser,
         "promotes a learner; with authentication it also needs a token of root";
     Raft: Member [Peer] "POST" "/raft" => NotAUser,

@@ -67,11 +67,6 @@ impl Server {
         &self.metrics
     }
 
-    /// The certificates of recent clients, other than members.
-    pub fn client_certificates(&self) -> Arc<serve::ClientCertificates> {
-        self.network.client_certificates()
-    }
-
     /// The number of connections of each thread.
     pub fn connections(&self) -> Vec<usize> {
         self.network.connections()

@@ -77,6 +77,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::Space
         | Route::Usage
         | Route::Backups
+        | Route::Trust
         | Route::UiBackups => from(Caller::ReaderOfAll, 200),
         Route::Quotas => from(Caller::Limited, 200),
         // The member has no key to rotate.
@@ -121,7 +122,12 @@ fn at_metrics_port(route: Route) -> u16 {
 /// The status at the peer port, for a caller that has a member's id and no certificate.
 fn at_peer_port(route: Route, caller: Caller) -> u16 {
     match route {
-        Route::Version | Route::Members | Route::Probing | Route::Downgrade | Route::Standing => 200,
+        Route::Version
+        | Route::Members
+        | Route::Probing
+        | Route::Downgrade
+        | Route::Standing
+        | Route::PeerTrust => 200,
         Route::Confirm
         | Route::RaftStream
         | Route::RenewLease

@@ -73,10 +73,9 @@ kill $watcher || :
 // withRefusals adds to the commands of the page on certificates those that must be refused between them.
 func withRefusals(t *testing.T, commands string) string {
 	for _, step := range [][2]string{
-		{"mainstay cert revoke ann\ncopy\n", `mainstay cert renew ann
+		{"mainstay cert revoke ann\n", `mainstay cert renew ann
 cp -r certs old
 mainstay cert revoke ann
-copy
 rejected CertificateRevoked --user ann
 until grep -q 'certificate: Revoked' 10.0.0.1/log; do sleep 0.1; done
 cp old/earlier/ann/*.crt old/ann.crt
@@ -93,11 +92,11 @@ refused 'has not signed' mainstay cert rotate-ca finish
 		{"mainstay cert rotate-ca issue\ncopy\n", `mainstay cert rotate-ca issue
 mainstay cert rotate-ca issue
 refused 'still in use at db1, db2, db3' mainstay cert rotate-ca finish
-refused 'finish' mainstay cert revoke shop
 copy
 refused 'a client has used its old' mainstay cert rotate-ca finish
 `},
 		{"mainstay cert rotate-ca finish\ncopy\n", `mainstay cert rotate-ca finish
+refused 'still trusted at db1, db2, db3' mainstay cert rotate-ca finish
 copy
 cp certs/ca.crt old
 rejected 'does not trust'

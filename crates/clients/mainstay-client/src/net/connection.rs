@@ -157,7 +157,10 @@ impl Connection {
 async fn connect(endpoint: &Endpoint, tls: Option<&Files>, silence: Silence) -> Result<Connection, String> {
     let secure = endpoint.secure;
     let text = |error: io::Error| reason::of(&error, secure);
-    let config = tls.map(Files::config).transpose()?;
+    let config = match tls {
+        Some(files) => Some(files.config().await?),
+        None => None,
+    };
     let socket = dial(endpoint, config, tls.and_then(Files::server_name)).await.map_err(text)?;
     let load = Arc::new(Load {
         begun: Instant::now(),

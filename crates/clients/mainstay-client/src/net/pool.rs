@@ -99,7 +99,7 @@ impl Pool {
                 .map_err(|reason| BadEndpoint::Endpoint { endpoint: without_login(text), reason })?;
             let tls = endpoint.secure.then(|| Files::new(options.tls.clone()));
             if let Some(files) = &tls {
-                files.config().map_err(BadEndpoint::Tls)?;
+                files.load().map_err(BadEndpoint::Tls)?;
             }
             Ok(Arc::new(Member {
                 target: endpoint.target(),

@@ -39,6 +39,9 @@ fn of_tls(error: &rustls::Error) -> String {
                 "certificate required: the server wants a client certificate".to_owned()
             }
             Alert::UnknownCA => "the server does not trust the CA of the client certificate".to_owned(),
+            Alert::AccessDenied => {
+                "access denied: the client certificate is barred, as when its member was removed. A successor needs a new key, from `mainstay cert member NAME HOST --overwrite`".to_owned()
+            }
             // With TLS 1.2, servers use this alert for a missing client certificate, too.
             Alert::BadCertificate => {
                 "bad certificate: the client certificate is missing or was rejected".to_owned()

@@ -1,9 +1,13 @@
 //! TLS settings from files, which may be replaced while the program runs.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    thread,
+};
 
-use rustls::{ClientConfig, client::Resumption};
-use tls::ClientTls;
+use rustls::ClientConfig;
+use tls::{ClientTls, distrust::Distrust, watched::LOOK_TIME_MAX};
+use tokio::{sync::oneshot, time::timeout};
 
 use crate::Tls;
 
@@ -11,16 +15,18 @@ use crate::Tls;
 const HTTP2: &[u8] = b"h2";
 
 /// Certificate and key files, which are read for each connection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Files {
     tls: Tls,
     /// The last valid configuration. It is used while the files are invalid.
-    good: Mutex<Option<Arc<ClientConfig>>>,
+    good: Arc<Mutex<Option<Arc<ClientConfig>>>>,
+    /// Held by the thread that reads the files, so that files which hang occupy only one.
+    reading: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Files {
     pub(crate) fn new(tls: Tls) -> Files {
-        Files { tls, good: Mutex::new(None) }
+        Files { tls, good: Arc::default(), reading: Arc::default() }
     }
 
     /// The name that server certificates must have, if it differs from the endpoint's host.
@@ -28,19 +34,33 @@ impl Files {
         self.tls.server_name.as_deref()
     }
 
+    /// Reads the files on this thread.
+    ///
+    /// # Errors
+    /// Returns the reason why a file is invalid.
+    pub(crate) fn load(&self) -> Result<Arc<ClientConfig>, String> {
+        let config = Arc::new(read(&self.tls, HTTP2)?);
+        *self.good.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&config));
+        Ok(config)
+    }
+
+    /// Reads the files on another thread, because the caller's may serve requests. It is not one of the runtime, whose
+    /// shutdown would wait for a file that hangs.
+    ///
     /// # Errors
     /// Fails only if a file is invalid and there is no earlier valid configuration to fall back on.
-    pub(crate) fn config(&self) -> Result<Arc<ClientConfig>, String> {
-        let read = read(&self.tls, HTTP2).map(Arc::new);
-        let mut good = self.good.lock().unwrap_or_else(PoisonError::into_inner);
-        match (read, good.as_ref()) {
-            (Ok(config), _) => {
-                *good = Some(Arc::clone(&config));
-                Ok(config)
-            }
-            (Err(_), Some(config)) => Ok(Arc::clone(config)),
-            (Err(error), None) => Err(error),
+    pub(crate) async fn config(&self) -> Result<Arc<ClientConfig>, String> {
+        if let Ok(reading) = Arc::clone(&self.reading).try_lock_owned() {
+            let files = self.clone();
+            let (done, loaded) = oneshot::channel::<()>();
+            // After any failure, the earlier configuration is used.
+            let _ = thread::Builder::new()
+                .name("tls-files".into())
+                .spawn(move || drop((files.load(), reading, done)));
+            let _ = timeout(LOOK_TIME_MAX, loaded).await;
         }
+        let good = self.good.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        good.map_or_else(|| self.load(), Ok)
     }
 }
 
@@ -55,9 +75,7 @@ pub(crate) fn read(tls: &Tls, protocol: &[u8]) -> Result<ClientConfig, String> {
         skip_verify: tls.skip_verify,
         ..ClientTls::default()
     };
-    let mut config = files.config()?;
-    // A resumed session would still use the old client certificate.
-    config.resumption = Resumption::disabled();
+    let mut config = files.load(&Distrust::default())?;
     config.alpn_protocols = vec![protocol.to_vec()];
     Ok(config)
 }

@@ -7,7 +7,7 @@ use rustls::{
     client::{Resumption, danger::ServerCertVerifier},
     pki_types::{CertificateDer, pem::PemObject},
 };
-use tls::{CertNames, Shown, Verifier};
+use tls::{CertNames, Verifier, watched::Watched};
 
 /// Which server certificates are accepted.
 #[derive(Clone, Copy, Debug)]
@@ -19,14 +19,14 @@ pub enum Trust<'a> {
 }
 
 impl Trust<'_> {
-    /// `identity` names the files with our client certificate and its key. They are reread for each connection.
+    /// `identity` names the files with our client certificate and its key. They are reread when they change.
     ///
     /// # Errors
     /// When the authorities or the files are invalid.
     pub fn config(self, identity: Option<&(PathBuf, PathBuf)>) -> Result<Arc<ClientConfig>, String> {
         let builder = self.builder()?;
         let Some((certificate, key)) = identity else { return Ok(Arc::new(builder.with_no_client_auth())) };
-        let shown = Shown::open(certificate, key).map_err(|error| error.to_string())?;
+        let shown = Watched::identity(certificate.clone(), key.clone()).map_err(|error| error.to_string())?;
         let mut config = builder.with_client_cert_resolver(Arc::new(shown));
         // A resumed session would keep a certificate that has been replaced.
         config.resumption = Resumption::disabled();

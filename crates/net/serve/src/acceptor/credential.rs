@@ -65,7 +65,9 @@ impl Credential {
 
     /// The same for the proxy CAs.
     pub fn verify_proxy(&self) -> Option<&der::Names> {
-        self.acceptor.extras.proxy_ca.as_ref()?;
+        if !self.acceptor.has_proxies {
+            return None;
+        }
         self.verify_by(&self.as_proxy, |loaded| loaded.proxies.clone())
     }
 
@@ -82,7 +84,7 @@ impl Credential {
         let now = UnixTime::now().as_secs();
         let mut verdict = verdict.borrow_mut();
         if verdict.time != now {
-            let verifier = verifier(&self.acceptor.refreshed_in(now).loaded)?;
+            let verifier = verifier(&self.acceptor.files.current().tls)?;
             if verdict.verifier.as_ptr() != Arc::as_ptr(&verifier) {
                 *verdict = Verdict { verifier: Arc::downgrade(&verifier), ..Verdict::default() };
             }

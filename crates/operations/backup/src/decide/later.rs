@@ -83,7 +83,7 @@ impl<'a> Follower<'a> {
             let standing = match Class::of(key, true).rules().restore {
                 Restore::UnlessEnded => Standing::Held { create_revision },
                 Restore::Unleased => Standing::Over(Fate::OwnLock),
-                Restore::Moment | Restore::Newest => continue,
+                Restore::Moment | Restore::Newest | Restore::Union => continue,
             };
             claims.insert(key.to_vec(), Claim { lease, since: create_revision, standing });
         }
@@ -108,7 +108,7 @@ impl<'a> Follower<'a> {
             let key = change.pair.key;
             if !change.is_deletion {
                 self.written(&change.pair);
-            } else if is_deliberate {
+            } else if is_deliberate && Class::of(key, false).rules().restore == Restore::Newest {
                 self.decisions.insert(key.to_vec(), None);
             } else {
                 self.deleted(key, is_mistake);
@@ -256,7 +256,7 @@ impl<'a> Follower<'a> {
 }
 
 fn is_decision(key: &[u8]) -> bool {
-    Class::of(key, false).rules().restore == Restore::Newest
+    matches!(Class::of(key, false).rules().restore, Restore::Newest | Restore::Union)
 }
 
 /// The name of the lock or election in whose queue a key stands. etcd's clients name such keys `NAME/LEASE`.

@@ -3,8 +3,13 @@
 mod authority;
 pub(super) mod facts;
 mod folder;
+mod ledger;
+mod lists;
+mod members;
 mod pkcs12;
+mod probe;
 pub(crate) mod renew;
+pub(crate) mod reset;
 pub(crate) mod revoke;
 mod roles;
 pub(crate) mod rotate;
@@ -101,6 +106,7 @@ pub(crate) async fn init(context: Context) -> Done {
     let pair = folder.pair(AUTHORITY)?;
     let (certificate, key) = own(context.flags.get(flag::NAME), ends)?;
     folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
+    folder.set_revocations_aside()?;
     let others: Vec<String> = folder.names()?.into_iter().filter(|name| name != AUTHORITY).collect();
     if !others.is_empty() {
         let names = output::shown(others.join(", ").as_bytes());
@@ -134,7 +140,22 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
     let authority = Authority::open(&folder)?;
     let key = authority::new_key()?;
     let certificate = authority.sign(subject, &key, ends)?;
-    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
+    let overwrites = context.flags.get(flag::OVERWRITE);
+    // A file that is no certificate has nothing to keep.
+    let replaced =
+        folder.certificate(&pair.certificate).ok().filter(|old| overwrites && authority.has_signed(old));
+    if let Some(old) = &replaced {
+        ledger::keep_earlier(&folder, name, old)?;
+    }
+    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), overwrites)?;
+    ledger::record(&folder, name, certificate.der())?;
+    if replaced.is_some() {
+        output::eprint_text(&format!(
+            "Note: the replaced key is not revoked. Once the new one is in use, run `mainstay cert revoke {} --replaced{}`\n",
+            quoted(name),
+            dir_flag(context)
+        ));
+    }
     let facts = read_back(certificate.der())?;
     Ok((folder, pair, facts))
 }
@@ -295,6 +316,7 @@ fn row(path: &Path, facts: &Facts) -> Row {
             ("hosts", json!(facts.hosts())),
             ("ends", json!(date(facts.ends))),
             ("days", json!(days)),
+            ("serial", json!(facts.serial)),
         ],
         vec![
             path.display().to_string(),

@@ -241,30 +241,34 @@ pub(crate) async fn remove(context: Context) -> Done {
     let Some(mut goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     // A tool may have taken the hold during the question.
     gate::respect_hold(&client, &members, Some(&member)).await?;
-    let retires =
-        !context.flags.get(flag::KEEP_CERTIFICATE) && retire::mark(&client, &member, &members).await?;
+    let keeps_certificate = context.flags.get(flag::KEEP_CERTIFICATE);
+    let marked = if keeps_certificate { None } else { retire::mark(&client, &member, &members).await? };
     if let Err(error) = client.member_remove(pb::MemberRemoveRequest { id: member.id }).await {
         let mut failed = Failed::from(error);
         // The member would be locked out when it replaces itself. Without an answer, it may have been removed.
         let is_in_doubt = failed.unanswered && failed.reason != Some(client::Reason::Unhealthy);
-        if retires && (is_in_doubt || retire::unmark(&client, &member.name).await.is_err()) {
-            failed = failed.next(format!(
-                "the same command again; or, if the member stays, {}",
-                retire::undo(&member.name)
-            ));
+        if let Some(marked) = &marked
+            && (is_in_doubt || marked.unmark(&client).await.is_err())
+        {
+            failed = failed.next(marked.cure());
         }
         return Err(failed);
     }
     let mut plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
-    if !has_quorum(&context, &client, &remaining).await {
+    if marked.as_ref().is_some_and(|marked| marked.bars(&client)) {
+        plain = format!(
+            "removed {:x}; keep its data directory until `mainstay status` on another machine is healthy\n",
+            member.id
+        );
+    } else if !has_quorum(&context, &client, &remaining).await {
         plain = format!("removed {:x}; keep its data directory\n", member.id);
         goal.left(
             "the remaining members have no quorum",
             "`mainstay status`, and start the members that are down",
         );
     }
-    if retires {
-        plain += &retire::advice(&member.name);
+    if let Some(marked) = &marked {
+        plain += &marked.advice();
     }
     output::one(context.format, row(&member), plain)?;
     goal.reached()

@@ -8,6 +8,9 @@ use crate::{commands::cert, context::Run, flag};
 const DIR: Flag = flag::DIR.help("directory of the certificates and their keys").default("certs").hidden();
 const DAYS: Flag = flag::DAYS.help("days until it expires").default("365");
 const OVERWRITE: Flag = flag::OVERWRITE.help("replace files that exist, with new keys");
+const OFFLINE: Flag = flag::OFFLINE.help("only write ca.crl, although endpoints are given");
+const WITHOUT: Flag =
+    flag::WITHOUT.help("comma-separated members that are not checked, and may be locked out");
 
 pub(super) static CERT: Command<Run> = Command {
     name: "cert",
@@ -16,7 +19,7 @@ pub(super) static CERT: Command<Run> = Command {
            authority (CA): anyone who can read its ca.key can sign certificates for any name.",
     example: "  mainstay cert init\n  mainstay cert member db1 db1.example 10.0.0.1\n  mainstay cert user ann --role reader\n  mainstay cert renew",
     group: TOOLS,
-    commands: &[&INIT, &MEMBER, &USER, &EXPORT, &RENEW, &REVOKE, &ROTATE_CA, &SHOW],
+    commands: &[&INIT, &MEMBER, &USER, &EXPORT, &RENEW, &REVOKE, &SYNC, &RESET, &ROTATE_CA, &SHOW],
     instead: &[
         ("ca", "mainstay cert init"),
         ("client", "mainstay cert user NAME"),
@@ -110,20 +113,50 @@ static RENEW: Command<Run> = Command {
 
 static REVOKE: Command<Run> = Command {
     name: "revoke",
-    usage: "NAME...",
-    short: "Revoke certificates: write ca.crl, which members with --certs-dir read",
-    long: "Revoke the certificates with these names, and those that they have replaced in renewals. This writes ca.crl, which \
-           takes effect once it is in the --certs-dir of a member. The files move to the folder `revoked`.",
-    flags: &[DIR],
+    usage: "NAME|FILE|SERIAL...",
+    short: "Revoke certificates at all members",
+    long: "Revoke all certificates that a name has had so far, or those for the key of one certificate. This writes ca.crl. With \
+           --endpoints or its variable, it also stores the list in the cluster, and checks that each member applies it. \
+           Otherwise you have to copy the file. The revoked files move to the folder `revoked`.",
+    example: "  mainstay cert revoke ann --endpoints db1\n  mainstay cert user root --overwrite && mainstay cert revoke root --replaced --endpoints db1",
+    flags: &[
+        DIR,
+        flag::FORCE.help("also revoke a current member, the last root, or a name or serial number that the directory lacks"),
+        OFFLINE,
+        flag::REPLACED.help("revoke only the earlier keys of each name, and keep its current one"),
+    ],
     positional: Positional::AtLeast(1),
     action: run!(cert::revoke::revoke),
+    ..Command::NEW
+};
+
+static SYNC: Command<Run> = Command {
+    name: "sync",
+    short: "Store the directory's revocations in the cluster, and check each member",
+    long: "Merge the revocations of the directory and of the cluster, write the result to both, and check that each member \
+           applies it. Run it after a restore, after a revocation without endpoints, or when a member is back.",
+    flags: &[DIR, flag::FORCE.help("go on although the list has a current member or the last root"), OFFLINE],
+    positional: Positional::Never,
+    action: run!(cert::revoke::sync),
+    ..Command::NEW
+};
+
+static RESET: Command<Run> = Command {
+    name: "reset",
+    usage: "DATA_DIR",
+    short: "Make a stopped member ignore the revocation lists that it has applied",
+    long: "Make a stopped member ignore all revocation lists that it has applied so far, in its files and in the cluster. \
+           This is the way back if a revocation has locked everybody out. Later lists apply as usual.",
+    flags: &[flag::DRY_RUN.help("only show what would be done"), flag::YES.help("do not ask")],
+    positional: Positional::Exactly(1),
+    action: run!(cert::reset::run),
     ..Command::NEW
 };
 
 static ROTATE_CA: Command<Run> = Command {
     name: "rotate-ca",
     short: "Replace the authority in three steps, without a restart",
-    long: "Replace the authority in three steps, without a restart: trust, issue, finish. Each says which files to copy. The \
+    long: "Replace the authority in three steps, without a restart of members: trust, issue, finish. Each says which files to copy. The \
            second and the third ask the members at --endpoints, and refuse until all of them have the files of the step before.",
     commands: &[&TRUST, &ISSUE, &FINISH],
     ..Command::NEW
@@ -142,7 +175,7 @@ static TRUST: Command<Run> = Command {
 static ISSUE: Command<Run> = Command {
     name: "issue",
     short: "Step 2: sign all certificates with the new authority; keep keys and names",
-    flags: &[DIR, DAYS],
+    flags: &[DIR, DAYS, WITHOUT],
     positional: Positional::Never,
     example: "  mainstay cert rotate-ca issue --endpoints db1",
     action: run!(cert::rotate::issue),
@@ -151,9 +184,10 @@ static ISSUE: Command<Run> = Command {
 
 static FINISH: Command<Run> = Command {
     name: "finish",
-    short: "Step 3: remove the old authority from ca.crt, and delete its key",
+    short: "Step 3: remove the old authority from ca.crt, and delete its key; repeat it to check the members",
     flags: &[
         DIR,
+        WITHOUT,
         flag::YES.help(
             "go on although old certificates are still in the directory, or were lately used by clients",
         ),

@@ -19,7 +19,7 @@ const ENTRIES_MAX: usize = 10_000;
 /// The directories that a member creates. They may be symbolic links.
 const OWN_DIRS: [&str; 8] = ["member", "snap", "wal", "mainstay", "fixtures", "peer", "client", "lost+found"];
 /// The files of a member that hold no keys, values or passwords.
-const WITHOUT_DATA: [&str; 10] = [
+const WITHOUT_DATA: [&str; 12] = [
     "keyring",
     bolt::SUMS_FILE_NAME,
     "README",
@@ -30,6 +30,8 @@ const WITHOUT_DATA: [&str; 10] = [
     "converting",
     crate::founding_id::FILE_NAME,
     crate::lease_owners::FILE_NAME,
+    "revocations.json",
+    "clients.json",
 ];
 /// The files in which a member reserves space. They begin with zeros.
 const RESERVED: [&str; 4] = ["reserve", "0.tmp", "1.tmp", "cut.tmp"];

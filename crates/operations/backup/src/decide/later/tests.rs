@@ -141,6 +141,7 @@ fn the_latest_deliberate_decision_holds() {
         ("? -L", ""),
         ("mainstay/removed/m=0*; -data -L -mainstay/removed/m", "mainstay/removed/m=0*"),
         ("mainstay/removed/m=7*", ""),
+        ("mainstay/revoked/a=0*; -mainstay/revoked/a", "mainstay/revoked/a=0*"),
         ("full k=1 mainstay/removed/m=0*", "mainstay/removed/m=0*"),
     ] {
         let found = outcome(&format!("data=0 k=1 {LIMIT}=0"), &later.replace('L', LIMIT));

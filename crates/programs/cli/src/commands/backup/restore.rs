@@ -69,6 +69,9 @@ pub(crate) async fn run(context: Context) -> Done {
         output::eprint_text(&warning);
     }
     output::eprint_text(&amended::doubts(amendment));
+    if cluster.contains("https://") {
+        output::eprint_text(&amended::revocations(restored.amendment.as_ref()));
+    }
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [

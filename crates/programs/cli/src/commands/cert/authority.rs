@@ -10,10 +10,14 @@ use rcgen::{
     RevokedCertParams, SerialNumber,
 };
 use rustls_pki_types::ServerName;
-use tls::der::{ALTERNATIVE_NAMES, EXTENDED_KEY_USAGE, extension};
+use tls::{
+    der::{ALTERNATIVE_NAMES, EXTENDED_KEY_USAGE, extension},
+    issued,
+    revocation::{Entries, List},
+};
 
 use super::{
-    facts::{issuer_bytes, key_id, serial, subject, subject_bytes},
+    facts::{key_id, subject, subject_bytes},
     folder::Folder,
 };
 use crate::fail::{Done, Failed};
@@ -38,7 +42,7 @@ pub(super) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     params: CertificateParams,
     /// The DER bytes of its certificate, as in the file.
-    certificate: Vec<u8>,
+    pub(super) certificate: Vec<u8>,
     ends: i64,
 }
 
@@ -54,19 +58,22 @@ pub(super) fn new_key() -> Done<KeyPair> {
     KeyPair::generate().map_err(failed)
 }
 
+/// A serial number that says since when the key is certified: since now, unless the certificate renews `old`.
+fn new_serial(old: Option<&[u8]>) -> Done<SerialNumber> {
+    let mut random = [0; 10];
+    SystemRandom::new().fill(&mut random).map_err(|_| Failed::new("cannot get random numbers"))?;
+    Ok(issued::dated_serial(old.and_then(issued::key_since).unwrap_or(backup::clock().0), random).into())
+}
+
 /// The parameters of a certificate for these hosts that expires at `ends`, in seconds since 1970.
 fn params(hosts: &[String], ends: i64) -> Done<CertificateParams> {
-    let mut serial = [0; 16];
-    SystemRandom::new().fill(&mut serial).map_err(|_| Failed::new("cannot get random numbers"))?;
-    // The serial number must be positive, and its encoding must not start with zeros.
-    serial[0] = serial[0] & 0x7f | 0x40;
     // The first label may be a wildcard.
     let is_host = |host: &&String| ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)).is_ok();
     if let Some(wrong) = hosts.iter().find(|host| !is_host(host)) {
         return Err(Failed::misused(format!("{wrong:?} is neither a host name nor an address")));
     }
     let mut params = CertificateParams::new(hosts).map_err(failed)?;
-    params.serial_number = Some(SerialNumber::from_slice(&serial));
+    params.serial_number = Some(new_serial(None)?);
     params.not_before = (SystemTime::now() - BACKDATED).into();
     params.not_after = (UNIX_EPOCH + Duration::from_secs(u64::try_from(ends).unwrap_or(0))).into();
     Ok(params)
@@ -115,7 +122,12 @@ impl Authority {
     /// # Errors
     /// When the directory has no authority, or its key cannot sign.
     pub(super) fn open(folder: &Folder) -> Done<Authority> {
-        let pair = folder.pair(AUTHORITY)?;
+        Authority::open_named(folder, AUTHORITY)
+    }
+
+    /// Like [`Authority::open`], for files with another name than `ca`.
+    pub(super) fn open_named(folder: &Folder, name: &str) -> Done<Authority> {
+        let pair = folder.pair(name)?;
         if !pair.certificate.exists() {
             return Err(Failed::new(format!("there is no authority in {folder}"))
                 .next("`mainstay cert init` creates one; --dir selects another directory"));
@@ -137,9 +149,9 @@ impl Authority {
         Ok(Authority { issuer, params, certificate, ends: facts.ends })
     }
 
-    /// Whether a certificate names this authority as its issuer.
+    /// Whether this authority's key has signed a certificate.
     pub(super) fn has_signed(&self, certificate: &[u8]) -> bool {
-        issuer_bytes(certificate) == subject_bytes(&self.certificate)
+        issued::has_signed(&self.certificate, certificate)
     }
 
     /// Signs a certificate for a key. The certificate expires no later than the authority.
@@ -185,6 +197,7 @@ impl Authority {
         }
         let mut params = params(hosts, ends.min(self.ends))?;
         params.distinguished_name = name;
+        params.serial_number = Some(new_serial(old)?);
         // Python 3.13 and later refuses certificates without the identifier of the authority's key.
         params.use_authority_key_identifier_extension = key_id(&self.certificate).is_some();
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -205,13 +218,26 @@ impl Authority {
         }
     }
 
-    /// The list that revokes these certificates, in PEM. It is valid for as long as the authority.
+    /// A certificate that names no user and lasts for minutes, to try whether a member accepts this authority, or `serial`.
+    ///
+    /// # Errors
+    /// When the certificate cannot be created.
+    pub(super) fn sign_probe(&self, key: &KeyPair, serial: Option<&[u8]>) -> Done<Certificate> {
+        let mut params = params(&[], super::now() + BACKDATED.as_secs().cast_signed())?;
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::OrganizationName, ANONYMOUS);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        params.serial_number = serial.map(SerialNumber::from_slice).or(params.serial_number);
+        params.signed_by(key, &self.issuer).map_err(failed)
+    }
+
+    /// The list with these entries. It is valid for as long as the authority.
     ///
     /// # Errors
     /// When the authority has expired.
-    pub(super) fn revocations(&self, certificates: &[Vec<u8>]) -> Done<String> {
+    pub(super) fn revocations(&self, entries: &Entries) -> Done<List> {
         let now = SystemTime::now() - BACKDATED;
-        let revoked = |serial| RevokedCertParams {
+        let revoked = |serial: &Vec<u8>| RevokedCertParams {
             serial_number: SerialNumber::from_slice(serial),
             revocation_time: now.into(),
             reason_code: None,
@@ -223,10 +249,15 @@ impl Authority {
             // Each list must have a higher number than the one before.
             crl_number: backup::clock().0.into(),
             issuing_distribution_point: None,
-            revoked_certs: certificates.iter().filter_map(|one| serial(one)).map(revoked).collect(),
+            revoked_certs: entries.iter().map(revoked).collect(),
             key_identifier_method: self.params.key_identifier_method.clone(),
         };
-        list.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(failed)
+        List::verify(list.signed_by(&self.issuer).map_err(failed)?.der(), &[&self.certificate]).ok_or_else(
+            || {
+                Failed::new("members would not accept a list of this authority")
+                    .next("revoke with the tool that made it")
+            },
+        )
     }
 
     /// Renews the authority. Its name and key do not change, so all certificates that it has signed stay
@@ -236,6 +267,7 @@ impl Authority {
     /// When the certificate cannot be created.
     pub(super) fn renewed(&self, ends: i64) -> Done<Certificate> {
         let mut params = authority_params(self.params.distinguished_name.clone(), ends)?;
+        params.serial_number = Some(new_serial(Some(&self.certificate))?);
         // The key identifier must not change: OpenSSL compares it with the one in previously signed certificates.
         params.key_identifier_method = self.params.key_identifier_method.clone();
         params.self_signed(self.issuer.key()).map_err(failed)
@@ -278,8 +310,9 @@ mod tests {
         name.push(DnType::CommonName, "ann");
         let old = authority.sign_as(name, &[], &key, 3_900_000_000, None).unwrap();
         let again = authority.sign_again(old.der(), &key, 3_950_000_000).unwrap();
+        assert_eq!(issued::key_since(again.der()), issued::key_since(old.der()));
         assert_eq!(Facts::of(again.der()).unwrap().names.organizations, ["readers"]);
-        let (other, _) = own("other", 4_000_000_000).unwrap();
+        let (other, _) = own("shop ca", 4_000_000_000).unwrap();
         assert!(authority.has_signed(again.der()) && !authority.has_signed(other.der()));
         let bundle = format!("{}{}", certificate.pem(), other.pem());
         std::fs::write(&pair.certificate, bundle).unwrap();

@@ -25,6 +25,8 @@ pub(super) struct Facts {
     pub(super) ends: i64,
     /// Whether it is self-signed, like the certificate of an authority.
     pub(super) own: bool,
+    /// Its serial number, in hex.
+    pub(super) serial: String,
 }
 
 impl Facts {
@@ -35,6 +37,7 @@ impl Facts {
             names: names(certificate)?,
             ends: fields.not_after()?,
             own: fields.issuer == fields.subject,
+            serial: golang::hex(tls::issued::serial(certificate)?),
         })
     }
 
@@ -57,23 +60,6 @@ impl Facts {
 /// The subject, without its tag and length.
 pub(super) fn subject_bytes(certificate: &[u8]) -> Option<&[u8]> {
     Some(Certificate::parse(certificate)?.subject)
-}
-
-/// The issuer, without its tag and length.
-pub(super) fn issuer_bytes(certificate: &[u8]) -> Option<&[u8]> {
-    Some(Certificate::parse(certificate)?.issuer)
-}
-
-/// The serial number, as it is encoded (RFC 5280, 4.1).
-pub(super) fn serial(certificate: &[u8]) -> Option<&[u8]> {
-    const INTEGER: u8 = 0x02;
-    let (_, signed_and_signature, _) = element(certificate)?;
-    let (_, fields, _) = element(signed_and_signature)?;
-    match element(fields)? {
-        (INTEGER, serial, _) => Some(serial),
-        // The version comes first, unless it is 1.
-        (_, _, rest) => Some(element(rest)?.1),
-    }
 }
 
 /// The subject key identifier of a certificate (RFC 5280, 4.2.1.2), if it has one.

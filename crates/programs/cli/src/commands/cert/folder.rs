@@ -12,12 +12,13 @@ use std::{
 use config::certs_dir::AUTHORITY;
 use rcgen::KeyPair;
 use rustls_pki_types::PrivateKeyDer;
+use tls::issued::serial;
 
-use super::facts::{Facts, serial};
+use super::facts::Facts;
 use crate::fail::{Done, Failed};
 
 /// The mode of keys, which only their owner may read.
-const SECRET: u32 = 0o600;
+pub(super) const SECRET: u32 = 0o600;
 /// The mode of certificates, which are public.
 const PUBLIC: u32 = 0o644;
 
@@ -33,7 +34,7 @@ pub(super) struct Pair {
     pub(super) key: PathBuf,
 }
 
-fn at(path: &Path) -> impl Fn(io::Error) -> Failed {
+pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> Failed {
     let path = path.display().to_string();
     move |error| Failed::new(format!("{path}: {error}"))
 }
@@ -102,13 +103,21 @@ impl Folder {
     /// # Errors
     /// When it cannot be read.
     pub(super) fn files(&self) -> Done<Vec<PathBuf>> {
+        self.entries(|path| path.extension().is_some_and(|extension| extension == "crt"))
+    }
+
+    /// The same for the entries of any kind.
+    pub(super) fn entries(&self, is_wanted: fn(&Path) -> bool) -> Done<Vec<PathBuf>> {
         let entries = match fs::read_dir(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(at(&self.0))?,
         };
         let paths = entries.map(|entry| entry.map(|entry| entry.path()));
         let mut paths: Vec<PathBuf> = paths.collect::<Result<_, _>>().map_err(at(&self.0))?;
-        paths.retain(|path| path.extension().is_some_and(|extension| extension == "crt"));
+        // Directories copied from a Mac contain files such as `._db1.crt`.
+        paths.retain(|path| {
+            is_wanted(path) && !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+        });
         paths.sort();
         Ok(paths)
     }
@@ -237,10 +246,33 @@ impl Folder {
         )
     }
 
-    /// Writes `ca.crl`, and returns its path.
-    pub(super) fn write_revocations(&self, list: &str) -> Done<PathBuf> {
-        let path = self.certificate_of(AUTHORITY).with_extension("crl");
-        put(&path, list, PUBLIC).map(|()| path)
+    /// The certificates in `ca.crt`.
+    pub(super) fn authorities(&self) -> Done<Vec<Vec<u8>>> {
+        self.certificates(&self.certificate_of(AUTHORITY))
+    }
+
+    /// The path of `ca.crl`.
+    pub(super) fn revocations(&self) -> PathBuf {
+        self.certificate_of(AUTHORITY).with_extension("crl")
+    }
+
+    pub(super) fn write_revocations(&self, list: &[u8]) -> Done {
+        put(&self.revocations(), list, PUBLIC)
+    }
+
+    /// Renames the list of an authority that is gone, so that it is not copied to members.
+    pub(super) fn set_revocations_aside(&self) -> Done {
+        let list = self.revocations();
+        if list.exists() {
+            fs::rename(&list, list.with_added_extension("old")).map_err(at(&list))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Waits for other commands that have called this. Where directories cannot be locked, it does not wait.
+    pub(super) fn lock(&self) -> Option<File> {
+        File::open(&self.0).ok().filter(|dir| dir.lock().is_ok())
     }
 
     pub(super) fn copy_key(&self, name: &str, to: &Folder, new_name: &str) -> Done {
@@ -277,7 +309,7 @@ fn pem(certificate: &[u8]) -> String {
 
 /// Writes a file atomically, because running members may read it at any time. They may read it by another name, and as
 /// another user, so a symbolic link is followed, and the owner stays.
-fn put(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Done {
+pub(super) fn put(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Done {
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let part = target.with_added_extension("tmp");
     let write = || -> io::Result<()> {

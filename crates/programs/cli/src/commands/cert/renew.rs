@@ -2,7 +2,7 @@
 
 use super::{
     AUTHORITY, DAY, DAYS_MAX, HEADS, authority::Authority, date, dir_flag, end, facts::Facts, folder,
-    folder::Folder, now, revoke, row, warn_of_old_export,
+    folder::Folder, ledger, lists, now, row, warn_of_old_export,
 };
 use crate::{
     change::Goal,
@@ -69,13 +69,11 @@ fn renew(folder: &Folder, name: &str, ends: i64) -> Done<Facts> {
         let what = format!("{} is not signed by the authority in {folder}", pair.certificate.display());
         return Err(Failed::new(what).next("sign with the tool that made it"));
     }
-    let certificate = if name == AUTHORITY {
-        authority.renewed(ends.max(folder.facts(&pair.certificate)?.ends))?
+    if name == AUTHORITY {
+        let renewed = authority.renewed(ends.max(folder.facts(&pair.certificate)?.ends))?;
+        folder.replace(&pair.certificate, &renewed.pem())?;
     } else {
-        let again = authority.sign_again(&old, &folder.key_of(&pair)?, ends)?;
-        revoke::keep_earlier(folder, name, &old)?;
-        again
-    };
-    folder.replace(&pair.certificate, &certificate.pem())?;
+        ledger::sign_again(folder, &authority, name, ends, &lists::of_folder(folder)?)?;
+    }
     folder.facts(&pair.certificate)
 }

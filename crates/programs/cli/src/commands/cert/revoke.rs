@@ -1,70 +1,133 @@
-//! `cert revoke`: puts certificates on the list that members with `--certs-dir` read.
-//!
-//! Revoked certificates move to the folder `revoked`, from which the list is made. Nothing can renew them there.
+//! `cert revoke` and `cert sync`: sign a longer revocation list, and bring it to the members.
 
-use std::path::PathBuf;
+mod cluster;
+mod selection;
 
+use std::collections::BTreeMap;
+
+use tls::revocation::{Entries, List};
 use usertext::escape::shell_path;
 
-use super::{AUTHORITY, HEADS, authority::Authority, folder, folder::Folder, rotate, row};
+use self::{cluster::Cluster, selection::Selection};
+use super::{
+    HEADS,
+    authority::Authority,
+    dir_flag,
+    facts::Facts,
+    folder,
+    folder::Folder,
+    ledger::{self, Issued},
+    lists::{self, REVOKED},
+    row,
+};
 use crate::{
+    change::Goal,
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Format},
+    table::Row,
 };
 
-const REVOKED: &str = "revoked";
-/// Has a folder for each name, with the certificates that were replaced. They have the same key, and may still be valid.
-const EARLIER: &str = "earlier";
-
-/// Keeps a copy of a certificate that is about to be replaced, so that it can be revoked with its successor.
-pub(super) fn keep_earlier(folder: &Folder, name: &str, certificate: &[u8]) -> Done {
-    folder.below(EARLIER).below(name).keep(certificate).map(drop)
+pub(crate) async fn revoke(context: Context) -> Done {
+    // The default endpoint may be any cluster that happens to run on this machine.
+    run(&context, context.flags.changed(flag::ENDPOINTS)).await
 }
 
-pub(crate) async fn revoke(context: Context) -> Done {
-    let folder = folder(&context);
+pub(crate) async fn sync(context: Context) -> Done {
+    run(&context, true).await
+}
+
+async fn run(context: &Context, has_cluster: bool) -> Done {
+    let folder = folder(context);
+    let _lock = folder.lock();
     let authority = Authority::open(&folder)?;
-    if rotate::has_issued(&folder)? {
-        return Err(Failed::new(
-            "the old authority is still trusted, and can no longer revoke its certificates",
-        )
-        .next("`mainstay cert rotate-ca finish` first"));
-    }
-    let mut files: Vec<PathBuf> = Vec::new();
-    for name in &context.args {
-        if name == AUTHORITY {
-            return Err(
-                Failed::misused("the authority cannot be revoked").next("`mainstay cert rotate-ca --help`")
-            );
+    let mut selection = Selection::new(context, &folder, &authority)?;
+    context.args.iter().try_for_each(|word| selection.add(word))?;
+    let mut entries = lists::of_folder(&folder)?;
+    entries.extend(selection.entries.iter().cloned());
+
+    let mut cluster = None;
+    if has_cluster && !context.flags.get(flag::OFFLINE) {
+        let opened = cluster.insert(Cluster::open(context, &authority).await.map_err(unchanged)?);
+        let stored = opened.stored.entries();
+        if !context.flags.get(flag::FORCE) {
+            let new = &entries - &stored;
+            opened.check_lockout(&new, &selection.revoked_by(&new)).await?;
         }
-        let current = folder.pair(name)?.certificate;
-        if !authority.has_signed(&folder.certificate(&current)?) {
-            let what = format!("{} is not signed by the authority in {folder}", current.display());
-            return Err(Failed::new(what).next("revoke it with the tool that made it"));
-        }
-        files.extend(folder.below(EARLIER).below(name).files()?);
-        files.push(current);
+        entries.extend(stored);
+    } else {
+        warn_of_lockout(&selection.revoked_by(&selection.entries));
     }
+    let list = authority.revocations(&entries)?;
+    folder.write_revocations(&list.der)?;
+    let named: &Entries = if context.args.is_empty() { &entries } else { &selection.entries };
+    let mut goal = Goal::new();
+    if let Some(cluster) = &mut cluster {
+        cluster.publish(context, &folder, &list, named, &mut goal).await;
+    }
+    // Last, because the command may have connected with one of these files.
+    let rows = set_aside(&folder, &selection.revoked_by(named))?;
+    if !rows.is_empty() || context.format != Format::Plain {
+        output::rows(context.format, HEADS, rows)?;
+    }
+    goal.reached()?;
+    conclude(context, &folder, &list, cluster.as_ref())
+}
+
+fn unchanged(failed: Failed) -> Failed {
+    let what = format!("{}; nothing was changed", failed.what);
+    let offline = "with --offline, only ca.crl is written, which you then copy to the members";
+    let next =
+        if failed.next.is_empty() { offline.to_owned() } else { format!("{}; {offline}", failed.next) };
+    Failed::new(what).next(next)
+}
+
+/// Only the cluster knows whether these are still needed.
+fn warn_of_lockout(certificates: &[&Issued]) {
+    for Issued { name, der, .. } in certificates.iter().filter(|one| one.is_current) {
+        if name == "root" || Facts::of(der).is_some_and(|facts| facts.kind() == "member") {
+            output::eprint_text(&format!(
+                "Not checked: whether {} is a current member or the last root. Once one member has ca.crl, all refuse it\n",
+                output::shown(name.as_bytes())
+            ));
+        }
+    }
+}
+
+/// Moves revoked certificates to their folder, and returns a row for each.
+fn set_aside(folder: &Folder, certificates: &[&Issued]) -> Done<Vec<Row>> {
     let revoked = folder.below(REVOKED);
-    let mut rows = Vec::new();
-    for file in &files {
-        rows.push(row(&revoked.keep(&folder.certificate(file)?)?, &folder.facts(file)?));
+    let mut rows = BTreeMap::new();
+    for Issued { name, der, is_current } in certificates {
+        if !rows.contains_key(der) {
+            let path = revoked.keep(der)?;
+            rows.insert(der, row(&path, &folder.facts(&path)?));
+        }
+        if *is_current {
+            // The name stays known, so that the command can be repeated.
+            ledger::record(folder, name, der)?;
+            folder.move_key(name, &revoked)?;
+            folder.remove(&folder.certificate_of(name))?;
+        }
     }
-    let mut all = revoked.files()?.iter().map(|file| revoked.certificate(file)).collect::<Done<Vec<_>>>()?;
-    all.retain(|certificate| authority.has_signed(certificate));
-    let list = folder.write_revocations(&authority.revocations(&all)?)?;
-    // Last, so that the same command can be repeated after a failure.
-    files.iter().try_for_each(|file| folder.remove(file))?;
-    for name in &context.args {
-        folder.move_key(name, &revoked)?;
-    }
-    output::rows(context.format, HEADS, rows)?;
+    Ok(rows.into_values().collect())
+}
+
+fn conclude(context: &Context, folder: &Folder, list: &List, cluster: Option<&Cluster<'_>>) -> Done {
+    let file = folder.revocations();
+    let file = shell_path(&file);
+    let text = match cluster {
+        _ if list.entries.is_empty() => format!("nothing is revoked; {file} is an empty list\n"),
+        Some(cluster) => cluster.conclusion(),
+        None => format!(
+            "next:  copy {file} into the --certs-dir of each member, or run `mainstay cert sync --endpoints HOST{}`. Until then, these certificates still work\n",
+            dir_flag(context)
+        ),
+    };
     if context.format == Format::Plain {
-        let list = shell_path(&list);
-        output::say(format!(
-            "next:  copy {list} into the --certs-dir of each member. It then ends the connections of these certificates within seconds\n"
-        ))?;
+        return output::say(text);
     }
+    output::eprint_text(&text);
     Ok(())
 }

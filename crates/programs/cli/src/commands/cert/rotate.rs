@@ -3,21 +3,22 @@
 //! The new authority waits in the folder `next`, which stays until the last step. So each step can be repeated after a
 //! failure.
 
-use doctor::{Authorities, authority_id};
-use routes::Route;
+mod evidence;
 
+use tls::issued::{has_same_key, has_signed};
+
+use self::evidence::Evidence;
 use super::{
     AUTHORITY, DAY, HEADS,
     authority::{Authority, own},
-    end,
-    facts::{issuer_bytes, subject_bytes},
-    folder,
+    end, folder,
     folder::Folder,
-    now, read_back, revoke, row,
+    ledger,
+    lists::{self, Stored},
+    now, read_back, row,
 };
 use crate::{
     change::Goal,
-    commands::{reports, survey},
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -28,6 +29,8 @@ use crate::{
 const NEXT: &str = "next";
 /// The name under which the old authority is kept in [`NEXT`] once it no longer signs.
 const PREVIOUS: &str = "previous";
+/// Has the certificates of replaced authorities, so that members can be checked for them.
+const RETIRED: &str = "retired";
 /// The life of the new authority.
 const AUTHORITY_DAYS: i64 = 3650;
 
@@ -44,20 +47,21 @@ fn begun(folder: &Folder) -> Done<Vec<u8>> {
 }
 
 /// Whether the new authority signs already, while the old one is still trusted.
-pub(super) fn has_issued(folder: &Folder) -> Done<bool> {
+fn has_issued(folder: &Folder) -> Done<bool> {
     let Some(new) = new_authority(folder)? else { return Ok(false) };
-    Ok(subject_bytes(&folder.certificate(&folder.certificate_of(AUTHORITY))?) == subject_bytes(&new))
+    Ok(has_same_key(&folder.certificate(&folder.certificate_of(AUTHORITY))?, &new))
 }
 
-/// The certificates in `ca.crt` other than the new authority's.
-fn old_authorities(folder: &Folder, new: &[u8]) -> Done<Vec<Vec<u8>>> {
-    let mut all = folder.certificates(&folder.certificate_of(AUTHORITY))?;
-    all.retain(|certificate| subject_bytes(certificate) != subject_bytes(new));
+/// The old authority, while it is still trusted but no longer signs.
+pub(super) fn previous(folder: &Folder) -> Done<Option<Authority>> {
+    has_issued(folder)?.then(|| Authority::open_named(&folder.below(NEXT), PREVIOUS)).transpose()
+}
+
+/// The certificates in `ca.crt` other than those of this authority.
+fn other_authorities(folder: &Folder, authority: &[u8]) -> Done<Vec<Vec<u8>>> {
+    let mut all = folder.authorities()?;
+    all.retain(|certificate| !has_same_key(certificate, authority));
     Ok(all)
-}
-
-fn id_of(authority: &[u8]) -> String {
-    authority_id(subject_bytes(authority).unwrap_or_default())
 }
 
 /// Step 1: makes the new authority, and adds it to `ca.crt`.
@@ -77,11 +81,15 @@ pub(crate) async fn trust(context: Context) -> Done {
         next.write(&next.pair(AUTHORITY)?, &certificate.pem(), &key.serialize_pem(), true)?;
     }
     let new = begun(&folder)?;
-    let mut trusted = old_authorities(&folder, &new)?;
+    let mut trusted = other_authorities(&folder, &new)?;
     trusted.push(new.clone());
     folder.write_authorities(&trusted)?;
     let rows = vec![row(&folder.certificate_of(AUTHORITY), &read_back(&new)?)];
-    report(&context, rows, "copy ca.crt to all members and clients, then run `mainstay cert rotate-ca issue`")
+    report(
+        &context,
+        rows,
+        "copy ca.crt to all members and clients. Restart those written in Go, such as kube-apiserver and etcd: they read it only at their start.\n       Then run `mainstay cert rotate-ca issue`",
+    )
 }
 
 /// Step 2: signs all certificates again, with the new authority.
@@ -89,32 +97,26 @@ pub(crate) async fn issue(context: Context) -> Done {
     let folder = folder(&context);
     let new = begun(&folder)?;
     let ends = end(&context)?;
-    let mut ready = Goal::new();
-    let members = ask(&context, &mut ready).await?;
-    let lacks_trust = |found: &Authorities| !found.trusted.contains(&id_of(&new));
-    note_if(
-        &mut ready,
-        &members,
-        lacks_trust,
-        "the new authority is not trusted",
-        "copy ca.crt to all members",
-    );
-    unchanged_unless(ready)?;
-
     let next = folder.below(NEXT);
     let authority = Authority::open(&next)?;
-    let old = old_authorities(&folder, &new)?;
+    let client = context.connect().await?;
+    let mut evidence = Evidence::gather(&context, &client).await?;
+    evidence.check_trusted(&authority).await;
+    unchanged_unless(evidence.goal)?;
+
+    let old = other_authorities(&folder, &new)?;
     if !next.certificate_of(PREVIOUS).exists() {
         folder.copy_pair(AUTHORITY, &next, PREVIOUS)?;
     }
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
+    let revoked = &lists::of_folder(&folder)? | &Stored::read(&client, &previous).await?.entries();
     let mut goal = Goal::new();
     let mut rows = Vec::new();
     for name in signed_by(&folder, &previous)? {
-        match sign_again(&folder, &authority, &name, ends) {
-            Ok(row) => {
+        match ledger::sign_again(&folder, &authority, &name, ends, &revoked) {
+            Ok(path) => {
                 super::warn_of_old_export(&context, &name);
-                rows.push(row);
+                rows.push(row(&path, &folder.facts(&path)?));
             }
             Err(failed) => goal.left(
                 format!("{name} still has its old certificate: {}", failed.what),
@@ -127,7 +129,7 @@ pub(crate) async fn issue(context: Context) -> Done {
     report(
         &context,
         rows,
-        "copy each certificate to its member or client, then run `mainstay cert rotate-ca finish`",
+        "copy each certificate to its member or client. Restart the clients that stay connected, such as kube-apiserver.\n       Then run `mainstay cert rotate-ca finish`",
     )?;
     goal.reached()
 }
@@ -136,25 +138,19 @@ pub(crate) async fn issue(context: Context) -> Done {
 fn signed_by(folder: &Folder, authority: &[u8]) -> Done<Vec<String>> {
     let mut names = Vec::new();
     for name in folder.names()?.into_iter().filter(|name| name != AUTHORITY) {
-        if issuer_bytes(&folder.certificate(&folder.certificate_of(&name))?) == subject_bytes(authority) {
+        if has_signed(authority, &folder.certificate(&folder.certificate_of(&name))?) {
             names.push(name);
         }
     }
     Ok(names)
 }
 
-fn sign_again(folder: &Folder, authority: &Authority, name: &str, ends: i64) -> Done<Row> {
-    let pair = folder.pair(name)?;
-    let earlier = folder.certificate(&pair.certificate)?;
-    let again = authority.sign_again(&earlier, &folder.key_of(&pair)?, ends)?;
-    revoke::keep_earlier(folder, name, &earlier)?;
-    folder.replace(&pair.certificate, &again.pem())?;
-    Ok(row(&pair.certificate, &folder.facts(&pair.certificate)?))
-}
-
-/// Step 3: removes the old authority.
+/// Step 3: removes the old authority. When it is repeated, it checks that the members have done so too.
 pub(crate) async fn finish(context: Context) -> Done {
     let folder = folder(&context);
+    if new_authority(&folder)?.is_none() && !folder.below(RETIRED).files()?.is_empty() {
+        return check_finished(&context, &folder).await;
+    }
     let new = begun(&folder)?;
     if !has_issued(&folder)? {
         return Err(Failed::new("the new authority has not signed the certificates yet")
@@ -162,69 +158,44 @@ pub(crate) async fn finish(context: Context) -> Done {
     }
     let next = folder.below(NEXT);
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
-    let mut ready = Goal::new();
-    let members = ask(&context, &mut ready).await?;
-    let shows_old = |found: &Authorities| found.own_issuers.iter().any(|issuer| *issuer != id_of(&new));
-    note_if(
-        &mut ready,
-        &members,
-        shows_old,
-        "the old certificate is still in use",
-        "copy each member's certificate to it",
-    );
+    let mut evidence = Evidence::gather(&context, &context.connect().await?).await?;
+    evidence.check_members(&Authority::open(&folder)?).await;
     if !context.flags.get(flag::YES) {
-        let has_old_client = |found: &Authorities| found.client_issuers.contains(&id_of(&previous));
-        let what = "a client has used its old certificate within the last hour";
-        let how = "let all clients connect with their new certificates; --yes goes on without them";
-        note_if(&mut ready, &members, has_old_client, what, how);
+        evidence.check_clients(&new, &previous);
         for name in signed_by(&folder, &previous)? {
             let how = "`mainstay cert rotate-ca issue`; --yes goes on without these certificates";
-            ready.left(format!("{name} has no certificate of the new authority"), how);
+            evidence.goal.left(format!("{name} has no certificate of the new authority"), how);
         }
     }
-    unchanged_unless(ready)?;
-    let mut trusted = folder.certificates(&folder.certificate_of(AUTHORITY))?;
-    trusted.retain(|certificate| subject_bytes(certificate) != subject_bytes(&previous));
-    folder.write_authorities(&trusted)?;
+    unchanged_unless(evidence.goal)?;
+    folder.below(RETIRED).keep(&previous)?;
+    folder.write_authorities(&other_authorities(&folder, &previous)?)?;
     folder.remove(next.dir())?;
     let rows = vec![row(&folder.certificate_of(AUTHORITY), &read_back(&new)?)];
-    report(&context, rows, "copy ca.crt to all members and clients")
+    report(
+        &context,
+        rows,
+        "copy ca.crt to all members and clients; until then they trust the old authority.\n       Then run `mainstay cert rotate-ca finish` again, which checks the members",
+    )
 }
 
-/// The name and the report of each member that gives one. The others are noted in `ready`: the next step would lock
-/// out a member that is down and lacks the files of this one.
-async fn ask(context: &Context, ready: &mut Goal) -> Done<Vec<(String, Authorities)>> {
-    let seen = survey::members(&context.connect().await?).await?;
-    let mut reports = reports::ask::<Authorities>(&context.settings()?, &seen, Route::Authorities).await;
-    let mut members = Vec::new();
-    for one in &seen {
-        let Some(index) = reports.iter().position(|(id, _)| *id == one.id) else {
-            let why = one
-                .status
-                .as_ref()
-                .err()
-                .map_or("it runs etcd or an earlier release", |absence| &absence.reason);
-            let what = format!("{} does not say which authorities it uses: {why}", one.title());
-            ready.left(what, "`mainstay status`; all members must answer");
-            continue;
-        };
-        members.push((one.label(), reports.swap_remove(index).1));
+async fn check_finished(context: &Context, folder: &Folder) -> Done {
+    let authority = Authority::open(folder)?;
+    let mut evidence = Evidence::gather(context, &context.connect().await?).await?;
+    let retired = folder.below(RETIRED).files()?.into_iter().map(|file| folder.certificate(&file));
+    evidence.check_retired(folder, &retired.collect::<Done<Vec<_>>>()?).await?;
+    let checked = evidence.labels();
+    evidence.goal.reached()?;
+    if context.format == Format::Plain {
+        return output::say(format!(
+            "the rotation is complete: the old authority is no longer trusted at {checked}\n"
+        ));
     }
-    Ok(members)
-}
-
-fn note_if(
-    ready: &mut Goal,
-    members: &[(String, Authorities)],
-    is_behind: impl Fn(&Authorities) -> bool,
-    what: &str,
-    how: &str,
-) {
-    let behind: Vec<&str> =
-        members.iter().filter(|(_, found)| is_behind(found)).map(|(name, _)| name.as_str()).collect();
-    if !behind.is_empty() {
-        ready.left(format!("{what} at {}", behind.join(", ")), how);
-    }
+    output::rows(
+        context.format,
+        HEADS,
+        vec![row(&folder.certificate_of(AUTHORITY), &read_back(&authority.certificate)?)],
+    )
 }
 
 /// Refuses a step unless the one before has reached its goal everywhere.

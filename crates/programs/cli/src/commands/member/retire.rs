@@ -1,48 +1,111 @@
-//! Takes the permissions of root from the certificate of a member that is removed.
+//! Bars the certificates of a member that is removed.
 
 use client::Client;
-use doctor::Authorities;
+use doctor::{Authorities, trust::Mark};
 use keyspace::Own;
 use proto::etcdserverpb as pb;
 use routes::Route;
 
-use crate::{commands::reports, fail::Done, output::quoted};
+use crate::{
+    commands::reports,
+    fail::Done,
+    output::{eprint_text, quoted},
+};
 
-/// Writes the key that members read, if they have `--certs-dir` and certificates with their own names. Returns whether it
-/// did. The key has no effect while the cluster lists the member, so it may be written before a removal that fails.
-pub(super) async fn mark(client: &Client, member: &pb::Member, members: &[pb::Member]) -> Done<bool> {
+/// A mark that was written.
+pub(super) struct Marked {
+    name: String,
+    /// The value before, if the name was removed earlier.
+    earlier: Option<bytes::Bytes>,
+    /// Whether another member has the name, whose certificate a time could not tell from this one's.
+    is_shared: bool,
+}
+
+/// Writes the key that members read, if they have `--certs-dir` and certificates with their own names.
+/// The key has no effect while the cluster lists the member, so it may be written before a removal that fails.
+pub(super) async fn mark(
+    client: &Client,
+    member: &pb::Member,
+    members: &[pb::Member],
+) -> Done<Option<Marked>> {
     if member.name.is_empty() || member.peer_ur_ls.iter().all(|url| !url.starts_with("https://")) {
-        return Ok(false);
+        return Ok(None);
     }
     let reports = reports::ask_endpoints::<Authorities>(client.settings(), Route::Authorities).await;
+    if reports.is_empty() {
+        eprint_text(
+            "Not checked: whether the members can bar a certificate. This one works until it is revoked\n",
+        );
+    }
     let mut names = reports.into_iter().filter_map(|report| report.member_name);
     if !names.any(|name| members.iter().any(|one| one.name == name)) {
-        return Ok(false);
+        return Ok(None);
     }
-    client.put(pb::PutRequest { key: key(&member.name).into(), ..Default::default() }).await?;
-    Ok(true)
+    let request = pb::RangeRequest { key: key(&member.name).into(), ..Default::default() };
+    let earlier = client.range(request).await?.kvs.pop().map(|row| row.value);
+    let mut mark = Mark::parse(earlier.as_deref().unwrap_or_default());
+    let is_shared = members.iter().any(|other| other.name == member.name && other.id != member.id);
+    if !is_shared {
+        mark.0.push((member.id, backup::clock().0));
+    }
+    put(client, &member.name, mark.encode().into()).await?;
+    Ok(Some(Marked { name: member.name.clone(), earlier, is_shared }))
 }
 
-/// Takes the mark back.
-pub(super) async fn unmark(client: &Client, name: &str) -> Done {
-    client.delete(pb::DeleteRangeRequest { key: key(name).into(), ..Default::default() }).await?;
+impl Marked {
+    /// Takes the mark back.
+    pub(super) async fn unmark(&self, client: &Client) -> Done {
+        if let Some(earlier) = &self.earlier {
+            return put(client, &self.name, earlier.clone()).await;
+        }
+        client.delete(pb::DeleteRangeRequest { key: key(&self.name).into(), ..Default::default() }).await?;
+        Ok(())
+    }
+
+    /// What to do if it is not known whether the member was removed.
+    pub(super) fn cure(&self) -> String {
+        // Deleting the key would also lift the bar of a predecessor.
+        let first = if self.earlier.is_some() {
+            format!("`mainstay cert revoke {} --replaced` and ", quoted(&self.name))
+        } else {
+            String::new()
+        };
+        format!(
+            "the same command again; or, if the member stays, {first}`mainstay del {}`",
+            quoted(&key(&self.name))
+        )
+    }
+
+    /// Whether the command has connected with the certificate that it bars.
+    pub(super) fn bars(&self, client: &Client) -> bool {
+        let own = client
+            .settings()
+            .tls
+            .cert
+            .as_ref()
+            .and_then(|file| tls::der::common_name(tls::certificates(file).ok()?.first()?));
+        !self.is_shared && own.as_ref() == Some(&self.name)
+    }
+
+    pub(super) fn advice(&self) -> String {
+        let name = quoted(&self.name);
+        if self.is_shared {
+            return format!(
+                "its certificate still works, because another member has its name: run `mainstay cert revoke {name} --replaced`\n"
+            );
+        }
+        format!(
+            "its certificates are barred; `mainstay cert revoke {name}` makes that final.\n\
+             A successor with this name needs a new key, from `mainstay cert member {name} HOST --overwrite`\n"
+        )
+    }
+}
+
+async fn put(client: &Client, name: &str, value: bytes::Bytes) -> Done {
+    client.put(pb::PutRequest { key: key(name).into(), value, ..Default::default() }).await?;
     Ok(())
-}
-
-/// The command that takes the mark back.
-pub(super) fn undo(name: &str) -> String {
-    format!("`mainstay del {}`", quoted(&key(name)))
 }
 
 fn key(name: &str) -> String {
     format!("{}{name}", Own::Removal.prefix())
-}
-
-pub(super) fn advice(name: &str) -> String {
-    format!(
-        "its certificate is no longer a member's. If the machine is given away, also run `mainstay cert revoke {}`;\n\
-         to let it join again, run {}\n",
-        quoted(name),
-        undo(name)
-    )
 }

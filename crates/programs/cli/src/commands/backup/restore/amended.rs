@@ -112,6 +112,18 @@ pub(super) fn warning(leased: u64, revision: i64, amendment: Option<&Amendment>)
     ))
 }
 
+/// The warning for a cluster with certificates. Even a whole backup may have ended before the last revocation.
+pub(super) fn revocations(amendment: Option<&Amendment>) -> String {
+    let end = if amendment.is_some_and(|later| !later.is_partial) {
+        "the end of the backup"
+    } else {
+        "the restored revision"
+    };
+    format!(
+        "Warning: certificates that were revoked after {end} may work again: once the cluster runs, run `mainstay cert sync` where ca.key is\n"
+    )
+}
+
 /// The warnings about what the later changes leave open.
 pub(super) fn doubts(amendment: &Amendment) -> String {
     let mut text = String::new();

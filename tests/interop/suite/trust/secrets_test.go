@@ -1,0 +1,200 @@
+package trust
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"mainstay.dev/tests/interop/starter"
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// mark is in each secret, near its start and its end, so that a shortened one is found too.
+const mark = "5ec2e7face"
+
+// password has no shape. It is known as one because a variable has it too.
+const password = "p" + mark + "!"
+
+var secrets = map[string]string{
+	"backup key":     strings.ToUpper("age-secret-key-1" + mark + strings.Repeat("q", 38) + mark),
+	"private key":    "-----BEGIN PRIVATE KEY-----\nMIGH" + mark + strings.Repeat("A", 50) + "\n" + strings.Repeat("B", 30) + mark + "\n-----END PRIVATE KEY-----",
+	"key in base64":  "Q" + mark + strings.Repeat("Zz", 10) + "+" + mark + "A=",
+	"key in hex":     mark + strings.Repeat("1b", 22) + mark,
+	"token":          "eyJhbGciOiJFUzI1NiJ9.eyJ" + mark + ".c2ln" + mark,
+	"URL with login": "http://ann:u" + mark + "@127.0.0.1:2379",
+	"password":       password,
+}
+
+// place is a flag of a program, and the way in which it gets the secret.
+type place struct{ program, flag, way string }
+
+// published are the flags whose values are names, which programs show and store by design. A member refuses a private key
+// even there; the other kinds could be names.
+var published = []string{"name", "zone"}
+
+func (s *site) places() (places []place) {
+	add := func(program, flag string, ways ...string) {
+		for _, way := range ways {
+			if way != "file" || regexp.MustCompile(`file|cert|key|config|ca$|log$|from`).MatchString(flag) {
+				places = append(places, place{program, flag, way})
+			}
+		}
+	}
+	for _, program := range []string{"server", "apiserver", "grpc-proxy start", "gateway start"} {
+		for _, found := range regexp.MustCompile(`(?m)^ +--([a-z][a-z0-9-]+)`).FindAllStringSubmatch(s.run(program+" --help"), -1) {
+			add(program, found[1], "flag", "file")
+			if program == "server" {
+				add(program, found[1], "ETCD_", "configuration")
+			}
+		}
+	}
+	commands, err := os.ReadFile("../../../compat/recorded/commands.txt")
+	s.check(err)
+	shared := map[string]bool{}
+	for _, found := range regexp.MustCompile(`(?m)^(\w+)(?: -\w)? --(\S+)`).FindAllStringSubmatch(string(commands), -1) {
+		shared[found[1]+found[2]] = true
+	}
+	for _, found := range regexp.MustCompile(`(?m)^(mainstay|etcdctl|etcdutl) ([a-z][a-z -]*?)(?: -\w)? --(\S+) VALUE`).FindAllStringSubmatch(string(commands), -1) {
+		tool, flag := found[1], found[3]
+		program := strings.TrimPrefix(tool+" "+found[2], "mainstay ")
+		// The flags that all commands share are tried with one of them.
+		if !shared[tool+flag] {
+			add(program, flag, "flag", "file")
+		} else if found[2] == "get" || found[2] == "hashkv" {
+			add(program, flag, "flag", "file", strings.ToUpper(tool)+"_")
+		}
+	}
+	for _, program := range []string{"", "server", "apiserver", "fleet", "kv import", "cert show", "etcdctl", "etcdutl snapshot status", "bbolt info"} {
+		places = append(places, place{program, "", "flag"}, place{program, "", "file"})
+	}
+	return places
+}
+
+// TestSecrets gives a secret of each kind to every flag, variable and file, or to one of TRUST_SAMPLE of them.
+func TestSecrets(t *testing.T) {
+	t.Parallel()
+	if !harness.Inside(t) {
+		return
+	}
+	s := newSite(t, 0)
+	// A secret may be taken for a host name. The namespace has no route, and its resolver is on its own loopback.
+	s.write("resolv.conf", []byte("nameserver 127.0.0.1\n"))
+	s.check(syscall.Mount(s.path("resolv.conf"), "/etc/resolv.conf", "", syscall.MS_BIND, ""))
+	store := starter.Run(t, exec.Command(s.binary, "server", "--data-dir", s.path("store")))
+	s.awaitLog(&machine{process: store}, ready)
+
+	// Most cases wait, for a start or for a server that is not there.
+	idle := make(chan worker, 6)
+	for n := range cap(idle) {
+		idle <- worker{&site{T: t, dir: t.TempDir(), binary: s.binary}, fmt.Sprint("127.0.1.", n+1)}
+	}
+	var cases sync.WaitGroup
+	defer cases.Wait()
+	known := place{"server", "backup-encrypt-to", "ETCD_"}
+	s.check(unless(strings.Contains(worker{s, "127.0.0.2"}.output(known, "x"+mark), mark), "the test does not see what a program quotes"))
+	places, tried := s.places(), 0
+	s.check(unless(len(places) > 800 && slices.Contains(places, known), "only %d places were found", len(places)))
+	random := rand.New(rand.NewPCG(uint64(number("TRUST_SEED", 1)), 0))
+	leak := regexp.MustCompile(`(?i).{0,120}` + mark + `.{0,40}`)
+	for _, at := range places {
+		for _, kind := range slices.Sorted(maps.Keys(secrets)) {
+			isRefused := at.program == "server" && strings.HasSuffix(kind, " key")
+			if random.IntN(number("TRUST_SAMPLE", 150)) > 0 && at != known || slices.Contains(published, at.flag) && !isRefused {
+				continue
+			}
+			tried++
+			w := <-idle
+			cases.Go(func() {
+				defer func() { idle <- w }()
+				if out := w.output(at, secrets[kind]); strings.Contains(strings.ToLower(out), mark) {
+					t.Errorf("%v shows a %s: %s", at, kind, leak.FindString(out))
+				}
+			})
+		}
+	}
+	t.Logf("%d cases in %d places", tried, len(places))
+}
+
+// worker has a directory and an address for one case at a time.
+type worker struct {
+	*site
+	host string
+}
+
+func (s worker) url() string { return "http://" + s.host + ":3379" }
+
+// output returns all that a program prints or serves.
+func (s worker) output(at place, secret string) string {
+	s.check(os.RemoveAll(s.path("case")))
+	s.write("case/given", []byte(secret+"\n"))
+	settings := maps.Clone(map[string]map[string]string{
+		"server":           {"listen-client-urls": s.url(), "advertise-client-urls": s.url(), "listen-peer-urls": "http://" + s.host + ":3380"},
+		"apiserver":        {"etcd-servers": "http://127.0.0.1:2379", "cert-dir": "api", "bind-address": s.host},
+		"grpc-proxy start": {"endpoints": "127.0.0.1:2379", "listen-addr": s.host + ":3379"},
+		"gateway start":    {"listen-addr": s.host + ":3379"},
+	}[at.program])
+	delete(settings, at.flag)
+	args, variables := strings.Fields(at.program), []string{"HOME=" + s.path("case"), "TMPDIR=" + s.path("case"), "SHOP_PASSWORD=" + password}
+	for name, value := range settings {
+		args = append(args, "--"+name+"="+value)
+	}
+	flag := strings.TrimPrefix("--"+at.flag+"=", "--=")
+	switch at.way {
+	case "flag":
+		args = append(args, flag+secret)
+	case "file":
+		args = append(args, flag+"given")
+	case "configuration":
+		settings[at.flag] = secret
+		text, _ := json.MarshalIndent(settings, "", " ")
+		s.write("case/given", text)
+		args = []string{"server", "--config-file=given"}
+	default:
+		variables = append(variables, at.way+strings.ToUpper(strings.ReplaceAll(at.flag, "-", "_"))+"="+secret)
+	}
+	out := s.observe(args, variables)
+	// A command checks its arguments before it uses its flags.
+	for n, last := 0, out; n < 2 && regexp.MustCompile(`(?m)^Error: .*(arguments?|arg\(s\)|needs|missing)`).MatchString(last); n++ {
+		args = append(args, "a")
+		last = s.observe(args, variables)
+		out += last
+	}
+	return out
+}
+
+// observe runs a program until it ends, serves, or has had its time.
+func (s worker) observe(args, variables []string) string {
+	cmd := exec.Command(s.binary, args...)
+	cmd.Dir, cmd.Env = s.path("case"), variables
+	process, err := starter.Start(cmd, starter.Options{Log: s.path("case/output")})
+	s.check(err)
+	defer process.Kill()
+	_, _ = process.AwaitLog(s.Context(), 4*time.Second, "("+ready+"|(?i:is served at|listening|ready to proxy))")
+	var served []byte
+	if args[0] == "server" && process.Running() && strings.Contains(process.Log(), ready) {
+		for _, path := range []string{"/metrics", "/debug/vars", "/mainstay/findings", "/mainstay/backup", "/mainstay/encryption"} {
+			page, _ := get(nil, s.url()+path)
+			served = append(served, page...)
+		}
+		_ = exec.CommandContext(harness.Context(s, time.Minute), s.binary, "debug", s.path("case/report"), "--endpoints", s.url()).Run()
+		archive, _ := os.ReadFile(s.path("case/report"))
+		if files, err := gzip.NewReader(bytes.NewReader(archive)); err == nil {
+			content, _ := io.ReadAll(files)
+			served = append(served, content...)
+		}
+	}
+	return fmt.Sprintf("%s\n%s", process.Log(), served)
+}
