@@ -25,7 +25,7 @@ use routes::{Mount, Route};
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
 use serve::{Acceptor, Answer, Listen, RemovedMembers, Routes, Sockets, TlsSide};
-use tls::{Loaded, distrust::Distrust, issued};
+use tls::{Loaded, distrust::Distrust, issued, watched::HUNG_AFTER};
 use ui::Site;
 
 use self::{clients::Clients, stored::Follower};
@@ -136,6 +136,17 @@ impl Trust {
         for acceptor in &self.acceptors {
             acceptor.refreshed().await;
         }
+    }
+
+    /// The same for a thread that may block. It waits until the files count as hung.
+    pub(crate) fn refresh_blocking(&self) {
+        let (done, looked) = mpsc::channel::<()>();
+        for acceptor in &self.acceptors {
+            let done = done.clone();
+            acceptor.files.look(move || drop(done));
+        }
+        drop(done);
+        let _ = looked.recv_timeout(HUNG_AFTER);
     }
 
     fn ports(&self) -> Ports {

@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// A look that takes longer is not waited for.
 pub const LOOK_TIME_MAX: Duration = Duration::from_secs(1);
 /// A look that takes longer is reported.
-const HUNG_AFTER: Duration = Duration::from_secs(5);
+pub const HUNG_AFTER: Duration = Duration::from_secs(5);
 /// Delay before retrying changed files that failed to load. The failure may be transient: file descriptors
 /// ran out, or a file was read while it was being written.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);

@@ -85,6 +85,7 @@ impl Certificates {
 
     /// The findings, without the affected member. Ports with the same files give equal ones.
     pub(super) fn examine(&self) -> Vec<Finding> {
+        self.trust.refresh_blocking();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed();
         let clients = self.recent_clients();
         let mut found = Vec::new();
