@@ -199,6 +199,7 @@ impl Trust {
         TrustReport {
             ports: self.ports(),
             lists: self.distrust.revocations().applied,
+            bars: self.members.map(|_| self.distrust.bars().before),
             certificates: self.acceptors.iter().filter_map(own).collect(),
             files_error: self.acceptors.iter().find_map(|acceptor| acceptor.files.error()),
             clients,

@@ -79,6 +79,11 @@ impl Distrust {
         state.bars = bars;
     }
 
+    /// A copy of the bars.
+    pub fn bars(&self) -> Bars {
+        self.read().bars.clone()
+    }
+
     /// A copy of the lists.
     pub fn revocations(&self) -> Revocations {
         self.read().revocations.clone()

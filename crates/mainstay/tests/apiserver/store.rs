@@ -158,7 +158,7 @@ fn the_address_comes_first_and_can_be_used_at_once() {
     let authority = fs::read_to_string(api.dir.path().join("data/kubernetes/ca.crt")).unwrap();
     assert_eq!(published["data"]["client-ca-file"], authority);
     // A client that hangs up during its handshake.
-    drop(std::net::TcpStream::connect(&api.address).unwrap());
+    std::io::Write::write_all(&mut std::net::TcpStream::connect(&api.address).unwrap(), &[0x16]).unwrap();
     let log = until(|| fs::read_to_string(&log).ok().filter(|log| log.contains("rejected connection")));
     assert!(!log.contains(r#""level":"info""#), "{log}");
 }

@@ -22,10 +22,9 @@ mod standing;
 
 pub use credential::Credential;
 use origin::OriginError;
-pub use standing::RemovedMembers;
 pub(crate) use standing::Standing;
 
-use crate::{config::Listen, handshakes::Handshakes};
+use crate::{config::Listen, handshakes::Handshakes, removed_members::RemovedMembers};
 
 /// Timeout of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -48,6 +48,8 @@ pub struct TrustReport {
     pub ports: Ports,
     /// The ids of the revocation lists that it applies where their authority is trusted.
     pub lists: BTreeSet<String>,
+    /// With `--certs-dir`: the names of removed members, with the time before which their keys are barred.
+    pub bars: Option<BTreeMap<String, u64>>,
     /// The certificates that it shows.
     pub certificates: Vec<Der>,
     /// Why its files cannot be used as they are now.

@@ -127,7 +127,7 @@ func TestAJoinerLearnsThatItIsBarred(t *testing.T) {
 	s.stop(db3)
 	s.refused("cert revoke db3", "would cut off db3")
 	s.insist("member remove db3 --yes --if-exists")
-	s.await(func() error { return unless(!works(s.pair("db3"), s.machines[0].client), "db3 is not barred") })
+	s.expect(s.pair("db3"), false)
 	s.check(os.RemoveAll(s.path("db3/data")))
 	s.spawn(db3, "--join=https://"+s.machines[0].client)
 	s.awaitLog(db3, "A successor needs a new key")

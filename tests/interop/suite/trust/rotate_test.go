@@ -60,6 +60,11 @@ func TestEvidenceSurvivesARestart(t *testing.T) {
 	s.start(db1)
 	s.expect(s.pair("shop"), true)
 	s.run("cert rotate-ca finish")
+
+	open = s.connect(old, db1)
+	s.equip(db1)
+	s.run("cert rotate-ca finish")
+	s.check(unless(ask(open) != nil, "a connection has outlived its authority"))
 }
 
 func TestANamesakeDoesNotHideTheEndOfAnAuthority(t *testing.T) {

@@ -2,12 +2,10 @@
 //! a revocation that is stored in the cluster does.
 
 use std::{
-    collections::BTreeSet,
-    sync::{Arc, RwLock, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
-use os::IgnorePoison;
 use rustls::{
     CertificateError, Error,
     pki_types::{CertificateDer, UnixTime},
@@ -20,21 +18,6 @@ use super::Acceptor;
 /// The time between two checks of a connection.
 const INTERVAL: Duration = Duration::from_secs(2);
 const REMOVED: &str = "tls: the member of this certificate was removed";
-
-/// The common names of member certificates that no longer count as such. Clones share their state.
-#[derive(Clone, Debug, Default)]
-pub struct RemovedMembers(Arc<RwLock<BTreeSet<String>>>);
-
-impl RemovedMembers {
-    /// Replaces the names.
-    pub fn set(&self, names: BTreeSet<String>) {
-        *self.0.write().ignore_poison() = names;
-    }
-
-    pub(super) fn contains(&self, name: &str) -> bool {
-        self.0.read().ignore_poison().contains(name)
-    }
-}
 
 /// What the handshake of a connection has accepted.
 pub(crate) struct Standing {

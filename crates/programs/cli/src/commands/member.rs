@@ -268,6 +268,7 @@ pub(crate) async fn remove(context: Context) -> Done {
         );
     }
     if let Some(marked) = &marked {
+        marked.confirm(&client, &remaining, &mut goal).await;
         plain += &marked.advice();
     }
     output::one(context.format, row(&member), plain)?;

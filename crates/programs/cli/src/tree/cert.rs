@@ -135,6 +135,7 @@ static SYNC: Command<Run> = Command {
     short: "Store the directory's revocations in the cluster, and check each member",
     long: "Merge the revocations of the directory and of the cluster, write the result to both, and check that each member \
            applies it. Run it after a restore, after a revocation without endpoints, or when a member is back.",
+    example: "  mainstay cert sync --endpoints db1",
     flags: &[DIR, flag::FORCE.help("go on although the list has a current member or the last root"), OFFLINE],
     positional: Positional::Never,
     action: run!(cert::revoke::sync),
@@ -147,6 +148,7 @@ static RESET: Command<Run> = Command {
     short: "Make a stopped member ignore the revocation lists that it has applied",
     long: "Make a stopped member ignore all revocation lists that it has applied so far, in its files and in the cluster. \
            This is the way back if a revocation has locked everybody out. Later lists apply as usual.",
+    example: "  mainstay cert reset /var/lib/mainstay/data",
     flags: &[flag::DRY_RUN.help("only show what would be done"), flag::YES.help("do not ask")],
     positional: Positional::Exactly(1),
     action: run!(cert::reset::run),

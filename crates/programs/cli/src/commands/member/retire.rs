@@ -1,13 +1,19 @@
 //! Bars the certificates of a member that is removed.
 
+use std::time::Instant;
+
 use client::Client;
-use doctor::{Authorities, trust::Mark};
+use doctor::{
+    Authorities, Seen,
+    trust::{Mark, TrustReport},
+};
 use keyspace::Own;
 use proto::etcdserverpb as pb;
 use routes::Route;
 
 use crate::{
-    commands::reports,
+    change::Goal,
+    commands::{reports, space_pages},
     fail::Done,
     output::{eprint_text, quoted},
 };
@@ -15,6 +21,7 @@ use crate::{
 /// A mark that was written.
 pub(super) struct Marked {
     name: String,
+    time: u64,
     /// The value before, if the name was removed earlier.
     earlier: Option<bytes::Bytes>,
     /// Whether another member has the name, whose certificate a time could not tell from this one's.
@@ -45,11 +52,12 @@ pub(super) async fn mark(
     let earlier = client.range(request).await?.kvs.pop().map(|row| row.value);
     let mut mark = Mark::parse(earlier.as_deref().unwrap_or_default());
     let is_shared = members.iter().any(|other| other.name == member.name && other.id != member.id);
+    let time = backup::clock().0;
     if !is_shared {
-        mark.0.push((member.id, backup::clock().0));
+        mark.0.push((member.id, time));
     }
     put(client, &member.name, mark.encode().into()).await?;
-    Ok(Some(Marked { name: member.name.clone(), earlier, is_shared }))
+    Ok(Some(Marked { name: member.name.clone(), time, earlier, is_shared }))
 }
 
 impl Marked {
@@ -85,6 +93,28 @@ impl Marked {
             .as_ref()
             .and_then(|file| tls::der::common_name(tls::certificates(file).ok()?.first()?));
         !self.is_shared && own.as_ref() == Some(&self.name)
+    }
+
+    /// Waits until the members that answer apply the bar. The others do so before they serve clients again.
+    pub(super) async fn confirm(&self, client: &Client, members: &[Seen], goal: &mut Goal) {
+        if self.is_shared {
+            return;
+        }
+        let settings = space_pages::logged_in(client);
+        let deadline = Instant::now() + settings.dial_timeout;
+        for member in members.iter().filter(|one| one.status.is_ok()) {
+            while let Ok(Some(TrustReport { bars: Some(bars), .. })) =
+                space_pages::at(&member.endpoint, &settings, Route::Trust.path()).await
+                && bars.get(&self.name) < Some(&self.time)
+            {
+                if Instant::now() > deadline {
+                    let what = format!("{} still accepts the removed member's certificate", member.title());
+                    goal.left(what, "`mainstay status`: it is behind, or cut off from the others");
+                    break;
+                }
+                tokio::time::sleep(super::RETRY).await;
+            }
+        }
     }
 
     pub(super) fn advice(&self) -> String {

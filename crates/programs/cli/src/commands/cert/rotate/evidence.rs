@@ -1,6 +1,9 @@
 //! What the members can show about the progress of a rotation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
 
 use client::Client;
 use doctor::trust::{ClientUse, Der, TrustReport};
@@ -28,6 +31,8 @@ use crate::{
 
 /// Records that began after the rotation count once they cover this many milliseconds.
 const RECORDED_MIN: u64 = 3600 * 1000;
+/// How long a member may take to end the connections of an authority that it no longer trusts.
+const CLOSING_TIME: Duration = Duration::from_secs(5);
 /// The most clients that a refusal names.
 const NAMED_MAX: usize = 20;
 
@@ -180,7 +185,33 @@ impl Evidence {
             "copy ca.crt to all members; restart those that run etcd",
         )
         .await;
+        self.check_closed(&keys).await;
         Ok(())
+    }
+
+    /// No connection may outlive the authority of its certificate.
+    async fn check_closed(&mut self, keys: &[String]) {
+        let is_old =
+            |client: &ClientUse| client.open > 0 && client.authority.iter().any(|key| keys.contains(key));
+        let deadline = Instant::now() + CLOSING_TIME;
+        for member in &mut self.members {
+            while let Some(client) =
+                member.report().and_then(|report| report.clients.iter().find(|one| is_old(one)))
+            {
+                if Instant::now() > deadline {
+                    self.goal.left(
+                        format!("{} from {} is still connected to {} with an old certificate", shown(client.name.as_bytes()), client.host, member.label()),
+                        "restart that member if it has etcd's flags; with --certs-dir, the new ca.crt ends such connections",
+                    );
+                    break;
+                }
+                tokio::time::sleep(CLOSING_TIME / 20).await;
+                member.ask_again().await;
+                if let Answer::Silent(why) = &member.answer {
+                    note_unknown(&mut self.goal, member, why);
+                }
+            }
+        }
     }
 }
 
