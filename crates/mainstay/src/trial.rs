@@ -254,5 +254,6 @@ fn print_report(record: &Record, is_running: bool, options: &Options) {
 
 /// Writes a line to standard error. It may quote a server.
 fn tell(text: &str) {
-    let _ = io::stderr().write_all(usertext::escape::controls(format!("{text}\n")).as_bytes());
+    let _ = io::stderr()
+        .write_all(usertext::escape::controls(format!("{}\n", usertext::secret::scrub(text))).as_bytes());
 }
