@@ -5,7 +5,7 @@ import { news, view } from './cluster.js';
 import { commands, shellWord } from './commands.js';
 import { cards, fact, h, heading, part, repeat, show } from './dom.js';
 import { backupState } from './state.js';
-import { counted, number, plain, prose, sentence, size, time, when } from './text.js';
+import { counted, number, plain, prose, sentence, size, time, when, withMoments } from './text.js';
 
 /** @typedef {import('./cluster.js').Answer} Answer */
 /** Times are in milliseconds since 1970, by the clock of the member. */
@@ -91,7 +91,7 @@ export async function backups(main, _path, signal) {
  * @param {Answer} answer
  */
 export const answerLines = ({ details, next }) => [
-  h('ul', { class: 'plain note' }, ...details.map((line) => h('li', {}, prose(sentence(line))))),
+  h('ul', { class: 'plain note' }, ...details.map((line) => h('li', {}, prose(sentence(withMoments(line)))))),
   next !== '' && h('p', { class: 'next' }, h('strong', {}, 'What to do: '), prose(`${next}.`)),
 ];
 

@@ -120,6 +120,12 @@ const MOMENT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short'
 export const when = (millis) => h('time', { datetime: new Date(millis).toISOString() }, MOMENT.format(millis));
 
 /**
+ * A text of a member, with its times in the format of the page.
+ * @param {string} text
+ */
+export const withMoments = (text) => text.replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (iso) => (Number.isNaN(Date.parse(iso)) ? iso : MOMENT.format(Date.parse(iso))));
+
+/**
  * The time of day in UTC.
  * @param {number} millis since 1970
  */
