@@ -97,6 +97,7 @@ fn tables(
     let groups = discovery::groups(&kubernetes)?;
     let types = types::Types::read(&mut source, &groups)?;
     let [schemas, unions, returned] = schemas::tables(&kubernetes, &groups, &types)?;
+    let stored = types.stored(&mut source, &read(&crate::root()?.join(DATA).join("stored-versions.tsv"))?)?;
     let roles = roles::lines(&kubernetes)?;
     let older_roles = older::roles_table(&releases, &roles)?;
     releases.push(older::Release::new(version, kubernetes.clone())?);
@@ -106,6 +107,8 @@ fn tables(
         ("resources.tsv", discovery::resources_table(&kubernetes, &groups)?),
         ("kinds.tsv", types.kinds_table()),
         ("fields.tsv", types.fields_table()),
+        ("stored-kinds.tsv", stored.kinds_table()),
+        ("stored-fields.tsv", stored.fields_table()),
         ("atomic-types.txt", types.atomic_list()),
         ("schemas.tsv", schemas),
         ("unions.tsv", unions),

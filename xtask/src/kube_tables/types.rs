@@ -1,5 +1,7 @@
 //! The kinds of the served groups, and every struct that they contain.
 
+mod stored;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};

@@ -6,6 +6,7 @@ mod members;
 mod projection;
 mod request;
 mod stored;
+mod upgrade;
 
 use kube_json::Value;
 
@@ -18,6 +19,7 @@ pub use self::{
     stored::{
         Raw, has_same_content, is_sealed, load, message, put_json, put_whole_json, store, stored_footprint,
     },
+    upgrade::{read_stored, rewrite_stored},
 };
 use crate::{
     catalog::{Resource, split_api_version},

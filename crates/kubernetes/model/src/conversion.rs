@@ -1,6 +1,7 @@
 //! Conversions between the versions of built-in kinds.
 
 mod autoscalers;
+pub(crate) mod older;
 
 pub use autoscalers::ANNOTATIONS as AUTOSCALER_ANNOTATIONS;
 use kube_json::{Map, Value, json};

@@ -1,5 +1,7 @@
 //! Sets the default values of built-in kinds, which are listed in `data/defaults.tsv`.
 
+pub mod on_read;
+
 use kube_json::{Map, Value};
 
 use crate::{

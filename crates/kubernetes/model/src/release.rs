@@ -21,9 +21,11 @@ const RULE_GATES: &[&str] = &[
     "HPAScaleToZero",
     "ImageVolume",
     "InPlacePodLevelResourcesVerticalScaling",
+    "ManifestBasedAdmissionControlConfig",
     "MaxUnavailableStatefulSet",
     "MutablePodResourcesForSuspendedJobs",
     "MutableSchedulingDirectivesForSuspendedJobs",
+    "MutatingAdmissionPolicy",
     "PodLevelResourcesFixDefaulting",
     "PodTopologyLabelsAdmission",
     "RelaxedServiceNameValidation",
@@ -64,7 +66,7 @@ pub fn binary_is_at_least(minor: u32) -> bool {
 }
 
 /// The versions from which the tables come, in ascending order.
-fn versions() -> impl Iterator<Item = &'static str> {
+pub fn versions() -> impl Iterator<Item = &'static str> {
     tables::OLDER_RELEASES.lines().chain(tables::RELEASE.lines())
 }
 
@@ -177,7 +179,7 @@ impl Release {
         &self.version
     }
 
-    pub(crate) fn minor(&self) -> u32 {
+    pub fn minor(&self) -> u32 {
         self.minor
     }
 

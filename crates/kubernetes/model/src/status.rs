@@ -242,7 +242,10 @@ impl Status {
     }
 
     pub fn too_many_requests() -> Status {
-        Status::new(429, "TooManyRequests", "Too many requests, please try again later.")
+        Status {
+            details: Some(Box::new(Details { retry_after: 1, ..Details::default() })),
+            ..Status::new(429, "TooManyRequests", "Too many requests, please try again later.")
+        }
     }
 
     /// The requested revision does not exist yet.

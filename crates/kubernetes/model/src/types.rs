@@ -165,6 +165,8 @@ pub struct Types {
     row_kinds: Vec<Kind>,
     by_name: HashMap<&'static str, TypeId, FixedState>,
     by_kind: BTreeMap<(&'static str, &'static str, &'static str), TypeId>,
+    /// The same for the versions that occur only in stores.
+    by_older_kind: BTreeMap<(&'static str, &'static str, &'static str), TypeId>,
 }
 
 impl Types {
@@ -184,6 +186,13 @@ impl Types {
     pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<TypeId> {
         // The type annotation allows keys with a shorter lifetime.
         let kinds: &BTreeMap<(&str, &str, &str), TypeId> = &self.by_kind;
+        kinds.get(&(group, version, kind)).copied()
+    }
+
+    /// The type of a kind in a version that Kubernetes has stored, and that is not served.
+    pub fn of_older_kind(&self, api_version: &str, kind: &str) -> Option<TypeId> {
+        let (group, version) = api_version.split_once('/')?;
+        let kinds: &BTreeMap<(&str, &str, &str), TypeId> = &self.by_older_kind;
         kinds.get(&(group, version, kind)).copied()
     }
 
@@ -223,7 +232,8 @@ impl Types {
 
     fn read() -> Types {
         let mut types = Types::default();
-        let fields: Vec<tables::Row> = tables::rows(tables::FIELDS).collect();
+        let fields: Vec<tables::Row> =
+            tables::rows(tables::FIELDS).chain(tables::rows(tables::STORED_FIELDS)).collect();
         let names: BTreeSet<&str> = fields.iter().map(|row| row.get(0)).collect();
         for name in names {
             types.by_name.insert(name, types.all.len());
@@ -255,7 +265,7 @@ impl Types {
                 mark: mark(name),
                 kind,
                 pointer,
-                omit: row.get(3) == "o",
+                omit: row.get(3) == "o" && !is_always_shown(row.get(0), name),
                 inline: row.get(1) == "<inline>",
                 number: row.get(4).parse().unwrap_or_default(),
                 merging: Merging::of_row(row),
@@ -274,6 +284,10 @@ impl Types {
                 fields: flat.into_values().collect(),
             };
             ty.atomic = atomic.contains(ty.name);
+            // Otherwise the encoder would write an empty struct for a field that the release does not have.
+            for field in ty.fields.iter_mut().filter(|field| matches!(field.kind, Kind::Struct(_))) {
+                field.pointer |= later.contains(&(ty.name, field.name));
+            }
             ty.fields.sort_by_key(|field| field.number);
             ty.fields.shrink_to_fit();
         }
@@ -291,9 +305,11 @@ impl Types {
         }
         let simple = fields.iter().map(|row| element_name(row.get(2)));
         types.kinds.extend(simple.filter_map(|name| Some((name, special(name)?))));
-        types.by_kind = tables::rows(tables::KINDS)
-            .filter_map(|row| Some(((row.get(0), row.get(1), row.get(2)), types.named(row.get(3))?)))
-            .collect();
+        [types.by_kind, types.by_older_kind] = [tables::KINDS, tables::STORED_KINDS].map(|table| {
+            tables::rows(table)
+                .filter_map(|row| Some(((row.get(0), row.get(1), row.get(2)), types.named(row.get(3))?)))
+                .collect()
+        });
         types
     }
 
@@ -415,6 +431,11 @@ impl Field {
                 _ => false,
             }
     }
+}
+
+/// Whether the release that is served writes an empty field that the newest one omits.
+fn is_always_shown(owner: &str, field: &str) -> bool {
+    (owner, field) == ("resource.v1.ResourceSliceSpec", "devices") && Release::current().minor() < 35
 }
 
 /// The innermost element type of a type such as `?[]core.v1.Container`.

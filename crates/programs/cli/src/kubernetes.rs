@@ -56,8 +56,8 @@ pub(crate) fn decode(value: &[u8]) -> Decoded {
         return Decoded::Unreadable("in CBOR".to_owned());
     }
     if value.starts_with(PROTOBUF) {
-        return match codec::read_body(Media::Protobuf, value, "", "") {
-            Ok(body) => Decoded::Object(body.object),
+        return match codec::read_stored(value) {
+            Ok(object) => Decoded::Object(object),
             // The decoder's message quotes the value, which may be a secret.
             Err(_) => Decoded::Unreadable("of a kind that this release does not know, or damaged".to_owned()),
         };
@@ -69,8 +69,11 @@ pub(crate) fn decode(value: &[u8]) -> Decoded {
     tree.filter(is_object).map_or(Decoded::Other, Decoded::Object)
 }
 
-/// Encodes an object in the format of a stored value.
+/// Encodes an object in the format and the version of the stored value from which it was decoded.
 pub(crate) fn encode(object: &Value, like: &[u8]) -> Result<Vec<u8>, String> {
+    if codec::read_stored(like).is_ok() {
+        return codec::rewrite_stored(like, object);
+    }
     let media = if like.starts_with(PROTOBUF) { Media::Protobuf } else { Media::Json };
     codec::write(media, object, false).map_err(|status| status.message)
 }

@@ -60,7 +60,8 @@ fn fields(table: &str, kinds: &str) -> String {
 #[test]
 fn tables_are_those_of_the_api_server() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let read = |name: &str| fs::read_to_string(root.join("../../kubernetes/model/data").join(name)).unwrap();
+    let file = |name: &str| fs::read_to_string(root.join("../../kubernetes/model/data").join(name)).unwrap();
+    let read = |name: &str| file(name) + file(&format!("stored-{name}")).split_once('\n').unwrap().1;
     let all_kinds = read("kinds.tsv");
     for (name, new) in
         [("kinds.tsv", kinds(&all_kinds)), ("fields.tsv", fields(&read("fields.tsv"), &all_kinds))]

@@ -86,15 +86,36 @@ fn type_of(kind: &str, version: &str) -> Option<TypeId> {
     TYPES.of_kind(group, number, kind).or_else(|| TYPES.named(&format!("meta.v1.{kind}")))
 }
 
+/// Like [`type_of`], and also knows the versions that occur only in stores.
+pub(super) fn stored_type_of(kind: &str, version: &str) -> Option<TypeId> {
+    TYPES.of_older_kind(version, kind).or_else(|| type_of(kind, version))
+}
+
 /// Estimates the memory that [`open_envelope`] needs.
 pub(super) fn envelope_footprint(bytes: &[u8], kind: &str, version: &str) -> usize {
     let Ok((named_version, named_kind, message)) = parts_of(bytes) else { return 0 };
-    let id = type_of(named_kind.as_deref().unwrap_or(kind), named_version.as_deref().unwrap_or(version));
+    let id =
+        stored_type_of(named_kind.as_deref().unwrap_or(kind), named_version.as_deref().unwrap_or(version));
     id.map_or(0, |id| footprint::of_message(id, message))
 }
 
 /// Decodes an object with at most `max` structures.
 pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, max: usize) -> Result<Value, String> {
+    open(bytes, kind, version, max, type_of)
+}
+
+/// Decodes a stored object, in its stored version.
+pub(super) fn open_stored(bytes: &[u8], kind: &str, version: &str) -> Result<Value, String> {
+    open(bytes, kind, version, usize::MAX, stored_type_of)
+}
+
+fn open(
+    bytes: &[u8],
+    kind: &str,
+    version: &str,
+    max: usize,
+    type_of: fn(&str, &str) -> Option<TypeId>,
+) -> Result<Value, String> {
     let (named_version, named_kind, message) = parts_of(bytes)?;
     let version = named_version.unwrap_or(version.into());
     let kind = named_kind.unwrap_or(kind.into());

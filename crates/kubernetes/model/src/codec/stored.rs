@@ -1,21 +1,25 @@
 //! The stored form of objects.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeSet, sync::LazyLock};
 
 use kube_json::{Map, Value};
 
 use super::{
-    envelope::{MAGIC, envelope, envelope_footprint, open_envelope, parts_of},
+    envelope::{MAGIC, envelope, envelope_footprint, open_stored, parts_of},
     json_line,
     members::{self, is_named, is_settled, members},
+    upgrade::upgrade,
 };
 use crate::{
     catalog::{Encoding, Resource, Schema, api_version},
     conversion::convert,
-    custom, footprint,
+    custom,
+    defaults::on_read,
+    footprint,
     json::{self, Shape},
     object::{self, STORED_DEPTH_MAX, set, text},
     protobuf::{self, put_bytes},
+    release::Release,
     status::{Result, Status},
     typed,
     types::{TYPES, TypeId},
@@ -41,9 +45,16 @@ impl<'a> Raw<'a> {
 /// The stored form of an object. It omits the resource version, which comes from the revision of the object's key.
 ///
 /// # Errors
-/// `InternalError` when it cannot be encrypted.
+/// `InternalError` when it cannot be encrypted, or if the release that is served could not read it.
 pub fn store(resource: &Resource, key: &str, object: &Value) -> Result<Vec<u8>> {
+    static LATER: LazyLock<BTreeSet<(&str, &str)>> = LazyLock::new(|| Release::current().later_resources());
     let version = api_version(&resource.storage.group, &resource.storage.version);
+    if resource.definition.is_none() && LATER.contains(&(version.as_str(), resource.plural.as_str())) {
+        return Err(Status::internal(format!(
+            "this release of Kubernetes has no {} in {version}",
+            resource.kind
+        )));
+    }
     let id = TYPES.of_kind(&resource.storage.group, &resource.storage.version, &resource.kind);
     let id = id.filter(|_| resource.storage.encoding == Encoding::Protobuf);
     let is_converted = resource.api_version() != version;
@@ -88,18 +99,22 @@ pub(super) fn opened<'a>(resource: &Resource, Raw { key, bytes, .. }: Raw<'a>) -
     }
 }
 
-/// Returns the protobuf message of a stored object. `None` if the object is stored as JSON or in another version, and has to be
-/// decoded.
+/// Returns the protobuf message of a stored object. `None` if the object is stored as JSON or in another version, or lacks
+/// defaults, and has to be decoded.
 pub(super) fn current<'a>(
     resource: &Resource,
     plain: &'a [u8],
 ) -> std::result::Result<Option<&'a [u8]>, String> {
-    if !plain.starts_with(MAGIC) {
+    if !plain.starts_with(MAGIC) || resource.version != resource.storage.version {
         return Ok(None);
     }
     let (version, kind, message) = parts_of(plain)?;
     let is_own = kind.is_none_or(|kind| kind == resource.kind);
-    Ok(version.is_some_and(|version| is_own && version == resource.api_version()).then_some(message))
+    let is_current = version.is_some_and(|version| is_own && version == resource.api_version());
+    match resource.schema {
+        Schema::BuiltIn(id) if is_current && !on_read::are_missing(id, message)? => Ok(Some(message)),
+        _ => Ok(None),
+    }
 }
 
 /// Field numbers: `metadata` in every kind, and `resourceVersion` in it.
@@ -237,14 +252,17 @@ pub fn load(resource: &Resource, raw: Raw<'_>) -> Result<Value> {
 pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let version = resource.api_version();
     let mut object = if bytes.starts_with(MAGIC) {
-        open_envelope(bytes, &resource.kind, &version, usize::MAX)
+        open_stored(bytes, &resource.kind, &version)
     } else {
         json::value(bytes, STORED_DEPTH_MAX)
     }
     .and_then(|object| check_shape(resource, &object, bytes).map(|()| object))
     .map_err(|why| unreadable(resource, &why))?;
-    let stored = text(&object, "apiVersion").to_owned();
     set(&mut object, "kind", resource.kind.as_str());
+    if resource.storage.encoding == Encoding::Protobuf && !text(&object, "apiVersion").is_empty() {
+        upgrade(&mut object).map_err(|why| unreadable(resource, &why))?;
+    }
+    let stored = text(&object, "apiVersion").to_owned();
     set(&mut object, "metadata.resourceVersion", revision.to_string());
     if let (Some(_), Schema::Custom(schema)) = (&resource.converter, &resource.schema)
         && stored != version
@@ -273,8 +291,12 @@ fn check_shape(resource: &Resource, object: &Value, bytes: &[u8]) -> std::result
     }
     // Only other programs store these kinds as JSON.
     let is_foreign = resource.storage.encoding == Encoding::Protobuf && !bytes.starts_with(MAGIC);
-    if is_foreign && text(object, "apiVersion") == resource.api_version() {
-        typed::read(id, object.clone(), &mut Vec::new())?;
+    if is_foreign {
+        let version = text(object, "apiVersion");
+        let own = (version == resource.api_version()).then_some(id);
+        if let Some(id) = own.or_else(|| TYPES.of_older_kind(version, &resource.kind)) {
+            typed::read(id, object.clone(), &mut Vec::new())?;
+        }
     }
     Ok(())
 }

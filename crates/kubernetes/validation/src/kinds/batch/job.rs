@@ -92,6 +92,16 @@ impl Strategy for Jobs {
         let spec = job.spec();
         let before = old.spec();
         with_selector(spec, cx, e);
+        if !release::binary_is_at_least(37) && !spec.manual_selector().get() {
+            // A job from before 1.27 lacks two of the labels.
+            let had = |(key, value): &(&str, &str)| before.template().metadata().labels().get(key) == *value;
+            let labels = spec.template().metadata().labels();
+            for (key, value) in generated_labels(job).into_iter().filter(had) {
+                if labels.get(key) != value {
+                    e.invalid_value(labels.get(key), labels, format!("must be '{value}'"));
+                }
+            }
+        }
         let completions = spec.completions();
         if !spec::is_indexed(spec) {
             e.check(completions).immutable(before.completions());
