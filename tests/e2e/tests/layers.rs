@@ -28,7 +28,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "cmdline",
         ],
     ),
-    ("crates/net", &["http2", "serve"]),
+    ("crates/net", &["dial", "http2", "serve"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state", "quota"]),
     (

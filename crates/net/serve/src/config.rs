@@ -152,6 +152,8 @@ pub struct Limits {
     pub connections_max: usize,
     /// While that many are open, those that have had no login ([`crate::Peer::note_login`]) for this long are closed.
     pub anonymous_timeout: Option<Duration>,
+    /// A connection without an open request is closed after this long. It is for servers of pages: gRPC calls do not count.
+    pub idle_timeout: Option<Duration>,
     /// Total size of the headers of one request, in bytes.
     pub header_bytes_max: u32,
     /// Number of headers of an HTTP/1.1 request. `None` for 100, which need no allocation.
@@ -179,6 +181,7 @@ impl Default for Limits {
             streams_max: u32::MAX,
             connections_max: usize::MAX >> 4,
             anonymous_timeout: None,
+            idle_timeout: None,
             header_bytes_max: 64 << 10,
             http1_headers_max: None,
             buffer_bytes_max: None,

@@ -5,6 +5,7 @@ use std::{
     future::{pending, poll_fn},
     rc::Rc,
     sync::Arc,
+    task::Poll,
     time::Duration,
 };
 
@@ -22,9 +23,9 @@ use crate::{
     calls::HandOver,
     close,
     config::{Notice, Traffic},
-    driver::Driver,
+    driver::{Driver, Verdict},
     frame_police::FramePolice,
-    head, http1, http2_page,
+    head, http1, http2_page, idle,
     link::Link,
     peer::Peer,
     thread::Thread,
@@ -217,6 +218,7 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
     let app_of = &app;
     let peer_of = &peer;
     let open_pages = &open_pages;
+    let (begun, ended) = (&Cell::new(0_u64), &Cell::new(0_u64));
     let hire = |hand_over: Rc<HandOver<http2::Request<A::Note>>>| async move {
         loop {
             let (request, is_call) = hand_over.next(is_call).await;
@@ -227,8 +229,10 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
                 app.call(thread, peer, request).await;
             } else {
                 let memory = http2_page::Memory::new(&thread.share, open_pages);
+                begun.set(begun.get() + 1);
                 // Boxed, because the future for a page would otherwise enlarge the future of every gRPC call.
                 Box::pin(http2_page::serve(app, peer, request, timeout, memory)).await;
+                ended.set(ended.get() + 1);
             }
         }
     };
@@ -240,8 +244,21 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
         grpc_only,
         FramePolice::new(credit, Instant::now()),
     );
+    let mut idleness = limits.idle_timeout.map(|timeout| {
+        let requests = || (begun == ended).then(|| begun.get());
+        Box::pin(async move {
+            idle::elapsed(Some(timeout), requests).await;
+            peer_of.ask_to_reconnect();
+            idle::elapsed(Some(timeout / 10), requests).await;
+        })
+    });
     let verdict = poll_fn(|cx| {
         let polled = driver.poll(cx);
+        if polled.is_pending()
+            && idleness.as_mut().is_some_and(|idleness| idleness.as_mut().poll(cx).is_ready())
+        {
+            return Poll::Ready(Verdict::Closed);
+        }
         if peer.must_reconnect.take() {
             driver.leave(cx);
         }

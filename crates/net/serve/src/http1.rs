@@ -28,7 +28,7 @@ use tokio::{
 use crate::{
     app::{App, RequestBody, Streamed, Upgrade},
     config::Traffic,
-    direct,
+    direct, idle,
     peer::Peer,
     thread::{Phase, Thread},
     wire::Rewound,
@@ -36,7 +36,7 @@ use crate::{
 
 /// Timeout from the first byte of a request to the end of its headers, which occupy memory.
 /// Scripts may write them line by line; etcd gives them five minutes. Between two
-/// requests there is no timeout, because clients such as Prometheus keep idle connections open.
+/// requests there is by default no timeout, because clients such as Prometheus keep idle connections open.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,6 +81,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut phase = thread.phase.clone();
     let mut draining = false;
+    let requests = || (served.under_way.get() == 0).then(|| served.count.get());
     loop {
         tokio::select! {
             is_open = poll_fn(|cx| {
@@ -99,6 +100,12 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
                 }
                 // Nothing can be sent to the client after an error.
                 return;
+            }
+            () = idle::elapsed(thread.limits().idle_timeout, requests) => {
+                if std::mem::replace(&mut draining, true) {
+                    return;
+                }
+                Pin::new(&mut connection).graceful_shutdown();
             }
             // An error means that the server has stopped.
             _ = phase.wait_for(|phase| *phase >= Phase::Draining), if !draining => {

@@ -54,6 +54,7 @@ mod header_timeout;
 mod heartbeat;
 mod http1;
 mod http2_page;
+mod idle;
 mod link;
 mod listen;
 mod local;

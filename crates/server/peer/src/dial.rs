@@ -22,7 +22,6 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Body,
     config::DialOptions,
-    families,
     lookup::Lookups,
     urls::{Address, Url},
 };
@@ -87,7 +86,7 @@ impl Dialer {
         let (stream, host): (Box<dyn Io>, &str) = match &url.address {
             Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
-                let stream = families::connect(&addresses, self.way.source).await?;
+                let stream = ::dial::families::connect(&addresses, self.way.source).await?;
                 stream.set_nodelay(true)?;
                 let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
                 SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;

@@ -45,7 +45,6 @@ mod confirm;
 mod confirmations;
 mod dial;
 mod download;
-mod families;
 mod founding;
 #[doc(hidden)]
 pub mod fuzzing;

@@ -89,7 +89,9 @@ pub(super) struct Network {
     ca_variable: &'static str,
     /// For HTTP and for HTTPS.
     proxies: [Option<Url>; 2],
+    /// The tools of object stores read `NO_PROXY` either as curl or as Go does, so a host is exempt if it is for either.
     no_proxy: Option<NoProxy>,
+    no_proxy_in_go: dial::NoProxy,
     connect: Duration,
 }
 
@@ -106,9 +108,11 @@ impl Network {
                 None => Err(format!("{} is not an HTTP proxy: write it as http://HOST:PORT", names[0])),
             }
         };
+        let exempt = variables.first(&["NO_PROXY", "no_proxy"])?;
         Ok(Network {
             proxies: [proxy(&PROXIES[0])?, proxy(&PROXIES[1])?],
-            no_proxy: variables.first(&["NO_PROXY", "no_proxy"])?.and_then(NoProxy::from_string),
+            no_proxy: exempt.and_then(NoProxy::from_string),
+            no_proxy_in_go: exempt.map(dial::NoProxy::parse).unwrap_or_default(),
             connect: CONNECT,
             ..Network::local()
         })
@@ -121,6 +125,7 @@ impl Network {
             ca_variable: "SSL_CERT_FILE",
             proxies: [None, None],
             no_proxy: None,
+            no_proxy_in_go: dial::NoProxy::default(),
             connect: CONNECT_LOCAL,
         }
     }
@@ -130,7 +135,7 @@ impl Network {
     }
 
     fn proxy(&self, route: Route) -> Option<&Url> {
-        self.proxies[usize::from(route.is_secure)].as_ref().filter(|_| !route.is_loopback)
+        self.proxies[usize::from(route.is_secure)].as_ref().filter(|_| !route.is_direct)
     }
 
     fn client(&self, route: Route) -> Result<Client, String> {
@@ -203,7 +208,7 @@ impl Network {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
     is_secure: bool,
-    is_loopback: bool,
+    is_direct: bool,
 }
 
 /// See the module.
@@ -282,10 +287,10 @@ impl Transport {
     async fn exchange(&self, request: HttpRequest, silence: Duration) -> Result<Response<Bytes>, Failure> {
         let uri = request.uri().clone();
         let body = body(&request);
-        let route = Route {
-            is_secure: uri.scheme_str() == Some("https"),
-            is_loopback: uri.host().is_some_and(is_loopback),
-        };
+        let is_secure = uri.scheme_str() == Some("https");
+        let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
+        let is_exempt = |host| is_loopback(host) || self.network.no_proxy_in_go.covers(host, port);
+        let route = Route { is_secure, is_direct: uri.host().is_some_and(is_exempt) };
         let broken = |error: reqwest::Error| {
             if error.is_connect() {
                 // The next attempt reloads the CA certificates: they may have been renewed.

@@ -20,7 +20,7 @@ const HEAD_START: Duration = Duration::from_millis(300);
 
 /// Connects to one of these addresses: the two families race, the addresses of one family are tried in order.
 /// If `source` is set, connections are bound to that local address.
-pub(crate) async fn connect(addresses: &[SocketAddr], source: Option<IpAddr>) -> io::Result<TcpStream> {
+pub async fn connect(addresses: &[SocketAddr], source: Option<IpAddr>) -> io::Result<TcpStream> {
     if let Some(source) = source {
         return connect_from(source, addresses).await;
     }
