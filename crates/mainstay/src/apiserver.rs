@@ -24,10 +24,7 @@ const SOCKET_PATH_MAX: usize = 100;
 /// Fails if the store or the server does not start, or if the store cannot continue.
 pub fn run(mut settings: Settings) -> Result<()> {
     crate::demo::end_with_demo()?;
-    let variable = |name: &str| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
-    settings.apply_environment(variable).map_err(anyhow::Error::msg)?;
-    settings.select_release().map_err(anyhow::Error::msg)?;
-    settings.memory_limit = memory_limit();
+    complete(&mut settings)?;
     memory::use_small_pages();
     use_all_files();
     // The tables are read while the store starts. Code that needs them sooner blocks until this thread has read them.
@@ -59,6 +56,40 @@ pub fn run(mut settings: Settings) -> Result<()> {
     if is_lost {
         bail!("the API server has lost its store or a thread: the log says why");
     }
+    Ok(())
+}
+
+/// Prints what would not work with these settings. `unused` has the flags without effect.
+///
+/// # Errors
+/// Fails if there is any such thing.
+pub fn check(mut settings: Settings, unused: &[(String, String)]) -> Result<()> {
+    if let Some(dir) = &settings.data_dir {
+        let socket = std::path::absolute(dir.join("kubernetes/store.sock"))?;
+        let socket = shell_path(&socket);
+        bail!(
+            "--check starts no store: while the server runs, replace --data-dir by --etcd-servers unix://{socket}"
+        );
+    }
+    complete(&mut settings)?;
+    let scratch = new_dir(&std::env::temp_dir(), "apiserver")?;
+    let report = apiserver::check(settings, unused, &scratch);
+    // A leftover temporary directory is harmless.
+    let _ = std::fs::remove_dir_all(scratch);
+    let report = report?;
+    io::stdout().write_all(report.to_string().as_bytes())?;
+    if !report.has_passed() {
+        bail!("this server cannot take over the cluster as it is");
+    }
+    Ok(())
+}
+
+/// Adds what the environment says.
+fn complete(settings: &mut Settings) -> Result<()> {
+    let variable = |name: &str| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
+    settings.apply_environment(variable).map_err(anyhow::Error::msg)?;
+    settings.select_release().map_err(anyhow::Error::msg)?;
+    settings.memory_limit = memory_limit();
     Ok(())
 }
 

@@ -184,6 +184,9 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
     }
     let settings = match Settings::parse(program, words) {
         Ok(apiserver::Command::Serve(settings)) => *settings,
+        Ok(apiserver::Command::Check(settings, unused)) => {
+            return serve_api(logging::start_quiet(), || mainstay::apiserver::check(*settings, &unused));
+        }
         Ok(apiserver::Command::Help(text)) => {
             print(&if is_ours { text + &past::help() } else { text });
             return ExitCode::SUCCESS;

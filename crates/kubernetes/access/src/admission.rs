@@ -14,19 +14,19 @@ mod settings;
 mod versioned;
 mod webhooks;
 
-use std::{future::Future, pin::pin, sync::Arc, time::Instant};
+use std::{future::Future, path::PathBuf, pin::pin, sync::Arc, time::Instant};
 
 use kube_json::Value;
-use kube_model::{catalog::Resource, status::Result};
+use kube_model::{catalog::Resource, release, status::Result};
 
 use attributes::Attributes;
 pub use attributes::{Notes, Operation, Request};
-use compiled::{Compiled, GROUP};
+use compiled::Compiled;
 pub use plugins::protection_of;
 use plugins::{PLUGINS, Plugin};
 use policies::{Mutating, Policies, Validating};
 use rounds::Rounds;
-pub use settings::PluginSettings;
+pub use settings::{ManifestKind, PluginSettings};
 use webhooks::Webhooks;
 
 use crate::{
@@ -84,13 +84,31 @@ pub struct Admission {
 impl Admission {
     /// `disabled` has the names of the plugins that do not run.
     pub fn new(disabled: &[String], settings: PluginSettings, outbound: Arc<Outbound>) -> Admission {
+        let mut disabled = disabled.to_vec();
+        // A store can have policies from a time when the gate was on.
+        disabled.extend((!release::is_on("MutatingAdmissionPolicy")).then(|| MUTATING_POLICIES.to_owned()));
         Admission {
-            disabled: disabled.to_vec(),
+            disabled,
             settings,
             classes: Compiled::new(plugins::CLASSES, Value::clone),
             mutating_policies: Policies::default(),
             validating_policies: Policies::default(),
             webhooks: Webhooks::new(outbound),
+        }
+    }
+
+    /// The directories that the admission configuration names.
+    pub fn manifest_directories(&self) -> &[(ManifestKind, PathBuf)] {
+        &self.settings.manifests
+    }
+
+    /// Replaces what one such directory has provided. The objects must be valid, and have their defaults.
+    pub fn set_manifests(&self, kind: ManifestKind, objects: &[Value]) {
+        match kind {
+            ManifestKind::MutatingPolicy => self.mutating_policies.set_manifests(objects),
+            ManifestKind::ValidatingPolicy => self.validating_policies.set_manifests(objects),
+            ManifestKind::MutatingWebhook => self.webhooks.mutating.set_manifests(objects),
+            ManifestKind::ValidatingWebhook => self.webhooks.validating.set_manifests(objects),
         }
     }
 
@@ -145,13 +163,13 @@ impl Admission {
                         .await?;
                     }
                     let mut is_changed = false;
-                    if self.has_policies(MUTATING_POLICIES, attributes) {
+                    if self.is_on(MUTATING_POLICIES) {
                         let step =
                             pin!(self.mutating_policies.mutate(attributes, object, old, &mut policies));
                         is_changed |=
                             timed(attributes, StepKind::Plugin(MUTATING_POLICIES), true, step).await?;
                     }
-                    if self.has_webhooks(MUTATING_WEBHOOKS, attributes) {
+                    if self.is_on(MUTATING_WEBHOOKS) {
                         let step = pin!(self.webhooks.mutate(attributes, object, old, &mut hooks));
                         is_changed |=
                             timed(attributes, StepKind::Plugin(MUTATING_WEBHOOKS), true, step).await?;
@@ -195,11 +213,11 @@ impl Admission {
                         .await?;
                     }
                 }
-                if self.has_policies(VALIDATING_POLICIES, attributes) {
+                if self.is_on(VALIDATING_POLICIES) {
                     let step = pin!(self.validating_policies.validate(attributes, object, old));
                     timed(attributes, StepKind::Plugin(VALIDATING_POLICIES), false, step).await?;
                 }
-                if self.has_webhooks(VALIDATING_WEBHOOKS, attributes) {
+                if self.is_on(VALIDATING_WEBHOOKS) {
                     let step = pin!(self.webhooks.validate(attributes, object, old));
                     timed(attributes, StepKind::Plugin(VALIDATING_WEBHOOKS), false, step).await?;
                 }
@@ -216,20 +234,6 @@ impl Admission {
             (has_object || plugin.sees_all) && plugin.handles(attributes.resource) && self.is_on(plugin.name)
         })
     }
-
-    /// Webhooks do not apply to webhook configurations and policies. Otherwise, a webhook that rejects everything could
-    /// not be deleted.
-    fn has_webhooks(&self, name: &str, attributes: &Attributes<'_>) -> bool {
-        self.is_on(name) && attributes.resource.group != GROUP
-    }
-
-    /// For the same reason, policies do not apply to policies and their bindings. Policies do apply to webhook
-    /// configurations.
-    fn has_policies(&self, name: &str, attributes: &Attributes<'_>) -> bool {
-        self.is_on(name)
-            && (attributes.resource.group != GROUP
-                || attributes.resource.plural.ends_with("webhookconfigurations"))
-    }
 }
 
 async fn timed<T>(
@@ -240,6 +244,9 @@ async fn timed<T>(
 ) -> Result<T> {
     let begun = Instant::now();
     let result = step.await;
+    if matches!(kind, StepKind::Plugin(MUTATING_WEBHOOKS | VALIDATING_WEBHOOKS)) {
+        attributes.notes.waited_for_webhooks(begun.elapsed());
+    }
     // A step that was cut short has neither passed nor refused.
     attributes.check_effort()?;
     attributes.observe(kind, mutating, result.is_err(), begun);

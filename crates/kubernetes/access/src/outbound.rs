@@ -7,6 +7,7 @@ mod client;
 mod egress;
 mod endpoint;
 mod konnectivity;
+mod requests;
 mod route;
 pub mod service;
 mod thread;
@@ -30,6 +31,7 @@ use os::IgnorePoison;
 pub use self::{
     client::{Client, Failure, Socket},
     egress::Egress,
+    requests::{user_agent, write_metrics},
     route::{Route, Stream, Tls},
     trust::Trust,
 };
@@ -55,7 +57,7 @@ pub struct Outbound {
 /// What the connections to a webhook's server depend on.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Server {
-    name: String,
+    socket: Socket,
     is_service: bool,
     /// PEM; empty for the system's CAs.
     authorities: Vec<u8>,
@@ -64,7 +66,11 @@ struct Server {
 impl Server {
     fn of(address: &Address, url: &Url) -> Server {
         let is_service = matches!(address, Address::Service(..));
-        Server { name: url.host.clone(), is_service, authorities: address.authorities().to_vec() }
+        Server {
+            socket: Socket { host: url.host.clone(), port: url.port },
+            is_service,
+            authorities: address.authorities().to_vec(),
+        }
     }
 }
 
@@ -138,9 +144,9 @@ impl Outbound {
         let route = if server.is_service {
             self.egress.cluster.clone()
         } else {
-            self.egress.or_proxy(&self.egress.control_plane, &server.name)
+            self.egress.or_proxy(&self.egress.control_plane, &server.socket)
         };
-        let client = Client::new(route, Some(Tls { config, name: server.name.clone() }));
+        let client = Client::new(route, Some(Tls { config, name: server.socket.host.clone() }));
         let mut known = self.clients();
         if known.len() >= CLIENTS_MAX {
             known.clear();

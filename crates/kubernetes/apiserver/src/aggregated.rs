@@ -16,10 +16,12 @@ use kube_model::{
 };
 use kube_validation::kinds::Availability;
 use os::IgnorePoison;
+use telemetry::Declared;
 use tokio::sync::Notify;
 
 use crate::{
     cluster::ClusterView,
+    metrics::Metrics,
     proxy::{Backend, escaped},
 };
 
@@ -32,6 +34,8 @@ pub(crate) struct Remote {
     client: Result<Client, String>,
     /// The server's most recent discovery response. It is kept when the object changes.
     documents: Arc<Mutex<Option<Arc<Documents>>>>,
+    /// The reason of this server's last verdict, once that is stored. It is kept, too.
+    pub(crate) reported: Arc<Mutex<&'static str>>,
 }
 
 /// The discovery and OpenAPI documents of a remote server.
@@ -56,6 +60,21 @@ pub(crate) struct Aggregated {
 impl Aggregated {
     pub(crate) fn all(&self) -> Arc<Remotes> {
         Arc::clone(&self.remotes.read().ignore_poison())
+    }
+
+    pub(crate) fn write_metrics(&self, metrics: &Metrics, page: &mut String) {
+        let remotes = self.all();
+        let unavailable = Declared::gauge(
+            "aggregator_unavailable_apiservice",
+            &["name"],
+            "1 if the API service is unavailable.",
+        );
+        for remote in remotes.values() {
+            unavailable.with(&[remote.name()]).add(i64::from(!remote.is_available()));
+        }
+        unavailable.write(page);
+        metrics.api_outages.retain(["name"], |[name]| remotes.values().any(|own| own.name() == name));
+        metrics.api_outages.write(page);
     }
 
     /// The server for a path at or below `/apis/GROUP/VERSION`, or for its document in `/openapi/v3`.
@@ -96,7 +115,8 @@ impl Aggregated {
                     let client = trust
                         .config(identity)
                         .map(|config| Client::new(route.clone(), Some(Tls { config, name })));
-                    Arc::new(Remote { client, documents, object })
+                    let reported = earlier.map(|own| Arc::clone(&own.reported)).unwrap_or_default();
+                    Arc::new(Remote { client, documents, reported, object })
                 }
             };
             remotes.insert(key, remote);
@@ -113,8 +133,7 @@ impl Remote {
 
     /// Whether the stored condition reports the service as available.
     pub(crate) fn is_available(&self) -> bool {
-        let mut conditions = APIService::of(&self.object).status().conditions().iter();
-        conditions.any(|own| own.r#type() == "Available" && own.status() == "True")
+        stored_availability(&self.object) == Some(true)
     }
 
     pub(crate) fn documents(&self) -> Option<Arc<Documents>> {
@@ -130,6 +149,12 @@ impl Remote {
         let sockets = service::find(cluster, &wanted).map_err(|missing| missing.why)?;
         Ok(Backend { sockets, client: self.client.clone()?, path, is_shared: true })
     }
+}
+
+/// What the condition of an `APIService` says, if it has one.
+pub(crate) fn stored_availability(object: &Value) -> Option<bool> {
+    let mut conditions = APIService::of(object).status().conditions().iter();
+    conditions.find(|own| own.r#type() == "Available").map(|own| own.status() == "True")
 }
 
 /// The service of an `APIService`. `None` for a local one.

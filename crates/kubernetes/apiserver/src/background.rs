@@ -2,7 +2,7 @@
 
 mod aggregation;
 mod announcements;
-mod apis;
+pub(crate) mod apis;
 mod availability;
 mod cleaning;
 mod compaction;
@@ -10,6 +10,8 @@ mod controllers;
 mod endpoints;
 mod flows;
 mod garbage;
+pub(crate) mod identity;
+pub(crate) mod inspection;
 mod key_resolver;
 mod legacy_tokens;
 mod owners;
@@ -17,6 +19,7 @@ mod protection;
 mod quotas;
 mod registration;
 mod remains;
+pub(crate) mod repairs;
 mod rules;
 mod system;
 
@@ -108,6 +111,9 @@ async fn start_and_control(engine: &Arc<Engine>) {
         () = Box::pin(registration::run(engine)) => {}
         () = Box::pin(legacy_tokens::run(engine)) => {}
         () = Box::pin(flows::run(engine)) => {}
+        () = Box::pin(identity::run(engine)) => {}
+        () = Box::pin(repairs::run(engine)) => {}
+        () = inspection::run(engine) => {}
         () = index_nodes(engine) => {}
         () = forget_refusals(engine) => {}
         () = loss_of_other_store(engine) => {}
@@ -192,6 +198,7 @@ async fn begin(engine: &Arc<Engine>) -> bool {
     if engine.store.cache.latest().await.is_ok() {
         engine.readiness.wait_for_rules(rules::last_change(engine)).await;
     }
+    inspection::inspect(engine);
     engine.readiness.begin();
     true
 }

@@ -60,6 +60,7 @@ use kube_model::{
     status::{Named, Result, Status},
 };
 
+pub(crate) use addresses::{Repair, stored_port_range};
 pub(crate) use backends::{backend, is_long_running, is_passed_on};
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::{establish, write_status};
@@ -94,6 +95,10 @@ pub(crate) struct Call<'a> {
     pub(crate) memory: Option<&'a RequestMemory>,
     /// Limits the work of admission while the request is on a network thread.
     pub(crate) effort: Option<&'a Effort>,
+    /// Adds up the time that admission webhooks take.
+    pub(crate) webhook_time: Option<&'a Mutex<Duration>>,
+    /// Whether the write is a server-side apply, which must not lose `managedFields`.
+    is_apply: AtomicBool,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
     /// Whether a change has been sent to the store.
@@ -148,6 +153,8 @@ impl<'a> Call<'a> {
             record: None,
             memory: None,
             effort: None,
+            webhook_time: None,
+            is_apply: false.into(),
             warnings,
             has_written: false.into(),
             open_namespace: OnceLock::new(),

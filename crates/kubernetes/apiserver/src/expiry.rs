@@ -81,7 +81,7 @@ fn write_at(ends: &[End<'_>], now: i64, page: &mut String) {
     }
     let due = ends.iter().filter(|end| end.validity.is_due(now));
     if let Some(first) = due.min_by_key(|end| end.validity.not_after) {
-        *page += "# HELP mainstay_finding A problem of this server; its log has the cure.\n# TYPE mainstay_finding gauge\n";
+        *page += crate::findings::HEADING;
         let _ =
             writeln!(page, "mainstay_finding{{id=\"{FINDING}\",severity=\"{}\"}} 1", severity(first, now));
     }

@@ -27,6 +27,7 @@ use kube_access::{
     audit::{AUDIT_ID, Record, given_id},
     authorization::Effort,
 };
+use os::IgnorePoison;
 use serve::{Answer, Peer, RequestBody, Thread};
 use tokio::time::timeout;
 
@@ -95,9 +96,11 @@ impl Api {
         let (Some(control), Some(class)) = (&self.engine.flow_control, class) else { return Ok(None) };
         let max = self.engine.settings.request_timeout;
         let timeout = time_of(query, max).unwrap_or(max) / 4;
+        let begun = Instant::now();
         let seat = control.enter(class, objects, kind, timeout).await;
         if let Some(measured) = measured {
             measured.is_terminated = seat.is_err();
+            measured.excused += begun.elapsed();
         }
         seat.map(Some)
     }
@@ -271,14 +274,14 @@ async fn serve(
         form,
         record: record.cloned(),
         memory: RequestMemory::new(&engine.memory, account),
+        webhook_time: Default::default(),
     };
     if let Some(parts) = passed {
         open.iter_mut().try_for_each(OpenRequest::relay)?;
-        return Box::pin(passed_on::to_node(
-            request,
-            Original { parts, body, remote: &peer.remote, kept: Box::new(record.cloned()) },
-        ))
-        .await;
+        let slot = engine.memory.streams.take(&request.user, Duration::ZERO).await;
+        let kept = Box::new((record.cloned(), slot.inspect_err(|_| measure.is_terminated = true)?));
+        return Box::pin(passed_on::to_node(request, Original { parts, body, remote: &peer.remote, kept }))
+            .await;
     }
     if is_watch {
         // No seat is held during either wait, because nodes' watches share a priority level with their lease
@@ -346,6 +349,7 @@ async fn limited(
     let is_read = matches!(request.target.verb, Verb::Get | Verb::List);
     let slot = api.in_flight.enter(&request.user, is_read);
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
+    let request = Arc::new(request);
     let served = pin!(async {
         let announced = charges::announced(&request.headers);
         let body = if is_read {
@@ -355,7 +359,6 @@ async fn limited(
         };
         // The wait for memory ends well before the timeout, so that the client learns that nothing was done.
         let deadline = tokio::time::Instant::now() + (time / 2).min(MEMORY_TIMEOUT);
-        let request = Arc::new(request);
         loop {
             match attempt(&request, &lanes, &body).await {
                 Err(_) if request.memory.is_short() => request.memory.wait(deadline).await?,
@@ -363,7 +366,9 @@ async fn limited(
             }
         }
     });
-    timeout(time, served).await.unwrap_or_else(|_| {
+    let served = timeout(time, served).await;
+    measured.excused += *request.webhook_time.lock().ignore_poison();
+    served.unwrap_or_else(|_| {
         measured.is_terminated = true;
         Err(Status::timeout())
     })

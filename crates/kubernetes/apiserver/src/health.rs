@@ -16,13 +16,16 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(120);
 const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
-const CHECKS: [(&str, Check, Where); 10] = [
+const CHECKS: [(&str, Check, Where); 12] = [
     ("ping", Check::Ping, Where::Everywhere),
     ("log", Check::Log, Where::Everywhere),
     ("etcd", Check::Store(0), Where::Everywhere),
     ("etcd-readiness", Check::StoreReady(0), Where::Ready),
     ("kms-providers", Check::Plugins, Where::WithPlugins),
-    ("readable-rules", Check::Rules, Where::Ready),
+    ("readable-objects", Check::Objects, Where::Ready),
+    ("readable-rules", Check::Rules, Where::Unlisted),
+    // `/openapi/v2` lacks the schemas of aggregated servers.
+    ("poststarthook/apiservice-openapi-controller", Check::Started, Where::Unlisted),
     ("informer-sync", Check::Started, Where::Ready),
     ("autoregister-completion", Check::Started, Where::Everywhere),
     ("shutdown", Check::Shutdown, Where::Ready),
@@ -30,8 +33,10 @@ const CHECKS: [(&str, Check, Where); 10] = [
 ];
 
 /// Probes and installers ask for kube-apiserver's startup steps by name. Here, startup is a single step.
-const START_HOOKS: [&str; 17] = [
-    "apiservice-openapi-controller",
+/// `docs/apiserver-takeover.md` says what does the work of each.
+const START_HOOKS: [&str; 24] = [
+    "apiservice-discovery-controller",
+    "apiservice-openapiv3-controller",
     "apiservice-registration-controller",
     "apiservice-status-local-available-controller",
     "apiservice-status-remote-available-controller",
@@ -39,6 +44,8 @@ const START_HOOKS: [&str; 17] = [
     "crd-informer-synced",
     "generic-apiserver-start-informers",
     "kube-apiserver-autoregistration",
+    "priority-and-fairness-config-consumer",
+    "priority-and-fairness-config-producer",
     "rbac/bootstrap-roles",
     "scheduling/bootstrap-system-priority-classes",
     "start-apiextensions-controllers",
@@ -46,6 +53,10 @@ const START_HOOKS: [&str; 17] = [
     "start-apiserver-admission-initializer",
     "start-cluster-authentication-info-controller",
     "start-kube-aggregator-informers",
+    "start-kube-apiserver-identity-lease-controller",
+    "start-kube-apiserver-identity-lease-garbage-collector",
+    "start-kubernetes-service-cidr-controller",
+    "start-legacy-token-tracking-controller",
     "start-service-ip-repair-controllers",
     "start-system-namespaces-controller",
 ];
@@ -58,8 +69,10 @@ enum Check {
     Store(usize),
     StoreReady(usize),
     Plugins,
-    /// All objects that forbid, limit or define something can be read. Not in `/livez`: a restart does not help.
+    /// All objects that forbid, limit or define something can be read now.
     Rules,
+    /// All objects of built-in kinds were readable at one time. Not in `/livez`: a restart does not help.
+    Objects,
     /// The cache is filled, CRDs and roles are in effect, and the system objects exist.
     Started,
     Shutdown,
@@ -69,6 +82,8 @@ enum Check {
 enum Where {
     Everywhere,
     Ready,
+    /// It answers under its own name, and is no part of a page.
+    Unlisted,
     /// Not in `/livez`: a restart does not bring a KMS plugin back.
     WithPlugins,
 }
@@ -94,8 +109,13 @@ impl Page {
 /// All checks, including the checks of the stores in `--etcd-servers-overrides`.
 fn checks(engine: &Engine) -> Vec<(String, Check, Where)> {
     let mut checks = Vec::from(CHECKS.map(|(name, check, pages)| (name.to_owned(), check, pages)));
-    checks
-        .extend(START_HOOKS.map(|hook| (format!("poststarthook/{hook}"), Check::Started, Where::Everywhere)));
+    let runs = |hook: &&str| engine.settings.data_dir.is_none() || !hook.contains("identity-lease");
+    checks.extend(
+        START_HOOKS
+            .into_iter()
+            .filter(runs)
+            .map(|hook| (format!("poststarthook/{hook}"), Check::Started, Where::Everywhere)),
+    );
     for other in 0..engine.store.all().count() - 1 {
         checks.push((format!("etcd-override-{other}"), Check::Store(other + 1), Where::Everywhere));
         checks.push((format!("etcd-override-readiness-{other}"), Check::StoreReady(other + 1), Where::Ready));
@@ -119,6 +139,7 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     };
     let here = |pages: Where| match pages {
         Where::Everywhere => true,
+        Where::Unlisted => one.is_some_and(|one| !one.is_empty()),
         Where::Ready => page == Page::Ready,
         Where::WithPlugins => page != Page::Live && !engine.registry.plugins.is_empty(),
     };
@@ -139,9 +160,20 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     for (name, check, _) in checks.iter().filter(|(_, _, pages)| here(*pages)) {
         // This page is public. The reason for a failure is only shown when a single check is requested.
         let is_excluded = |name| excluded.contains(&name);
-        let line = match is_excluded(name.as_str()) || (*check == Check::Started && is_excluded(START)) {
+        let line = match is_excluded(name.as_str())
+            || (*check == Check::Started && is_excluded(START))
+            || (*check == Check::Objects && is_excluded("readable-rules"))
+        {
             true => format!("[+]{name} excluded: ok\n"),
-            false if run(engine, page, *check).await.is_ok() => format!("[+]{name} ok\n"),
+            false
+                if engine.cluster.metrics.health.record(
+                    name,
+                    title,
+                    run(engine, page, *check).await.is_ok(),
+                ) =>
+            {
+                format!("[+]{name} ok\n")
+            }
             false => {
                 failed = true;
                 format!("[-]{name} failed: reason withheld\n")
@@ -176,6 +208,7 @@ async fn run(engine: &Engine, page: Page, check: Check) -> Result<(), String> {
         Check::Store(number) => ask_store(engine, number, settings.health_timeout).await,
         Check::StoreReady(number) => ask_store(engine, number, settings.ready_timeout).await,
         Check::Plugins => engine.registry.plugins.check(),
+        Check::Objects => readiness.objects().map_err(|unreadable| unreadable.to_string()),
         Check::Rules => {
             // Until the CRDs have been read, `Started` fails.
             let apis = engine.registry.unreadable().unwrap_or_default();

@@ -21,6 +21,7 @@ mod documents;
 mod encryption;
 mod engine;
 mod expiry;
+mod findings;
 mod flow_control;
 mod followed;
 mod handler;
@@ -32,6 +33,7 @@ mod media;
 mod memory;
 mod metrics;
 mod node_index;
+mod offline;
 mod past;
 mod proxy;
 mod quota;
@@ -42,6 +44,7 @@ mod roles;
 mod runtime_config;
 mod server;
 mod settings;
+mod survey;
 #[cfg(test)]
 mod testing;
 mod view;
@@ -49,7 +52,11 @@ mod workers;
 
 pub use kube_model::release::Release;
 pub use kube_storage::Frozen;
-pub use server::{ApiServer, StartError, start};
+pub use server::{
+    ApiServer, StartError,
+    check::{Report, check},
+    start,
+};
 pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings, VERSION_VARIABLE};
 
 /// Reads the tables of the built-in kinds. [`start`] does this, too. To start faster, a program can call this on another

@@ -3,11 +3,13 @@
 //! - `accounts`: all that a client can keep for long, per user: open requests, bodies, replies, events, small trees.
 //! - `trees`: large decoded objects. Requests wait for this memory in the order of their arrival.
 //! - `request`: what one request holds of both.
-//!
-//! Stored objects and their history are not charged.
+//! - `stored`: the objects in the cache, per namespace.
+//! - `slots`: streams to other servers, and threads that wait for an authorization webhook.
 
 mod accounts;
 mod request;
+mod slots;
+pub(crate) mod stored;
 mod trees;
 
 use std::sync::Arc;
@@ -15,16 +17,22 @@ use std::sync::Arc;
 pub(crate) use self::{
     accounts::{Account, Accounts, Hold, Stage, compact},
     request::{Access, RequestMemory},
+    slots::Slots,
     trees::Trees,
 };
 
 const MIB: usize = 1 << 20;
+/// Maximum number of open logs, terminals and proxies. Each has two sockets.
+const STREAMS_MAX: usize = 8000;
 
 /// How the memory limit of the process is divided. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
     pub(crate) accounts: usize,
     pub(crate) trees: usize,
+    /// The stored objects, and their recent changes.
+    pub(crate) stored: Option<usize>,
+    pub(crate) history: Option<usize>,
     /// The trees of one write. Beyond `trees`, the write runs alone.
     pub(crate) write: usize,
     /// The streams of all HTTP/2 connections, including those that are not authenticated yet.
@@ -47,6 +55,8 @@ impl Limits {
             return Limits {
                 trees: 512 * MIB,
                 write: usize::MAX,
+                stored: None,
+                history: None,
                 connections: usize::MAX >> 4,
                 computing: usize::MAX,
                 ..roomy
@@ -58,6 +68,8 @@ impl Limits {
             accounts: limit / 4,
             trees: limit / 4,
             write: limit / 2,
+            stored: Some(limit / 3),
+            history: Some(limit / 8),
             streams: (limit / 8).min(512 * MIB),
             buffers: (limit / 16).min(512 * MIB),
             connections: limit / (256 << 10),
@@ -73,10 +85,18 @@ pub(crate) struct Memory {
     pub(crate) limits: Limits,
     pub(crate) accounts: Arc<Accounts>,
     pub(crate) trees: Trees,
+    pub(crate) streams: Slots,
+    pub(crate) decisions: Slots,
 }
 
 impl Memory {
     pub(crate) fn new(limits: Limits) -> Memory {
-        Memory { limits, accounts: Accounts::new(limits.accounts), trees: Trees::new(limits.trees) }
+        Memory {
+            limits,
+            accounts: Accounts::new(limits.accounts),
+            trees: Trees::new(limits.trees),
+            streams: Slots::new("logs, terminals and proxies", STREAMS_MAX.min(limits.connections / 2)),
+            decisions: Slots::new("questions to the authorization webhook", limits.threads / 2),
+        }
     }
 }

@@ -3,7 +3,10 @@
 //! Label values come from served resources and fixed lists, never from the path of a request.
 
 mod admission;
+mod build;
 pub(crate) mod flows;
+mod health;
+pub(crate) mod queue;
 pub(crate) mod reloads;
 
 use std::{
@@ -13,7 +16,10 @@ use std::{
 };
 
 use kube_access::Cluster;
-use kube_model::catalog::{Catalog, Encoding, Resource};
+use kube_model::{
+    catalog::{Catalog, Encoding, Resource},
+    clock::Moment,
+};
 use kube_storage::{Observer, Statistics, Store};
 use telemetry::{Counter, Declared, Gauge, Histogram, OTHER};
 
@@ -23,6 +29,23 @@ const REQUEST_TIMES: &[f64] = &[
     20.0, 30.0, 45.0, 60.0,
 ];
 const WAIT_TIMES: &[f64] = &[0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2.0, 3.0];
+/// From half an hour to a year.
+const LIFETIMES: &[f64] = &[
+    0.0,
+    1800.0,
+    3600.0,
+    7200.0,
+    21600.0,
+    43200.0,
+    86400.0,
+    172_800.0,
+    345_600.0,
+    604_800.0,
+    2_592_000.0,
+    7_776_000.0,
+    15_552_000.0,
+    31_104_000.0,
+];
 const RESPONSE_SIZES: &[f64] = &[1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
 const EVENT_SIZES: &[f64] = &[1024.0, 2048.0, 4096.0, 8192.0, 16384.0, 32768.0, 65536.0, 131_072.0];
 
@@ -40,8 +63,14 @@ pub(crate) struct Metrics {
     pub(crate) admission: admission::Admission,
     pub(crate) flows: flows::Flows,
     pub(crate) reloads: reloads::Reloads,
+    pub(crate) health: health::Health,
+    pub(crate) queues: queue::Queues,
+    pub(crate) api_outages: Declared<Counter>,
+    certificates: Declared<Histogram>,
+    deprecated: Declared<Gauge>,
     requests: Declared<Counter>,
     request_times: Declared<Histogram>,
+    own_times: Declared<Histogram>,
     terminations: Declared<Counter>,
     response_sizes: Declared<Histogram>,
     in_flight: Declared<Gauge>,
@@ -89,6 +118,8 @@ pub(crate) struct Measured {
     metrics: Arc<Metrics>,
     labels: Labels,
     begun: Instant,
+    /// The time in queues and webhooks.
+    pub(crate) excused: Duration,
     /// The status code. 504 until there is a response.
     pub(crate) code: u16,
     /// The size of the response.
@@ -157,7 +188,14 @@ impl Drop for Measured {
         let dry_run = if self.labels.is_dry_run { "All" } else { "" };
         let all = [&code, component, dry_run, group, resource, scope, subresource, verb, version];
         metrics.requests.with_open(&all, open).inc();
-        metrics.request_times.with_open(&all[1..], open).observe(self.begun.elapsed().as_secs_f64());
+        let time = self.begun.elapsed();
+        metrics.request_times.with_open(&all[1..], open).observe(time.as_secs_f64());
+        if !self.labels.is_dry_run {
+            metrics
+                .own_times
+                .with_open(&values, open)
+                .observe(time.saturating_sub(self.excused).as_secs_f64());
+        }
         if matches!(verb, "GET" | "LIST" | "WATCH") {
             metrics.response_sizes.with_open(&values, open).observe(self.bytes as f64);
         }
@@ -186,6 +224,30 @@ impl Metrics {
             admission: admission::Admission::new(),
             reloads: reloads::Reloads::default(),
             flows: flows::Flows::new(),
+            health: health::Health::new(),
+            queues: queue::Queues::new(),
+            api_outages: Declared::counter(
+                "aggregator_unavailable_apiservice_total",
+                &["name", "reason"],
+                "How often an API service has become unavailable.",
+            ),
+            certificates: Declared::histogram(
+                "apiserver_client_certificate_expiration_seconds",
+                LIFETIMES,
+                &[],
+                "Remaining lifetime of the client certificates of requests.",
+            ),
+            deprecated: Declared::gauge(
+                "apiserver_requested_deprecated_apis",
+                &["group", "removed_release", "resource", "subresource", "version"],
+                "Deprecated APIs that were requested.",
+            ),
+            own_times: Declared::histogram(
+                "apiserver_request_sli_duration_seconds",
+                &REQUEST_TIMES[2..],
+                OF_REQUEST,
+                "Duration of requests, without queues and admission webhooks.",
+            ),
             requests: Declared::counter("apiserver_request_total", by_code, "Finished requests."),
             request_times: Declared::histogram(
                 "apiserver_request_duration_seconds",
@@ -245,13 +307,32 @@ impl Metrics {
                 "Time that lists wait for the cache to catch up.",
             ),
         };
+        drop(metrics.certificates.with(&[]));
         // Creates both gauges, so that they are exported from the start.
         drop([true, false].map(|is_read| metrics.in_flight(is_read)));
         metrics
     }
 
     pub(crate) fn begin(self: &Arc<Metrics>, labels: Labels, begun: Instant) -> Measured {
-        Measured { metrics: Arc::clone(self), labels, begun, code: 504, bytes: 0, is_terminated: false }
+        Measured {
+            metrics: Arc::clone(self),
+            labels,
+            begun,
+            excused: Duration::ZERO,
+            code: 504,
+            bytes: 0,
+            is_terminated: false,
+        }
+    }
+
+    /// `end` is in seconds since the epoch.
+    pub(crate) fn client_certificate(&self, end: i64) {
+        self.certificates.with(&[]).observe((end - Moment::now().seconds) as f64);
+    }
+
+    pub(crate) fn deprecated(&self, resource: &Resource, subresource: &str) {
+        let labels = [&resource.group, "", &resource.plural, subresource, &resource.version];
+        self.deprecated.with_open(&labels, OF_DEFINITION).set(1);
     }
 
     pub(crate) fn in_flight(&self, is_read: bool) -> Counted {
@@ -281,6 +362,7 @@ impl Metrics {
         self.counters().iter().for_each(|metric| metric.retain(labels, keeps));
         self.histograms().iter().for_each(|metric| metric.retain(labels, keeps));
         self.long_running.retain(labels, keeps);
+        self.deprecated.retain(labels, keeps);
     }
 
     fn counters(&self) -> [&Declared<Counter>; 6] {
@@ -294,8 +376,9 @@ impl Metrics {
         ]
     }
 
-    fn histograms(&self) -> [&Declared<Histogram>; 5] {
+    fn histograms(&self) -> [&Declared<Histogram>; 6] {
         [
+            &self.own_times,
             &self.request_times,
             &self.response_sizes,
             &self.watch_event_sizes,
@@ -318,6 +401,11 @@ impl Metrics {
         self.admission.write(&mut page);
         self.flows.write(&mut page);
         self.reloads.write(&mut page);
+        self.queues.write(&mut page);
+        self.certificates.write(&mut page);
+        self.deprecated.write(&mut page);
+        build::write(&mut page);
+        kube_access::outbound::write_metrics(&mut page);
         self.write_caches(catalog, store, &mut page);
         // Only the process metrics are taken: the rest of the telemetry page describes an etcd member.
         let is_name = |word: &str| word.starts_with("process_") || word == telemetry::panics::METRIC;
@@ -371,6 +459,11 @@ impl Metrics {
                 .for_each(|((group, resource), own)| metric.with(&[group, resource]).add(value(own)));
             metric.write(page);
         };
+        let older = Declared::gauge("apiserver_storage_objects", &["resource"], "Stored objects.");
+        for ((group, resource), own) in &caches {
+            older.with(&[format!("{resource}.{group}").trim_end_matches('.')]).add(own.objects as i64);
+        }
+        older.write(page);
         gauge(page, "apiserver_resource_objects", "Stored objects.", |own| own.objects as i64);
         gauge(page, "apiserver_watch_cache_resource_version", "The revision of the cache.", |own| {
             own.revision.0

@@ -5,8 +5,9 @@
 //! server's certificate.
 
 pub(crate) mod links;
+mod silence;
 
-use std::{any::Any, io};
+use std::{any::Any, io, time::Duration};
 
 use bytes::Bytes;
 use http::{
@@ -17,12 +18,16 @@ use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use kube_access::{
     authentication::FrontProxy,
-    outbound::{Client, Socket},
+    outbound::{Client, Socket, user_agent},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serve::{Answer, Streamed};
 use tokio::io::{AsyncWriteExt, copy_bidirectional};
 
+use self::silence::UntilSilent;
+
+/// How long a log, a terminal or a proxied request may be silent.
+const SILENCE_MAX: Duration = Duration::from_secs(4 * 3600);
 /// Hop-by-hop headers (RFC 9110, 7.6.1).
 const OF_CONNECTION: [&str; 9] = [
     "connection",
@@ -66,7 +71,8 @@ impl Backend {
         let response = if self.is_shared && only_reads {
             self.read_only(headers).await?
         } else {
-            let stream = TokioIo::new(self.client.connect(self.sockets.clone()).await?);
+            let stream = self.client.connect(self.sockets.clone()).await?;
+            let stream = TokioIo::new(UntilSilent::new(stream, SILENCE_MAX));
             let (mut sender, connection) =
                 http1::handshake(stream).await.map_err(|error| error.to_string())?;
             // The task ends when the response is complete or dropped. Its errors surface through the response.
@@ -100,6 +106,7 @@ impl Backend {
 
     fn request<B>(&self, method: Method, mut headers: HeaderMap, body: B) -> Result<Request<B>, String> {
         headers.insert(header::HOST, self.authority().parse().map_err(|_| "the host is invalid")?);
+        headers.entry(header::USER_AGENT).or_insert_with(user_agent);
         let mut request = Request::builder()
             .method(method)
             .uri(&self.path)

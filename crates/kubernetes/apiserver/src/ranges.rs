@@ -87,6 +87,11 @@ impl AddressRange {
         self.host(address).is_some()
     }
 
+    /// One of the addresses, by any number.
+    pub(crate) fn pick(self, number: u32) -> IpAddr {
+        self.address(1 + u128::from(number) % self.last_host().max(1))
+    }
+
     /// A free address. The search starts after `latest`, so that it rarely has to skip addresses that are in use. It
     /// never returns the first address, which may belong to the service `kubernetes`.
     pub(crate) fn free(self, latest: Option<IpAddr>, is_taken: impl Fn(IpAddr) -> bool) -> Option<IpAddr> {
@@ -125,11 +130,19 @@ impl PortRange {
         (i64::from(self.first)..=i64::from(self.last)).contains(&port)
     }
 
-    pub(crate) fn free(self, is_taken: impl Fn(i64) -> bool) -> Option<i64> {
+    /// A free port. The search skips `offset` ports at first.
+    pub(crate) fn free(self, offset: u32, is_taken: impl Fn(i64) -> bool) -> Option<i64> {
         let first = i64::from(self.first);
         let end = i64::from(self.last) + 1;
         let start = (first + ((end - first) / 32).clamp(16, 128)).min(end);
-        (start..end).chain(first..start).find(|port| !is_taken(*port))
+        let middle = start + i64::from(offset) % (end - start).max(1);
+        (middle..end).chain(start..middle).chain(first..start).find(|port| !is_taken(*port))
+    }
+
+    /// The reverse of [`PortRange::bits`].
+    pub(crate) fn ports(self, bits: &[u8]) -> impl Iterator<Item = i64> {
+        let flags = bits.iter().rev().flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1));
+        (self.first..=self.last).zip(flags).filter(|(_, is_set)| *is_set).map(|(port, _)| port.into())
     }
 
     /// One bit for each used port. The first port is the lowest bit, as in the format of Kubernetes.
@@ -209,8 +222,8 @@ mod tests {
         let range: PortRange = "30000-32767".parse().unwrap();
         assert_eq!("30000+2767".parse(), Ok(range));
         assert_eq!(range.to_string(), "30000-32767");
-        assert_eq!(range.free(|_| false), Some(30_086));
-        assert_eq!(range.free(|port| port != 30_002), Some(30_002));
+        assert_eq!(range.free(0, |_| false), Some(30_086));
+        assert_eq!(range.free(0, |port| port != 30_002), Some(30_002));
         assert_eq!(range.bits([30_000, 30_009, 80].into_iter()), [0b10, 0b1]);
         assert!(range.bits(std::iter::empty()).is_empty());
         assert_eq!(range.bits(std::iter::once(32_767)).len(), 346);

@@ -53,6 +53,7 @@ pub(crate) struct Readiness {
     /// CRDs and API services up to this revision are in effect.
     pub(crate) defined: watch::Sender<Revision>,
     unreadable_rule: Mutex<Option<Unreadable>>,
+    unreadable_object: Mutex<Option<Unreadable>>,
     /// True once the server is told to stop. A task keeps its receiver until it has finished its cleanup.
     pub(crate) stopping: watch::Sender<bool>,
 }
@@ -89,6 +90,20 @@ impl Readiness {
 
     pub(crate) fn set_rules(&self, state: Lookup<()>) {
         *self.unreadable_rule.lock().ignore_poison() = state.err();
+    }
+
+    /// # Errors
+    /// An object of a built-in kind, unless this server has once been able to read them all.
+    pub(crate) fn objects(&self) -> Lookup<()> {
+        self.unreadable_object.lock().ignore_poison().clone().map_or(Ok(()), Err)
+    }
+
+    /// An object that appears after the start changes nothing. It would take all servers out of their load balancer at once.
+    pub(crate) fn set_objects(&self, unreadable: Option<Unreadable>) {
+        let mut known = self.unreadable_object.lock().ignore_poison();
+        if known.is_some() || !self.has_begun() {
+            *known = unreadable;
+        }
     }
 
     /// Marks roles and other rules up to a revision as in effect.

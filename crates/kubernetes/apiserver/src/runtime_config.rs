@@ -46,6 +46,17 @@ impl RuntimeConfig {
         Ok(RuntimeConfig(config))
     }
 
+    /// The keys that turn on alpha or beta APIs.
+    pub(crate) fn unserved(&self) -> impl Iterator<Item = &str> {
+        let is_off = |key: &str| self.0.get(key) == Some(&false);
+        let is_unstable = move |key: &&str| {
+            key.contains("alpha")
+                || key.contains("beta")
+                || (*key == "api/all" && !(is_off("api/alpha") && is_off("api/beta")))
+        };
+        self.0.iter().filter(|(_, is_on)| **is_on).map(|(key, _)| key.as_str()).filter(is_unstable)
+    }
+
     /// Whether [`RuntimeConfig::filter`] keeps everything.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty() && Release::current().later_resources().is_empty()

@@ -1,6 +1,8 @@
 //! Starts and stops the server.
 
+pub(crate) mod check;
 mod identity;
+mod manifests;
 mod notices;
 mod reload;
 mod stores;
@@ -39,7 +41,7 @@ use crate::{
     registry::Registry,
     settings::{Issuers, Settings, why_ignored},
 };
-use kube_model::catalog::Catalog;
+use kube_model::{catalog::Catalog, defaults::on_read};
 
 /// Time for running requests to finish when the server stops.
 const GRACE: Duration = Duration::from_secs(2);
@@ -200,13 +202,14 @@ pub fn start(
         kubeconfig::check(path).map_err(|error| StartError::File(format!("--write-kubeconfig {error}")))?;
     }
     // Before the files are used, so that no change in between is missed.
-    let followed = reload::files(&settings);
+    let mut followed = reload::files(&settings);
     let encryption = settings.encryption.as_deref().map(Encryption::read).transpose();
     let encryption =
         encryption.map_err(|error| StartError::Encryption(error.to_string()))?.unwrap_or_default();
     let (tls, authority) = identity::create(&settings)?;
     settings.own_ca = authority.as_ref().map(|own| own.path.clone());
     let access = access(&settings, &identity::directory(&settings))?;
+    followed.extend(reload::manifests(&access.admission).map_err(StartError::File)?);
     let backends = BackendTls::read(&settings).map_err(StartError::File)?;
     let address =
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
@@ -326,6 +329,8 @@ fn egress(settings: &Settings) -> Result<Egress, StartError> {
     Ok(egress)
 }
 
+/// How long a connection without a request may stay, as in Kubernetes.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long a connection without a login may stay while others wait to be accepted.
 const ANONYMOUS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -335,6 +340,7 @@ fn network_limits(engine: &Engine) -> serve::Limits {
         streams_max: engine.settings.serving.streams_max,
         connections_max: memory.connections,
         anonymous_timeout: Some(ANONYMOUS_TIMEOUT),
+        idle_timeout: Some(IDLE_TIMEOUT),
         header_bytes_max: HEADER_BYTES_MAX,
         http1_headers_max: Some(HEADERS_MAX),
         buffer_bytes_max: Some(memory.buffers / threads()),
@@ -377,6 +383,33 @@ struct Secrets {
     created: SystemTime,
 }
 
+/// Reads the stores into their caches. Nothing is written until the background tasks run.
+async fn open_engine(
+    settings: Settings,
+    endpoints: &mainstay_client::Settings,
+    access: Access,
+    backends: BackendTls,
+    encryption: Encryption,
+    address: String,
+) -> Result<Engine, kube_storage::Error> {
+    on_read::select_family(settings.addresses.first().is_ipv6());
+    let built_in = Catalog::built_in();
+    let metrics = Arc::new(Metrics::new(&built_in));
+    let plugins = encryption.plugins();
+    let history = memory::Limits::within(settings.memory_limit).history;
+    let options = Options {
+        prefix: settings.etcd_prefix.clone(),
+        uncached: stores::uncached_paths(&settings, &built_in),
+        brief_history: stores::brief_paths(),
+        history_bytes_max: history.map(|bytes| bytes / (1 + settings.etcd_overrides.len())),
+        observer: Some(Arc::clone(&metrics) as _),
+        gate: (!plugins.is_empty()).then(|| Arc::new(plugins.clone()) as _),
+    };
+    let (store, ()) = tokio::join!(stores::open(&settings, endpoints, &options), plugins.start());
+    let registry = Registry::new(built_in, encryption, settings.runtime_config.clone());
+    Ok(Engine::new(settings, store?, registry, access, backends, metrics, address))
+}
+
 type Begun = (Arc<Engine>, oneshot::Sender<()>, JoinHandle<()>);
 
 /// Opens the store on a new thread. That thread then talks to the store and fills the cache, and leaves all other work
@@ -397,38 +430,16 @@ fn begin(
     let (stop, mut stopped) = oneshot::channel::<()>();
     // The future is created on the thread that runs it, and does not have to be `Send`.
     let work = move || async move {
-        let built_in = Catalog::built_in();
-        let metrics = Arc::new(Metrics::new(&built_in));
-        let prefix = settings.etcd_prefix.clone();
-        let uncached = stores::uncached_paths(&settings, &built_in);
-        let plugins = secrets.encryption.plugins();
-        let gate = (!plugins.is_empty()).then(|| Arc::new(plugins.clone()) as _);
-        let options = Options {
-            prefix,
-            uncached,
-            brief_history: stores::brief_paths(),
-            observer: Some(Arc::clone(&metrics) as _),
-            gate,
-        };
-        let store = tokio::select! {
+        let Secrets { access, backends, encryption, .. } = secrets;
+        let engine = tokio::select! {
             _ = &mut stopped => return,
-            (store, ()) = async { tokio::join!(stores::open(&settings, &endpoints, &options), plugins.start()) } => store,
+            engine = open_engine(settings, &endpoints, access, backends, encryption, address) => engine,
         };
-        let store = match store {
-            Ok(store) => store,
+        let engine = match engine {
+            Ok(engine) => Arc::new(engine),
             // The starting thread waits for the result.
             Err(error) => return drop(opened.send(Err(error))),
         };
-        let registry = Registry::new(built_in, secrets.encryption, settings.runtime_config.clone());
-        let engine = Arc::new(Engine::new(
-            settings,
-            store,
-            registry,
-            secrets.access,
-            secrets.backends,
-            metrics,
-            address,
-        ));
         // Both indexes read all pods. They are built up front, because every kubelet request would otherwise wait for
         // them.
         if engine.access.authorizers.nodes.is_some() {

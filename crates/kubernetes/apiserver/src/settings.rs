@@ -183,6 +183,8 @@ pub struct ProxyVariables {
 pub enum Command {
     /// Serve.
     Serve(Box<Settings>),
+    /// Say what would not work. The list has the flags that have no effect or are refused, each with its last value.
+    Check(Box<Settings>, Vec<(String, String)>),
     /// Print this help text.
     Help(String),
     /// Print the version.
@@ -210,11 +212,16 @@ impl Settings {
         }
         let mut given = BTreeMap::new();
         let mut ignored = Vec::new();
+        let mut unused = Vec::new();
+        let is_check = flags.get(words::CHECK);
         for row in rows(FLAGS) {
             let name = row.get(0);
             let Some(entry) = flags.find(name).filter(|entry| entry.changed) else { continue };
             match row.get(2) {
                 "works" => given.extend([(name.to_owned(), entry.given.clone())]),
+                _ if is_check => {
+                    unused.push((name.to_owned(), entry.given.last().cloned().unwrap_or_default()));
+                }
                 "refused" if entry.given.iter().any(|value| !value.is_empty()) => {
                     return Err(format!(
                         "--{name} is not supported yet, and ignoring it would be unsafe: remove it"
@@ -224,7 +231,11 @@ impl Settings {
             }
         }
         let settings = Given(given).settings(program, ignored)?;
-        Ok(Command::Serve(Box::new(settings)))
+        Ok(if is_check {
+            Command::Check(Box::new(settings), unused)
+        } else {
+            Command::Serve(Box::new(settings))
+        })
     }
 
     /// Checks that the flags which kube-apiserver does not have are given with values. Other mistakes are left to
@@ -260,6 +271,7 @@ impl Settings {
     /// If there is no such release.
     pub fn select_release(&mut self) -> Result<(), String> {
         let variable = std::env::var_os(VERSION_VARIABLE).unwrap_or_default();
+        self.release.is_named |= !variable.to_string_lossy().trim().is_empty();
         self.release.release(&variable.to_string_lossy(), &mut self.ignored)?.select()
     }
 
@@ -451,12 +463,18 @@ fn is_of_store(flag: &str) -> bool {
 /// Whether kube-apiserver lacks a flag.
 fn is_own(flag: &str) -> bool {
     is_of_store(flag)
-        || ["data-dir", "kubernetes-version", "quota-backend-bytes", "write-kubeconfig"].contains(&flag)
+        || ["check", "data-dir", "kubernetes-version", "quota-backend-bytes", "write-kubeconfig"]
+            .contains(&flag)
 }
 
 /// Why one of [`Settings::ignored`] has no effect.
 pub(crate) fn why_ignored(flag: &str) -> Option<&'static str> {
     rows(FLAGS).find(|row| row.get(0) == flag).map(|row| row.get(3))
+}
+
+/// `ignored` for a flag that is not needed here, `missing` for one whose effect is, or `refused`.
+pub(crate) fn treatment(flag: &str) -> Option<&'static str> {
+    rows(FLAGS).find(|row| row.get(0) == flag).map(|row| row.get(2))
 }
 
 fn help(program: Program) -> String {

@@ -31,12 +31,21 @@ impl Write {
         Write { seen, value: value.into(), lease: None, others: Vec::new(), also: Vec::new() }
     }
 
+    /// Whether an attempt without a reply may have been applied, or may still be, after a second one has failed its
+    /// compares and found the key at `current`.
+    ///
+    /// The value proves nothing: another client may have changed it since, or have made the same change. A key never returns
+    /// to an earlier revision, but it can become absent again.
+    pub(crate) fn may_have_happened(&self, current: Revision) -> bool {
+        current != self.seen.1 || self.others.iter().any(|(_, revision)| *revision == Revision(0))
+    }
+
     pub(crate) fn depends_on_itself(&self) -> bool {
         self.others.contains(&self.seen)
     }
 }
 
-/// The result of a [`Write`].
+/// The result of a [`Write`] whose fate is known. Any other is [`Error::OutcomeUnknown`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Everything was written, at this revision.

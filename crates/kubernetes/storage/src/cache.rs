@@ -8,6 +8,7 @@ mod by_node;
 mod feed;
 mod readers;
 mod shared;
+mod sizes;
 mod state;
 
 use std::{
@@ -23,6 +24,7 @@ pub(crate) use self::{feed::Source, state::Histories};
 use self::{readers::Running, shared::Shared, state::State};
 pub use self::{
     readers::{Follower, Watcher},
+    sizes::cached_bytes,
     state::Statistics,
 };
 use crate::{
@@ -173,6 +175,15 @@ impl Cache {
         listed.await.unwrap_or_else(|_| Err(Error::Unavailable { reason: reason.to_owned() }))
     }
 
+    /// Checks that [`Cache::latest`] would also work while the cache is behind.
+    ///
+    /// # Errors
+    /// As for [`Cache::latest`].
+    pub async fn check_progress(&self) -> Result<(), Error> {
+        self.latest().await?;
+        self.check_current()
+    }
+
     fn check_current(&self) -> Result<(), Error> {
         let reason = if !self.shared().trusted.load(Ordering::Relaxed) {
             "etcd before 3.5.13 can report watch progress too early: upgrade the store"
@@ -233,6 +244,16 @@ impl Cache {
             Arc::clone(&self.running),
             skipped.iter().map(|path| format!("{root}{path}/").into_bytes()).collect(),
         )
+    }
+
+    /// The memory of all current objects, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.shared().state().sizes.total
+    }
+
+    /// The part of [`Cache::bytes`] in the namespace of a key, or in its resource if that has no namespaces.
+    pub fn bytes_beside(&self, key: &str) -> usize {
+        self.shared().state().sizes.of_tenant(self.source.root, key.as_bytes())
     }
 
     /// The statistics of the resource that `prefix` belongs to.

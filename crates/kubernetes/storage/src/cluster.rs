@@ -98,26 +98,23 @@ async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
         }
         write.also.iter().fold(txn, |txn, (key, value)| txn.then(Op::put(key, value.clone())))
     };
-    let (done, was_repeated) = match txn().commit().await {
+    let (done, doubt) = match txn().commit().await {
         // An update can be retried, because the revision compare lets it succeed at most once. A retried create could
         // bring back an object that was deleted meanwhile.
         Err(doubt @ mainstay_client::Error::OutcomeUnknown { .. }) if expected != Revision(0) => {
-            (txn().idempotent().commit().await.map_err(|_| doubt)?, true)
+            (txn().idempotent().commit().await.map_err(|_| doubt.clone())?, Some(doubt))
         }
-        done => (done?, false),
+        done => (done?, None),
     };
     if done.succeeded {
         return Ok(Outcome::Written(done.revision));
     }
-    Ok(match done.entries().next() {
-        entry if is_strict || entry.map_or(Revision(0), |entry| entry.mod_revision) == expected => {
-            Outcome::Outdated
-        }
-        // After a retry, an equal value means that the first attempt succeeded. Without a retry, it means that another
-        // client made the same change first.
-        Some(entry) if was_repeated && entry.value == write.value => Outcome::Written(entry.mod_revision),
-        entry => Outcome::Changed { exists: entry.is_some() },
-    })
+    let current = done.entries().next().map_or(Revision(0), |entry| entry.mod_revision);
+    match doubt {
+        Some(doubt) if write.may_have_happened(current) => Err(doubt.into()),
+        _ if is_strict || current == expected => Ok(Outcome::Outdated),
+        _ => Ok(Outcome::Changed { exists: current != Revision(0) }),
+    }
 }
 
 /// Copies an entry into its own memory. Otherwise it would keep the whole reply allocated.

@@ -31,6 +31,9 @@ pub enum Error {
          by itself. Any other store must be compacted and defragmented, and its alarm must be disarmed"
     )]
     Full,
+    /// The store limits the rate of writes. Nothing was written.
+    #[error("{reason}")]
+    TooFast { reason: String },
     /// The store lacks a feature.
     #[error("{reason}")]
     Unsupported { reason: String },
@@ -54,6 +57,10 @@ impl From<mainstay_client::Error> for Error {
             Client::Refused { message, .. } if message.contains("message larger than max") => {
                 Error::TooLarge { reason: "etcdserver: request is too large".to_owned() }
             }
+            // All quotas of the store share one code.
+            Client::Refused { message, .. } if message.contains("is written faster than its limit") => {
+                Error::TooFast { reason: message }
+            }
             Client::Unsupported { reason } => Error::Unsupported { reason },
             other => Error::Other(other.to_string()),
         }
@@ -67,6 +74,7 @@ impl From<Error> for Status {
                 Status::expired("The resourceVersion for the provided watch is too old.")
             }
             Error::TooLarge { .. } => Status { message: error.to_string(), ..Status::too_large(0) },
+            Error::TooFast { reason } => Status { message: reason, ..Status::too_many_requests() },
             Error::Unavailable { reason } => {
                 Status::unavailable(format!("the store does not answer: {reason}"))
             }

@@ -193,6 +193,19 @@ impl History {
         }
     }
 
+    /// The replaced objects and the encodings of events, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes + self.encoded.1
+    }
+
+    /// Gives up encodings first, since they can be made again.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        while self.memory() > bytes && self.encoded.1 > bytes / 4 {
+            self.forget_encodings();
+        }
+        self.trim(Duration::ZERO, bytes.saturating_sub(self.encoded.1));
+    }
+
     /// Leaves whole revisions from before `since` to the store, from which they can be [read again](History::gap).
     /// Keeps the event with the number `unread`, and all later ones.
     pub(crate) fn release(&mut self, since: Duration, unread: u64) {

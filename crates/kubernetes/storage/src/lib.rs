@@ -28,7 +28,7 @@ mod watchers;
 extern crate self as kube_storage;
 
 pub use backend::{Outcome, Seen, Write};
-pub use cache::{Cache, Follower, Statistics, Watcher};
+pub use cache::{Cache, Follower, Statistics, Watcher, cached_bytes};
 pub use error::Error;
 pub use event::{Encoding, Event};
 pub use frozen::Frozen;

@@ -17,7 +17,7 @@ pub use self::overrides::Followers;
 use self::own_writes::OwnWrites;
 use crate::{
     backend::{Answer, Backend, Outcome, Span, Write},
-    cache::{Cache, Histories, Source},
+    cache::{Cache, Histories, Source, cached_bytes},
     cluster::Cluster,
     error::Error,
     frozen::Frozen,
@@ -53,6 +53,8 @@ pub struct Options {
     /// The paths of resources with large objects that rarely change. The cache keeps their replaced objects only until
     /// its watchers have seen the change, and reads them from the store again if necessary.
     pub brief_history: Vec<String>,
+    /// The memory for the histories of all resources together, in bytes.
+    pub history_bytes_max: Option<usize>,
     /// Is notified of each request.
     pub observer: Option<Arc<dyn Observer>>,
     /// Can hold back values that are read.
@@ -65,6 +67,7 @@ impl Default for Options {
             prefix: "/registry".to_owned(),
             uncached: Vec::new(),
             brief_history: Vec::new(),
+            history_bytes_max: None,
             observer: None,
             gate: None,
         }
@@ -146,8 +149,12 @@ impl Store {
         let prefix = format!("{}/", options.prefix);
         let prefixes =
             |paths: &[String]| paths.iter().map(|path| format!("{prefix}{path}/").into()).collect();
-        let histories =
-            Histories { none: prefixes(&options.uncached), brief: prefixes(&options.brief_history) };
+        let histories = Histories {
+            none: prefixes(&options.uncached),
+            brief: prefixes(&options.brief_history),
+            bytes_max: options.history_bytes_max,
+            object_bytes_max: None,
+        };
         let source = Source { backend: Arc::clone(&backend), root: prefix.len(), prefix };
         let cache = Cache::open(source, None, histories).await?;
         Ok(Store {
@@ -179,7 +186,7 @@ impl Store {
     }
 
     /// The path of the resource that a key belongs to.
-    fn path_of<'k>(&self, key: &'k str) -> &'k str {
+    pub fn path_of<'k>(&self, key: &'k str) -> &'k str {
         let root = self.options.prefix.len() + 1;
         let end = resource_prefix(root, key.as_bytes()).len();
         key.get(root..end).unwrap_or_default().trim_end_matches('/')
@@ -378,16 +385,29 @@ impl Store {
         listed.map_err(|error| self.refusal(error, at))
     }
 
+    /// Estimates the memory that [`Store::list`] takes for an uncached resource.
+    pub fn list_bytes(&self, prefix: &str, start: &str, limit: usize) -> usize {
+        let objects = self.cache.any().objects(prefix);
+        objects.range(prefix.as_bytes(), start.as_bytes()).take(limit).map(|own| cached_bytes(own)).sum()
+    }
+
     /// A new cache for one watch of an uncached resource. It holds the keys below `prefix`, and has its own watch on
-    /// the store.
+    /// the store. Half of `bytes_max` is for its history. If its objects outgrow the other half, it ends as after a compaction.
     ///
     /// # Errors
     /// As for [`Store::list`].
-    pub async fn private_cache(&self, prefix: &str, at: At) -> Result<(Snapshot, Cache), Status> {
+    pub async fn private_cache(
+        &self,
+        prefix: &str,
+        at: At,
+        bytes_max: Option<usize>,
+    ) -> Result<(Snapshot, Cache), Status> {
         let backend = Arc::clone(&self.backend);
         let root = self.options.prefix.len() + 1;
         let source = Source { backend, root, prefix: prefix.to_owned() };
-        let opened = Box::pin(Cache::open(source, self.reached(at).await?, Histories::default()));
+        let half = bytes_max.map(|bytes| bytes / 2);
+        let limits = Histories { bytes_max: half, object_bytes_max: half, ..Histories::default() };
+        let opened = Box::pin(Cache::open(source, self.reached(at).await?, limits));
         let cache =
             self.observed("listWithCount", prefix, opened).await.map_err(|error| self.refusal(error, at))?;
         Ok((cache.any(), cache))

@@ -106,7 +106,7 @@ async fn cache_of(store: &Store, prefix: &str, after: Revision) -> Cache {
     if store.is_cached(prefix) {
         store.cache.clone()
     } else {
-        store.private_cache(prefix, At::Exactly(after.0)).await.unwrap().1
+        store.private_cache(prefix, At::Exactly(after.0), None).await.unwrap().1
     }
 }
 
@@ -188,7 +188,7 @@ async fn compaction_ends_reads_of_the_store(store: &Store, uncached: &Resource) 
     store.compact(new).await.unwrap();
     assert!(matches!(store.compact(new).await, Err(Error::Compacted { .. })));
     assert_eq!(store.list(&prefix, "", 1, At::Exactly(old.0)).await.unwrap_err().code, 410);
-    assert_eq!(store.private_cache(&prefix, At::Exactly(old.0)).await.unwrap_err().code, 410);
+    assert_eq!(store.private_cache(&prefix, At::Exactly(old.0), None).await.unwrap_err().code, 410);
     let (_, objects) = store.list(&prefix, "", 1, At::Exactly(new.0)).await.unwrap();
     assert_eq!(objects.count(prefix.as_bytes(), b""), 1);
 }

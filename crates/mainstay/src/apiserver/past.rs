@@ -99,7 +99,13 @@ impl Request {
         }
         flags.check_values()?;
         Settings::check_values(&others)?;
-        let Command::Serve(settings) = Settings::parse(Program::Mainstay, &others)? else { return Ok(None) };
+        let settings = match Settings::parse(Program::Mainstay, &others)? {
+            Command::Serve(settings) => settings,
+            Command::Check(..) => {
+                return Err("--check reads a running store: use it with --etcd-servers alone".to_owned());
+            }
+            Command::Help(_) | Command::Version => return Ok(None),
+        };
         if settings.write_kubeconfig.is_none() {
             return Err(
                 "--from needs --write-kubeconfig FILE: only the credentials in that file are accepted"

@@ -48,6 +48,9 @@ pub trait Notes {
 
     /// Adds an annotation to the audit log.
     fn annotate(&self, key: &str, value: &str);
+
+    /// Reports time that the request has spent on webhooks, which does not count against the server's latency.
+    fn waited_for_webhooks(&self, _time: std::time::Duration) {}
 }
 
 /// A request that admission checks.

@@ -6,15 +6,17 @@ mod conversions;
 mod mutating;
 mod validating;
 
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 
 use kube_cel::{COST_MAX, Val, Variables};
 use kube_json::Value;
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
+    object::kind_of,
     status::{Cause, Result, Status},
     view::View,
 };
+use os::IgnorePoison;
 
 use binding::{Binding, ParamsError};
 pub(super) use mutating::Mutating;
@@ -43,7 +45,17 @@ pub(super) trait Kind: Sized {
 pub(super) struct Policies<K> {
     policies: Compiled<Policy<K>>,
     bindings: Compiled<Binding>,
+    manifests: RwLock<Option<Arc<Manifests<K>>>>,
     conversions: conversions::Conversions,
+}
+
+/// The policies and bindings from files. They refer only to each other.
+type Manifests<K> = (Vec<Arc<Policy<K>>>, Vec<Arc<Binding>>);
+
+impl<K: Kind> Policy<K> {
+    fn read(policy: &Value) -> Policy<K> {
+        Policy { common: Common::read(ValidatingAdmissionPolicy::of(policy)), own: K::read(policy) }
+    }
 }
 
 struct Policy<K> {
@@ -72,12 +84,9 @@ struct Invocation<K> {
 
 impl<K: Kind> Default for Policies<K> {
     fn default() -> Policies<K> {
-        let read = |policy: &Value| Policy {
-            common: Common::read(ValidatingAdmissionPolicy::of(policy)),
-            own: K::read(policy),
-        };
         Policies {
-            policies: Compiled::new(BuiltIn(GROUP, K::POLICIES), read),
+            manifests: RwLock::default(),
+            policies: Compiled::new(BuiltIn(GROUP, K::POLICIES), Policy::read),
             bindings: Compiled::new(BuiltIn(GROUP, K::BINDINGS), Binding::read),
             conversions: Default::default(),
         }
@@ -85,6 +94,14 @@ impl<K: Kind> Default for Policies<K> {
 }
 
 impl<K: Kind> Policies<K> {
+    pub(super) fn set_manifests(&self, objects: &[Value]) {
+        let (bindings, policies): (Vec<_>, Vec<_>) =
+            objects.iter().partition(|own| kind_of(own).ends_with("Binding"));
+        let policies = policies.into_iter().map(Policy::read).map(Arc::new).collect();
+        let bindings = bindings.into_iter().map(Binding::read).map(Arc::new).collect();
+        *self.manifests.write().ignore_poison() = Some(Arc::new((policies, bindings)));
+    }
+
     /// The invocations for a write, and the errors of policies and bindings that cannot be applied, sorted by name.
     async fn invocations(
         &self,
@@ -92,12 +109,16 @@ impl<K: Kind> Policies<K> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Vec<Result<Invocation<K>>>> {
-        let bindings = self.bindings.for_write(attributes)?;
+        // Stored policies do not apply to policies and bindings. Otherwise one that rejects everything could not be deleted.
+        let resource = attributes.resource;
+        let is_exempt = resource.group == GROUP && !resource.plural.ends_with("webhookconfigurations");
+        let bindings = if is_exempt { Arc::default() } else { self.bindings.for_write(attributes)? };
+        let policies =
+            if bindings.is_empty() { Arc::default() } else { self.policies.for_write(attributes)? };
+        let manifests = self.manifests.read().ignore_poison().clone();
+        let first = manifests.iter().flat_map(|own| own.0.iter().map(|policy| (policy, &own.1[..])));
         let mut found = Vec::new();
-        if bindings.is_empty() {
-            return Ok(found);
-        }
-        for policy in self.policies.for_write(attributes)?.iter() {
+        for (policy, bindings) in first.chain(policies.iter().map(|policy| (policy, &bindings[..]))) {
             let common = &policy.common;
             let Some(version) = common.matcher.find(attributes, object, old).await? else { continue };
             attributes.spend(bindings.len())?;

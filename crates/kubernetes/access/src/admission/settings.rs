@@ -5,8 +5,10 @@ mod node_selectors;
 mod security;
 mod tolerations;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use kube_json::Value;
+use kube_model::{object, release};
 use telemetry::log;
 
 pub(super) use self::{
@@ -18,14 +20,29 @@ pub(super) use self::{
 use super::config::{self, Section};
 use crate::files::FileError;
 
-/// The plugins for which Kubernetes has settings that are not supported here.
-const WITHOUT_SETTINGS: [&str; 5] = [
-    crate::quota::PLUGIN,
-    "MutatingAdmissionPolicy",
-    "MutatingAdmissionWebhook",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionWebhook",
-];
+/// The plugins that can take their objects from files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the variants are named after the plugins")]
+pub enum ManifestKind {
+    MutatingPolicy,
+    MutatingWebhook,
+    ValidatingPolicy,
+    ValidatingWebhook,
+}
+
+impl ManifestKind {
+    /// The kinds of objects that the plugin's directory may have.
+    pub fn kinds(self) -> &'static [&'static str] {
+        match self {
+            ManifestKind::MutatingPolicy => &["MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"],
+            ManifestKind::MutatingWebhook => &["MutatingWebhookConfiguration"],
+            ManifestKind::ValidatingPolicy => {
+                &["ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"]
+            }
+            ManifestKind::ValidatingWebhook => &["ValidatingWebhookConfiguration"],
+        }
+    }
+}
 
 /// The settings of all plugins.
 #[derive(Debug)]
@@ -38,6 +55,7 @@ pub struct PluginSettings {
     pub(super) node_selectors: NodeSelectors,
     pub(super) tolerations: TolerationSettings,
     pub(super) event_limits: EventLimits,
+    pub(super) manifests: Vec<(ManifestKind, PathBuf)>,
 }
 
 impl PluginSettings {
@@ -51,6 +69,7 @@ impl PluginSettings {
             node_selectors: NodeSelectors::default(),
             tolerations: TolerationSettings::default(),
             event_limits: EventLimits::default(),
+            manifests: Vec::new(),
         }
     }
 
@@ -76,13 +95,32 @@ impl PluginSettings {
         !self.event_limits.is_empty()
     }
 
+    fn add_manifests(&mut self, kind: ManifestKind, content: &Value) -> Result<(), String> {
+        const FIELD: &str = "staticManifestsDir";
+        const GATE: &str = "ManifestBasedAdmissionControlConfig";
+        let mut others = content.clone();
+        object::remove(&mut others, FIELD);
+        config::check_empty(&others)?;
+        match config::word(content, FIELD)? {
+            "" => {}
+            _ if !release::is_on(GATE) => return Err(format!("{FIELD} needs the feature gate {GATE}")),
+            path if Path::new(path).is_relative() => return Err(format!("{FIELD} must be an absolute path")),
+            path => self.manifests.push((kind, path.into())),
+        }
+        Ok(())
+    }
+
     fn apply(&mut self, Section { plugin, content }: &Section) -> Result<(), String> {
         match plugin.as_str() {
             "PodSecurity" => self.security = SecuritySettings::read(content)?,
             "PodNodeSelector" => self.node_selectors = NodeSelectors::read(content)?,
             "PodTolerationRestriction" => self.tolerations = TolerationSettings::read(content)?,
             "EventRateLimit" => self.event_limits = EventLimits::read(content)?,
-            plugin if WITHOUT_SETTINGS.contains(&plugin) => config::check_empty(content)?,
+            "MutatingAdmissionPolicy" => self.add_manifests(ManifestKind::MutatingPolicy, content)?,
+            "MutatingAdmissionWebhook" => self.add_manifests(ManifestKind::MutatingWebhook, content)?,
+            "ValidatingAdmissionPolicy" => self.add_manifests(ManifestKind::ValidatingPolicy, content)?,
+            "ValidatingAdmissionWebhook" => self.add_manifests(ManifestKind::ValidatingWebhook, content)?,
+            crate::quota::PLUGIN => config::check_empty(content)?,
             // The other plugins have no settings in Kubernetes either.
             _ => {}
         }

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, RwLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
@@ -17,6 +17,7 @@ use kube_model::{
     view::View,
     webhook::{self, Address},
 };
+use os::IgnorePoison;
 use telemetry::log;
 
 use super::{
@@ -43,8 +44,42 @@ const SHORT_ANSWER_MAX: usize = 32 << 10;
 /// The webhooks of all configurations.
 pub(super) struct Webhooks {
     outbound: Arc<Outbound>,
-    mutating: Compiled<Vec<Webhook>>,
-    validating: Compiled<Vec<Webhook>>,
+    pub(super) mutating: Configurations,
+    pub(super) validating: Configurations,
+}
+
+type Hooks = Arc<[Arc<Vec<Webhook>>]>;
+
+/// The configurations of one kind.
+pub(super) struct Configurations {
+    manifests: RwLock<Hooks>,
+    stored: Compiled<Vec<Webhook>>,
+}
+
+impl Configurations {
+    fn new(plural: &'static str) -> Configurations {
+        Configurations {
+            manifests: RwLock::default(),
+            stored: Compiled::new(BuiltIn(GROUP, plural), Webhook::read_all),
+        }
+    }
+
+    pub(super) fn set_manifests(&self, objects: &[Value]) {
+        let hooks = objects.iter().map(Webhook::read_all).map(Arc::new).collect();
+        *self.manifests.write().ignore_poison() = hooks;
+    }
+
+    /// Those of manifests come first. Stored ones do not apply to configurations and policies: otherwise a webhook that
+    /// rejects everything could not be deleted.
+    fn for_write(&self, attributes: &Attributes<'_>) -> Result<Hooks> {
+        let stored = if attributes.resource.group == GROUP {
+            Hooks::default()
+        } else {
+            self.stored.for_write(attributes)?
+        };
+        let manifests = self.manifests.read().ignore_poison();
+        Ok(if manifests.is_empty() { stored } else { manifests.iter().chain(&*stored).cloned().collect() })
+    }
 }
 
 /// Identifies a webhook during a write: the name of its configuration, and its position there.
@@ -64,21 +99,23 @@ struct Webhook {
     has_side_effects: bool,
     /// Whether the webhook is called again if the object has been changed after its first call.
     again: bool,
-    /// Set by the first long answer to a request with limited effort. Later requests then make no call in vain.
-    has_long_answers: AtomicBool,
+    /// A long answer to a request with limited effort has it served again. So this is set by the first such answer, and from
+    /// the start for a webhook that may have side effects.
+    needs_worker: AtomicBool,
 }
 
 impl Webhooks {
     pub(super) fn new(outbound: Arc<Outbound>) -> Webhooks {
         Webhooks {
             outbound,
-            mutating: Compiled::new(BuiltIn(GROUP, "mutatingwebhookconfigurations"), Webhook::read_all),
-            validating: Compiled::new(BuiltIn(GROUP, "validatingwebhookconfigurations"), Webhook::read_all),
+            mutating: Configurations::new("mutatingwebhookconfigurations"),
+            validating: Configurations::new("validatingwebhookconfigurations"),
         }
     }
 
     pub(super) fn validates_anything(&self, cluster: &dyn Cluster) -> bool {
-        !self.validating.get(cluster).is_ok_and(|all| all.is_empty())
+        !self.validating.manifests.read().ignore_poison().is_empty()
+            || !self.validating.stored.get(cluster).is_ok_and(|all| all.is_empty())
     }
 
     /// Calls the mutating webhooks, one after another. `object` is null for a deletion. Returns whether `object` has
@@ -129,7 +166,7 @@ impl Webhooks {
         }
         // All calls are paid for before the first, so that a repeated request repeats none of them.
         for (hook, _) in wanting.iter().filter(|_| attributes.effort.is_some()) {
-            let is_quick = !hook.has_long_answers.load(Relaxed)
+            let is_quick = !hook.needs_worker.load(Relaxed)
                 && self.outbound.is_prepared(attributes.cluster, &hook.address);
             attributes.spend(if is_quick { CALL_WORDS } else { usize::MAX })?;
         }
@@ -186,7 +223,7 @@ impl Webhooks {
         if text.len() > SHORT_ANSWER_MAX
             && let Err(status) = attributes.spend_all()
         {
-            hook.has_long_answers.store(true, Relaxed);
+            hook.needs_worker.store(true, Relaxed);
             return Err(status.message);
         }
         verdict(&outbound::parse_response(&text).map_err(|why| failed(&why))?, uid, review, mutating)
@@ -215,7 +252,7 @@ impl Webhook {
                 .and_then(|versions| webhook::review(versions)),
             has_side_effects: !hook.side_effects().is_any(&["None", "NoneOnDryRun"]),
             again: hook.reinvocation_policy() == "IfNeeded",
-            has_long_answers: false.into(),
+            needs_worker: (hook.side_effects() != "None").into(),
         };
         configuration.webhooks().iter().enumerate().map(read).collect()
     }

@@ -12,7 +12,8 @@ use std::{
 use telemetry::log;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, timeout, timeout_at},
+    task::JoinSet,
+    time::{Instant, sleep_until, timeout, timeout_at},
 };
 
 use crate::{
@@ -26,6 +27,8 @@ const BUFFER_BYTES_MAX: usize = 64 << 20;
 const BATCH_BYTES: usize = 4 << 20;
 /// How often a batch is sent before it is dropped, as in Kubernetes.
 const ATTEMPTS: u32 = 5;
+/// Maximum number of batches that are being sent, or wait for their next attempt.
+const BATCHES_MAX: usize = 1000;
 /// How long a server that stops waits for its last batch.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -42,6 +45,10 @@ pub struct WebhookSettings {
     pub wait_max: Duration,
     /// The pause before the first repetition of a request.
     pub backoff: Duration,
+    /// The average time between two batches, at least.
+    pub interval: Duration,
+    /// How many batches may begin without that pause.
+    pub burst: u32,
 }
 
 enum Item {
@@ -108,6 +115,11 @@ async fn send_all(
     mut items: mpsc::Receiver<Item>,
     counts: Arc<Counts>,
 ) {
+    let endpoint = Arc::new(endpoint);
+    // A batch that fails or is slow must not hold up the next ones.
+    let mut sending = JoinSet::new();
+    // When the next batch would begin if there were no bursts.
+    let mut scheduled = Instant::now();
     while let Some(first) = items.recv().await {
         let deadline = Instant::now() + settings.wait_max;
         let mut events = Vec::new();
@@ -125,14 +137,28 @@ async fn send_all(
                 r#"{{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{{}},"items":[{}]}}"#,
                 events.join(",")
             );
-            let backoff = Backoff { first_pause: settings.backoff, attempts: ATTEMPTS };
-            if let Err(why) = endpoint.post(list.into(), backoff).await {
-                counts.dropped.fetch_add(events.len() as u64, Relaxed);
-                log!(Error, "events have not reached the audit webhook", "events" => events.len(), "error" => why);
+            if let Some(earliest) =
+                scheduled.checked_sub(settings.interval.saturating_mul(settings.burst.saturating_sub(1)))
+            {
+                sleep_until(earliest).await;
             }
-            counts.waiting_bytes.fetch_sub(bytes, Relaxed);
+            scheduled = scheduled.max(Instant::now()) + settings.interval;
+            while sending.try_join_next().is_some() {}
+            if sending.len() >= BATCHES_MAX {
+                sending.join_next().await;
+            }
+            let backoff = Backoff { first_pause: settings.backoff, attempts: ATTEMPTS, is_persistent: true };
+            let (endpoint, counts, count) = (Arc::clone(&endpoint), Arc::clone(&counts), events.len());
+            sending.spawn(async move {
+                if let Err(why) = endpoint.post(list.into(), backoff).await {
+                    counts.dropped.fetch_add(count as u64, Relaxed);
+                    log!(Error, "events have not reached the audit webhook", "events" => count, "error" => why);
+                }
+                counts.waiting_bytes.fetch_sub(bytes, Relaxed);
+            });
         }
         if let Some(Item::Flush(done)) = next {
+            while sending.join_next().await.is_some() {}
             // The server may have stopped waiting.
             let _ = done.send(());
         }

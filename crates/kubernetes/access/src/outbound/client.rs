@@ -14,7 +14,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{Extensions, Request, Response, Uri, header, request::Builder};
+use http::{Extensions, Request, Response, StatusCode, Uri, header, request::Builder};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     body::Incoming,
@@ -28,10 +28,14 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
 use os::IgnorePoison;
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
 
 use super::{
     egress::socket_of,
+    requests,
     route::{Route, Stream, Tls},
     thread,
 };
@@ -51,6 +55,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
 const SHORT_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an endpoint that has failed is tried last.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
+/// How often a request is sent again because its response asks for that, as in client-go.
+const INVITATIONS_MAX: usize = 10;
 const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
 
 /// The address of an endpoint.
@@ -130,8 +136,8 @@ impl Client {
         Err(last)
     }
 
-    /// Sends a request whose URI is a path, and returns when the head of the response has arrived. A request may be sent twice
-    /// if a kept connection was just being closed, so it must do no harm then.
+    /// Sends a request whose URI is a path, and returns when the head of the response has arrived. Only a read is
+    /// sent again if a kept connection ends without a response.
     ///
     /// # Errors
     /// When no endpoint answers.
@@ -144,7 +150,7 @@ impl Client {
         thread::run(async move { inner.send(sockets, &request, &mut None).await }).await?
     }
 
-    /// Like [`Client::send`], and reads the body too.
+    /// Like [`Client::send`], and reads the body too. Honours `Retry-After` within the time limit.
     ///
     /// # Errors
     /// When there is no complete response in time.
@@ -158,7 +164,13 @@ impl Client {
         thread::run(async move {
             let mut asked = None;
             let exchange = async {
-                let (head, body) = inner.send(sockets, &request, &mut asked).await?.into_parts();
+                let mut response = inner.send(sockets.clone(), &request, &mut asked).await?;
+                for _ in 0..INVITATIONS_MAX {
+                    let Some(pause) = retry_after(&response) else { break };
+                    sleep(pause).await;
+                    response = inner.send(sockets.clone(), &request, &mut asked).await?;
+                }
+                let (head, body) = response.into_parts();
                 let body = Limited::new(body, ANSWER_MAX).collect().await;
                 let body = body.map_err(|error| format!("the answer cannot be read: {error}"))?;
                 Ok(Response::from_parts(head, body.to_bytes()))
@@ -200,7 +212,10 @@ impl Inner {
         let mut last = Failure::from("there is no endpoint".to_owned());
         for socket in self.in_order(sockets) {
             *asked = Some(socket.clone());
-            let error = match self.send_to(&socket, request).await? {
+            let sent = self.send_to(&socket, request).await?;
+            let host = self.connector.tls.as_ref().map_or(&socket.host, |tls| &tls.name);
+            requests::count(host, request.method(), sent.as_ref().ok().map(Response::status));
+            let error = match sent {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
@@ -227,6 +242,7 @@ impl Inner {
         for _ in 0..IDLE_MAX {
             let mut copy = request.clone().map(Full::new);
             *copy.uri_mut() = uri.clone();
+            copy.headers_mut().entry(header::USER_AGENT).or_insert_with(requests::user_agent);
             match self.pool.request(copy).await {
                 Ok(response) => {
                     if let Some(HasServed(flag)) = response.extensions().get() {
@@ -234,12 +250,21 @@ impl Inner {
                     }
                     return Ok(Ok(response));
                 }
-                Err(error) if was_kept(&error) => {}
+                // The pool itself repeats any request of which it has written nothing.
+                Err(error) if request.method().is_safe() && was_kept(&error) => {}
                 Err(error) => return Ok(Err(error)),
             }
         }
         Err("the server keeps closing its connections".to_owned())
     }
+}
+
+/// The pause after which a server that is overloaded or failing wants the request again.
+fn retry_after(response: &Response<Incoming>) -> Option<Duration> {
+    let seconds: u16 = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    let status = response.status();
+    (status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS)
+        .then(|| Duration::from_secs(seconds.into()))
 }
 
 /// Whether a connection has had a response.
@@ -403,12 +428,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_call_on_a_kept_connection_is_repeated() {
+    async fn only_a_read_on_a_kept_connection_is_repeated() {
         let client = Client::new(Route::Direct, None);
         let (closing, _) = server(1).await;
         for _ in 0..5 {
-            call(&client, &[&closing]).await.unwrap();
+            client.fetch(vec![closing.clone()], Request::new(Bytes::new()), DIAL_TIMEOUT).await.unwrap();
         }
+        let mut broken = 0;
+        for _ in 0..20 {
+            broken += usize::from(call(&client, &[&closing]).await.is_err_and(|failure| failure.is_broken));
+        }
+        assert!(broken > 0);
         let (mute, count) = server(0).await;
         assert!(call(&client, &[&mute]).await.unwrap_err().is_broken);
         assert_eq!(count.load(Relaxed), 1);

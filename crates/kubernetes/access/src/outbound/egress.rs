@@ -1,7 +1,8 @@
 //! Chooses routes: reads `--egress-selector-config-file`, and `HTTPS_PROXY`.
 
-use std::{net::IpAddr, path::Path, sync::Arc};
+use std::path::Path;
 
+use dial::NoProxy;
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use kube_json::Value;
@@ -26,8 +27,9 @@ pub struct Egress {
     pub cluster: Route,
     /// To the webhooks that have a URL.
     pub control_plane: Route,
-    /// The proxy of the environment, and which hosts it is for.
-    proxy: Option<(Route, Arc<Matcher>)>,
+    /// The proxy of the environment.
+    proxy: Route,
+    no_proxy: NoProxy,
 }
 
 impl Egress {
@@ -41,36 +43,42 @@ impl Egress {
     /// Takes the values of `HTTPS_PROXY` and `NO_PROXY`.
     ///
     /// # Errors
-    /// When the proxy is no HTTP proxy.
+    /// When the proxy is of an unknown kind.
     pub fn set_proxy(&mut self, proxy: &str, exceptions: &str) -> Result<(), String> {
-        if proxy.trim().is_empty() {
-            return Ok(());
-        }
-        // The value may contain a password, so the error leaves it out.
-        let wrong = "HTTPS_PROXY must be a URL that begins with http:// or https://";
-        let any_host = Uri::from_static("https://example.com");
-        let parsed = Matcher::builder().https(proxy.trim()).build().intercept(&any_host).ok_or(wrong)?;
-        let (socket, is_secure) = socket_of(parsed.uri()).ok_or(wrong)?;
-        let config = is_secure.then(|| Trust::Pem(&[]).config(None)).transpose()?;
-        let tls = config.map(|config| Tls { config, name: socket.host.clone() });
-        let route = Route::ConnectTcp { proxy: socket, tls, login: parsed.basic_auth().cloned() };
-        self.proxy = Some((route, Arc::new(Matcher::builder().https(proxy.trim()).no(exceptions).build())));
+        self.proxy = proxy_of(proxy).map_err(|why| format!("HTTPS_PROXY {why}"))?;
+        self.no_proxy = NoProxy::parse(exceptions);
         Ok(())
     }
 
-    /// The route to a host whose URL begins with `https://`: the proxy of the environment, unless `route` is a proxy too.
-    pub(crate) fn or_proxy(&self, route: &Route, host: &str) -> Route {
-        let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        let url = format!("https://{}", Socket { host: host.to_owned(), port: 443 }).parse();
-        match (&self.proxy, url) {
-            (Some((proxy, hosts)), Ok(url))
-                if route.is_direct() && !is_local && hosts.intercept(&url).is_some() =>
-            {
-                proxy.clone()
-            }
-            _ => route.clone(),
-        }
+    /// The route to a server whose URL begins with `https://`: the proxy of the environment, unless `route` is a proxy too.
+    pub(crate) fn or_proxy(&self, route: &Route, to: &Socket) -> Route {
+        let is_proxied = route.is_direct() && !self.no_proxy.covers(&to.host, to.port);
+        if is_proxied { self.proxy.clone() } else { route.clone() }
     }
+}
+
+fn proxy_of(variable: &str) -> Result<Route, String> {
+    const SOCKS_PORT: u16 = 1080;
+    if variable.trim().is_empty() {
+        return Ok(Route::Direct);
+    }
+    // The value may contain a password, so the error leaves it out.
+    let wrong = "must be a URL that begins with http://, https:// or socks5://";
+    let any_host = Uri::from_static("https://example.com");
+    let parsed = Matcher::builder().https(variable.trim()).build().intercept(&any_host).ok_or(wrong)?;
+    let url = parsed.uri();
+    if let (Some("socks5" | "socks5h"), Some(host)) = (url.scheme_str(), url.host()) {
+        let proxy = Socket {
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port: url.port_u16().unwrap_or(SOCKS_PORT),
+        };
+        let login = parsed.raw_auth().map(|(user, password)| (user.to_owned(), password.to_owned()));
+        return Ok(Route::Socks { proxy, login });
+    }
+    let (proxy, is_secure) = socket_of(url).ok_or(wrong)?;
+    let config = is_secure.then(|| Trust::Pem(&[]).config(None)).transpose()?;
+    let tls = config.map(|config| Tls { config, name: proxy.host.clone() });
+    Ok(Route::ConnectTcp { proxy, tls, login: parsed.basic_auth().cloned() })
 }
 
 /// The address in a URL, and whether it begins with `https://`. `None` unless it is one of HTTP.
@@ -211,7 +219,7 @@ mod tests {
     #[test]
     fn the_proxy_of_the_environment_has_exceptions() {
         let mut egress = Egress::default();
-        assert!(egress.set_proxy("socks5://user:secret@proxy", "").is_err_and(|why| !why.contains("secret")));
+        assert!(egress.set_proxy("ftp://user:secret@proxy", "").is_err_and(|why| !why.contains("secret")));
         egress.set_proxy("proxy.test:3128", ".inside.test, 192.0.2.0/24").unwrap();
         for (host, is_direct) in [
             ("issuer.test", false),
@@ -221,7 +229,11 @@ mod tests {
             ("localhost", true),
             ("::1", true),
         ] {
-            assert_eq!(egress.or_proxy(&Route::Direct, host).is_direct(), is_direct, "{host}");
+            assert_eq!(
+                egress.or_proxy(&Route::Direct, &Socket { host: host.to_owned(), port: 443 }).is_direct(),
+                is_direct,
+                "{host}"
+            );
         }
     }
 }

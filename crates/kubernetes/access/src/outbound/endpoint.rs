@@ -38,6 +38,8 @@ const REDIRECTS_MAX: usize = 10;
 pub(crate) struct Backoff {
     pub(crate) first_pause: Duration,
     pub(crate) attempts: u32,
+    /// Whether every failure counts as one that may pass.
+    pub(crate) is_persistent: bool,
 }
 
 #[derive(Debug)]
@@ -70,7 +72,7 @@ impl Endpoint {
         let (socket, is_secure) = socket_of(&url).ok_or_else(wrong)?;
         let client = if is_secure {
             let name = name.unwrap_or_else(|| socket.host.clone());
-            Client::new(egress.or_proxy(route, &socket.host), Some(Tls { config, name }))
+            Client::new(egress.or_proxy(route, &socket), Some(Tls { config, name }))
         } else {
             Client::new(route.clone(), None)
         };
@@ -126,7 +128,8 @@ impl Endpoint {
 
     /// Sends a review, and returns the answer.
     pub(crate) async fn review(&self, question: &Value) -> Result<Value, String> {
-        const BACKOFF: Backoff = Backoff { first_pause: Duration::from_millis(500), attempts: 5 };
+        const BACKOFF: Backoff =
+            Backoff { first_pause: Duration::from_millis(500), attempts: 5, is_persistent: false };
         let answer = timeout(TIMEOUT, self.post(question.to_string().into(), BACKOFF)).await;
         let answer = answer.map_err(|_| format!("{}: context deadline exceeded", self.url))??;
         parse(&answer).map_err(|why| format!("{}: {why}", self.url))
@@ -141,6 +144,7 @@ impl Endpoint {
         for _ in 1..backoff.attempts {
             let may_pass = match &answer {
                 Ok(response) if response.status().is_success() => false,
+                _ if backoff.is_persistent => true,
                 Ok(response) => {
                     PASSING.contains(&response.status())
                         || response.headers().contains_key(header::RETRY_AFTER)

@@ -5,16 +5,20 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use http::{HeaderValue, Request, StatusCode, header};
 use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use hyper_util::{
+    client::legacy::connect::{HttpConnector, proxy::SocksV5},
+    rt::TokioIo,
+};
 use rustls::{ClientConfig, pki_types::ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpStream, UnixStream},
+    net::{UnixStream, lookup_host},
     task::JoinSet,
     time::timeout,
 };
 use tokio_rustls::TlsConnector;
+use tower::Service;
 
 use super::{client::Socket, konnectivity};
 
@@ -62,6 +66,13 @@ pub enum Route {
     },
     /// The same from a proxy at a Unix socket.
     ConnectUnix(PathBuf),
+    /// A tunnel by SOCKS 5.
+    Socks {
+        /// The proxy's address.
+        proxy: Socket,
+        /// A user and a password.
+        login: Option<(String, String)>,
+    },
     /// Konnectivity's gRPC service at a Unix socket.
     Konnectivity(PathBuf),
 }
@@ -100,6 +111,9 @@ impl Route {
                 }
                 tunnel(stream, to, login.as_ref()).await
             }
+            Route::Socks { proxy, login } => socks(proxy, login.clone(), to)
+                .await
+                .map_err(|why| format!("socks connect tcp {proxy}->{to}: {why}")),
             Route::ConnectUnix(path) => tunnel(Box::new(dial_unix(path).await?), to, None).await,
             Route::Konnectivity(path) => {
                 let path = path.clone();
@@ -113,7 +127,8 @@ impl Route {
 
 async fn dial_tcp(to: &Socket) -> Result<Box<dyn Stream>, String> {
     let open = async {
-        let stream = TcpStream::connect((to.host.as_str(), to.port)).await?;
+        let addresses: Vec<_> = lookup_host((to.host.as_str(), to.port)).await?.collect();
+        let stream = dial::families::connect(&addresses, None).await?;
         stream.set_nodelay(true)?;
         let probes = TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_AFTER);
         SockRef::from(&stream).set_tcp_keepalive(&probes)?;
@@ -126,6 +141,22 @@ async fn dial_tcp(to: &Socket) -> Result<Box<dyn Stream>, String> {
         }
         Err(error) => Err(format!("dial tcp {to}: {error}")),
     }
+}
+
+async fn socks(
+    proxy: &Socket,
+    login: Option<(String, String)>,
+    to: &Socket,
+) -> Result<Box<dyn Stream>, String> {
+    let url = |socket: &Socket| format!("http://{socket}").parse().map_err(|_| "the address is invalid");
+    let mut tcp = HttpConnector::new();
+    tcp.set_nodelay(true);
+    tcp.set_keepalive(Some(PROBE_AFTER));
+    let mut socks = SocksV5::new(url(proxy)?, tcp);
+    if let Some((user, password)) = login {
+        socks = socks.with_auth(user, password);
+    }
+    Ok(Box::new(socks.call(url(to)?).await.map_err(|error| error.to_string())?.into_inner()))
 }
 
 async fn dial_unix(path: &PathBuf) -> Result<UnixStream, String> {

@@ -19,7 +19,7 @@ const AUTHENTICATION: &str = "extension-apiserver-authentication";
 const TRACKING: &str = "kube-apiserver-legacy-service-account-token-tracking";
 /// `PAUSE` is the interval between checks of the files and the objects. `SHORT_PAUSE` is the retry delay after a
 /// failure.
-const PAUSE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Never returns.

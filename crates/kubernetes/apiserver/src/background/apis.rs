@@ -44,7 +44,8 @@ pub(super) async fn run(engine: &Arc<Engine>, mut changed: watch::Receiver<Revis
     let _ = engine.workers.run_beside(job).await;
 }
 
-fn refresh(engine: &Engine) {
+/// Serves the CRDs and API services that are in the cache.
+pub(crate) fn refresh(engine: &Engine) {
     let catalog = engine.registry.catalog();
     let before = engine.registry.unreadable().unwrap_or_default();
     let mut known = by_definition(&catalog);

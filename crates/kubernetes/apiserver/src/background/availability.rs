@@ -7,17 +7,19 @@ use kube_access::{MASTERS, outbound::concurrently};
 use kube_json::Value;
 use kube_model::{clock::Moment, user::User};
 use kube_validation::kinds::Availability;
+use os::IgnorePoison;
 use telemetry::log;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    aggregated::{Documents, Remote, known_availability, name_user},
+    aggregated::{Documents, Remote, known_availability, name_user, stored_availability},
     engine::{self, Engine},
 };
 
 /// The interval between checks: `PAUSE` when all servers respond, and `SHORT_PAUSE` when some do not.
 const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
+const PASSED: &str = "Passed";
 const ANSWER_TIME: Duration = Duration::from_secs(5);
 const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 
@@ -44,11 +46,7 @@ async fn check(engine: &Engine, remote: &Remote, path: String) -> bool {
         None => match documents(engine, remote, &path).await {
             Ok(documents) => (
                 Some(documents),
-                Availability {
-                    is_available: true,
-                    reason: "Passed",
-                    message: "all checks passed".to_owned(),
-                },
+                Availability { is_available: true, reason: PASSED, message: "all checks passed".to_owned() },
             ),
             Err(why) => {
                 let message = format!("failing or missing response from /{path}: {why}");
@@ -58,15 +56,24 @@ async fn check(engine: &Engine, remote: &Remote, path: String) -> bool {
     };
     remote.learn(documents);
     let catalog = engine.registry.catalog();
-    // The result does not apply if the spec has changed meanwhile.
+    let reported = *remote.reported.lock().ignore_poison();
+    let is_news = reported != availability.reason;
+    // Other servers word the same verdict differently, so each reason is written only once. The result does not apply if
+    // the spec has changed meanwhile.
     let changed = |old: &Value| {
-        availability.applied_to(old, Moment::now()).filter(|_| old["spec"] == remote.object["spec"])
+        let is_due = is_news || stored_availability(old) != Some(availability.is_available);
+        availability.applied_to(old, Moment::now()).filter(|_| is_due && old["spec"] == remote.object["spec"])
     };
     if let Some(resource) =
         changed(&remote.object).and(catalog.resource("apiregistration.k8s.io", "v1", "apiservices"))
         && let Err(status) = engine::write_status(engine, resource, remote.name(), changed).await
     {
         log!(Warn, "the status of an APIService has not been written yet", "error" => status.message);
+    } else {
+        *remote.reported.lock().ignore_poison() = availability.reason;
+        if reported == PASSED && is_news {
+            engine.cluster.metrics.api_outages.with(&[remote.name(), availability.reason]).inc();
+        }
     }
     availability.is_available
 }

@@ -12,7 +12,7 @@ use std::{
 use kube_json::Value;
 use kube_model::{api::core_v1::Pod, view::View};
 use kube_storage::{Entry, Error, Event, raw};
-use mainstay_controller::{Backoff, Priority, Queue};
+use mainstay_controller::{Backoff, Priority};
 use telemetry::log;
 use tokio::time::{Instant, sleep_until};
 
@@ -25,7 +25,10 @@ use super::{
     owners::Owners,
     protection, quotas,
 };
-use crate::engine::{Engine, FOREGROUND, ORPHAN};
+use crate::{
+    engine::{Engine, FOREGROUND, ORPHAN},
+    metrics::queue::MeasuredQueue,
+};
 use kube_model::{
     catalog::{Resource, Schema},
     codec,
@@ -35,6 +38,8 @@ use kube_model::{
 
 /// Maximum number of work items that run concurrently.
 const WORKERS: usize = 8;
+/// The name of the queue in metrics.
+const QUEUE: &str = "controllers";
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(20), longest: Duration::from_secs(30) };
 
 /// Debounce delay before a namespace's quota usage is recalculated, and before aggregated roles are written.
@@ -96,7 +101,7 @@ struct Controllers {
     /// Whether this server also does the work of the Kubernetes controller manager.
     all: bool,
     began: Instant,
-    queue: Queue<Work>,
+    queue: MeasuredQueue<Work>,
     owners: Owners,
     key_resolver: KeyResolver,
     /// Namespaces, CRDs and volumes that are being deleted, and wait for other objects.
@@ -117,7 +122,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         all: engine.settings.controllers,
         engine: Arc::clone(engine),
         began: Instant::now(),
-        queue: Queue::new(BACKOFF),
+        queue: engine.cluster.metrics.queues.open(QUEUE, BACKOFF),
         owners: Owners::default(),
         key_resolver: KeyResolver::default(),
         ending: BTreeSet::new(),
@@ -137,7 +142,7 @@ impl Controllers {
         (self.owners, self.ending, self.limited, self.waiting, self.gone, self.unreadable) =
             Default::default();
         // Work items that were running are never reported as done, so the old queue would block their keys forever.
-        self.queue = Queue::new(BACKOFF);
+        self.queue = self.engine.cluster.metrics.queues.open(QUEUE, BACKOFF);
         let mut recoveries = self.engine.registry.plugins.watch_recoveries();
         let mut defined = self.engine.readiness.defined.subscribe();
         self.key_resolver.refresh(&self.engine);

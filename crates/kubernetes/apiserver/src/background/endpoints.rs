@@ -4,13 +4,14 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
+use kube_access::Cluster;
 use kube_json::{Value, json};
 use kube_storage::{Write, raw};
 use telemetry::log;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::{cleaning, system};
-use crate::{engine::Engine, media::Media};
+use crate::engine::Engine;
 use kube_model::{
     codec,
     object::{at, name},
@@ -22,20 +23,27 @@ use kube_model::{
 const KEYS: &str = "masterleases/";
 /// How long the address of a crashed server stays in the endpoints.
 const LIFE: Duration = Duration::from_secs(15);
-/// The interval at which a server writes its key. It is short enough that the server stays in the endpoints even if one
-/// write fails.
-const PAUSE: Duration = Duration::from_secs(5);
+/// The interval at which a server writes its key, as in Kubernetes.
+const RENEWAL: Duration = Duration::from_secs(10);
+/// The interval at which it compares the endpoints with the keys, and repeats a write that has failed.
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.
 pub(super) async fn run(engine: &Arc<Engine>) {
     let own = engine.settings.advertise_address.filter(|_| engine.settings.serving.writes_endpoints);
     if let Some(own) = own.filter(|own| !own.is_loopback() && !own.is_unspecified()) {
         let mut stopping = engine.readiness.stopping.subscribe();
+        let mut due = Instant::now();
+        // Servers with different ports would take turns for ever, so the port is set only once.
+        let mut port = Some(system::port(engine));
         while !*stopping.borrow_and_update() {
-            report(announce(engine, own).await);
-            report(show_all(engine).await);
+            let begun = Instant::now();
+            if begun >= due {
+                report(announce(engine, own).await.map(|()| due = begun + RENEWAL));
+            }
+            report(show_all(engine, port).await.map(|()| port = None));
             // A shutdown interrupts only this wait, never a write.
-            let _ = timeout(PAUSE, stopping.changed()).await;
+            let _ = timeout_at(begun + PAUSE, stopping.changed()).await;
         }
         report(withdraw(engine, own).await);
     }
@@ -48,7 +56,7 @@ async fn withdraw(engine: &Arc<Engine>, own: IpAddr) -> Result<()> {
     if let Some(entry) = engine.store.get(&key).await? {
         engine.store.delete_if(key, entry.mod_revision).await?;
     }
-    show_all(engine).await
+    show_all(engine, None).await
 }
 
 fn report(result: Result<()>) {
@@ -62,8 +70,8 @@ async fn announce(engine: &Engine, own: IpAddr) -> Result<()> {
     let store = &engine.store;
     let address = own.to_string();
     let record = json!({"kind": "Endpoints", "apiVersion": "v1", "metadata": {}, "subsets": [{"addresses": [{"ip": address}]}]});
-    let record = codec::write(Media::Protobuf, &record, false)?;
     let key = store.own_key(&format!("{KEYS}{address}"));
+    let record = codec::store(&engine.registry.internal("apiServerIPInfo", "Endpoints")?, &key, &record)?;
     let written = store.get(&key).await?.map(|entry| entry.mod_revision).unwrap_or_default();
     store
         .commit(Write { lease: Some(store.lease(LIFE).await?), ..Write::new((key, written), record) })
@@ -71,18 +79,26 @@ async fn announce(engine: &Engine, own: IpAddr) -> Result<()> {
     Ok(())
 }
 
-/// Writes the endpoints for all servers that have a key.
-async fn show_all(engine: &Arc<Engine>) -> Result<()> {
+/// Writes the endpoints for all servers that have a key. Without a `port`, they keep theirs.
+async fn show_all(engine: &Arc<Engine>, port: Option<u16>) -> Result<()> {
     let prefix = engine.store.own_key(KEYS);
     let state = engine.store.cache.latest().await?;
     let keys = state.prefix(&prefix).map(|entry| entry.key.to_string());
     let servers: BTreeSet<String> =
         keys.filter_map(|key| Some(key.strip_prefix(&prefix)?.to_owned())).collect();
     let is_v6 = engine.settings.advertise_address.is_some_and(|own| own.is_ipv6());
-    for (group, plural, object) in objects(&servers, system::port(engine), is_v6) {
+    let port = port.or_else(|| stored_port(engine)).unwrap_or_else(|| system::port(engine));
+    for (group, plural, object) in objects(&servers, port, is_v6) {
         show(engine, group, plural, object).await?;
     }
     Ok(())
+}
+
+fn stored_port(engine: &Engine) -> Option<u16> {
+    let catalog = engine.registry.catalog();
+    let stored =
+        engine.cluster.cached(catalog.resource("", "v1", "endpoints")?, "default", "kubernetes").ok()??;
+    stored.pointer("/subsets/0/ports/0/port")?.as_i64()?.try_into().ok()
 }
 
 /// The endpoints, as `Endpoints` and as `EndpointSlice`.

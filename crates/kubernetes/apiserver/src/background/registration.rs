@@ -12,7 +12,10 @@ use crate::{
     aggregated::local::{self, GROUP, MANAGED, PLURAL},
     engine::{Deletion, Engine},
 };
-use kube_model::status::{Result, Status};
+use kube_model::{
+    request::Verb,
+    status::{Result, Status},
+};
 
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -47,10 +50,20 @@ async fn follow_definitions(engine: &Engine) -> Result<()> {
     let mut result = Ok(());
     // An unreadable API service is left alone, and its creation below finds that it exists.
     for stored in engine.cluster.cached_list(resource, "", usize::MAX).into_iter().flatten() {
-        if missing.remove(name(&stored)).is_none()
-            && meta(&stored).labels().get(MANAGED) == "true"
-            && !is_unknown(text(&stored, "spec.group"))
-        {
+        let wanted = missing.remove(name(&stored));
+        if meta(&stored).labels().get(MANAGED) != "true" {
+            continue;
+        }
+        if let Some(mut wanted) = wanted {
+            if wanted["spec"] != stored["spec"] {
+                for field in ["service", "caBundle", "insecureSkipTLSVerify"] {
+                    wanted["spec"][field] = Value::Null;
+                }
+                wanted["metadata"]["resourceVersion"] = stored["metadata"]["resourceVersion"].clone();
+                let target = cleaning::target(Verb::Patch, resource, name(&stored));
+                result = result.and(cleaning::change(engine, resource, &target, &wanted).await);
+            }
+        } else if !is_unknown(text(&stored, "spec.group")) {
             let deletion = Deletion::exact(meta(&stored).uid().get(), "Background");
             result = result.and(cleaning::delete(engine, resource, "", name(&stored), &deletion).await);
         }

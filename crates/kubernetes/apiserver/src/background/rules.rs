@@ -22,8 +22,8 @@ use kube_model::catalog::Resource;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
-/// The resources whose objects forbid or limit requests, besides roles and their bindings. `/readyz` fails while one
-/// of their objects cannot be read.
+/// The resources whose objects forbid or limit requests, besides roles and their bindings. `/readyz/readable-rules` fails
+/// while one of their objects cannot be read.
 const RULES: [(&str, &str); 17] = [
     ("", "limitranges"),
     ("", "namespaces"),

@@ -19,7 +19,7 @@ use kube_model::{
     catalog::Resource,
     clock::Moment,
     codec::Body,
-    object::{kind_of, list, meta},
+    object::{is_deleting, kind_of, list, meta},
     query::Query,
     release::Release,
     request::{Target, Verb},
@@ -54,8 +54,7 @@ type Wanted = (&'static str, &'static str, Value);
 
 /// Creates the system objects that do not exist.
 pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
-    let mut objects: Vec<Wanted> =
-        NAMESPACES.map(|name| ("", "namespaces", json!({"metadata": {"name": name}}))).into();
+    let mut objects = namespaces();
     objects.extend(PRIORITIES.map(|(name, value, description)| {
         let class = json!({"metadata": {"name": name}, "value": value, "description": description});
         ("scheduling.k8s.io", "priorityclasses", class)
@@ -91,6 +90,16 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     tokio::try_join!(all(engine, &service), range(engine)).map(drop)
 }
 
+/// Creates again those system objects that Kubernetes looks after at all times, and not only at its start.
+pub(super) async fn restore(engine: &Arc<Engine>) -> Result<()> {
+    let namespaces = all(engine, &namespaces()).await;
+    namespaces.and(range(engine).await).and(all(engine, &[("", "services", kubernetes(engine))]).await)
+}
+
+fn namespaces() -> Vec<Wanted> {
+    NAMESPACES.map(|name| ("", "namespaces", json!({"metadata": {"name": name}}))).into()
+}
+
 /// Adds the missing rules to a default role, or the missing subjects to a binding, unless the object's annotation
 /// forbids that. The controllers of a newer Kubernetes need permissions that an older server did not grant.
 async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result<()> {
@@ -102,7 +111,9 @@ async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result
     let Ok(Some(stored)) = engine.cluster.cached(resource, namespace, name) else { return Ok(()) };
     let field = if wanted.get("roleRef").is_some() { "subjects" } else { "rules" };
     let present = list(&stored, field);
-    let missing = list(wanted, field).iter().filter(|own| !present.contains(own));
+    let missing = list(wanted, field)
+        .iter()
+        .filter(|own| !(present.contains(own) || field == "rules" && is_granted(own, present)));
     let all: Vec<&Value> = present.iter().chain(missing).collect();
     if all.len() == present.len()
         || meta(&stored).annotations().get(AUTO_UPDATE) == "false"
@@ -117,17 +128,51 @@ async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result
     cleaning::change(engine, resource, &target, &patch).await
 }
 
-/// Creates the object that describes the range of cluster IPs.
+/// Whether other rules together grant all of a rule. An upgrade of kube-apiserver adds each new right as a rule of its own.
+fn is_granted(rule: &Value, rules: &[Value]) -> bool {
+    fn by(rule: &Value, fields: &[&str], candidates: Vec<&Value>) -> bool {
+        let Some((field, others)) = fields.split_first() else { return !candidates.is_empty() };
+        let those = |fits: &dyn Fn(&[Value]) -> bool| {
+            by(rule, others, candidates.iter().copied().filter(|own| fits(list(own, field))).collect())
+        };
+        match list(rule, field) {
+            [] => those(&<[Value]>::is_empty),
+            wanted => wanted.iter().all(|word| {
+                those(&|own| own.contains(word) || (own.is_empty() && *field == "resourceNames"))
+            }),
+        }
+    }
+    by(rule, &["apiGroups", "resources", "resourceNames", "nonResourceURLs", "verbs"], rules.iter().collect())
+}
+
+/// Keeps the object that describes the range of cluster IPs. One that contradicts the flag is left alone.
 async fn range(engine: &Engine) -> Result<()> {
     let name = "kubernetes";
     let cidrs: Vec<String> = engine.settings.addresses.networks().iter().map(ToString::to_string).collect();
     let object = json!({"metadata": {"name": name}, "spec": {"cidrs": cidrs}});
-    if is_there(engine, NETWORKING, "servicecidrs", &object) {
-        return Ok(());
-    }
-    create(engine, NETWORKING, "servicecidrs", object).await?;
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(NETWORKING, "v1", "servicecidrs").ok_or_else(Status::unknown_path)?;
+    match engine.cluster.cached(resource, "", name) {
+        Ok(None) => create(engine, NETWORKING, "servicecidrs", object).await?,
+        Ok(Some(stored)) => {
+            let (own, wanted) = (list(&stored, "spec.cidrs"), list(&object, "spec.cidrs"));
+            if own.len() < wanted.len() && wanted.starts_with(own) {
+                // The cluster has gained its second IP family.
+                return cleaning::change(
+                    engine,
+                    resource,
+                    &cleaning::target(Verb::Patch, resource, name),
+                    &object,
+                )
+                .await;
+            }
+            if own != wanted || is_deleting(&stored) || !list(&stored, "status.conditions").is_empty() {
+                return Ok(());
+            }
+        }
+        // The start must not fail, because the server is needed to delete an unreadable object.
+        Err(_) => return Ok(()),
+    }
     let target = Target { subresource: "status".to_owned(), ..cleaning::target(Verb::Patch, resource, name) };
     let condition = json!({
         "type": "Ready", "status": "True", "reason": "", "message": "Kubernetes default Service CIDR is ready",

@@ -1,6 +1,6 @@
 //! Passes the writes of the engine to the admission chain.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
 
 use kube_access::{
     admission::{Notes, Operation, Request},
@@ -13,6 +13,7 @@ use kube_model::{
     status::Result,
     types::{Kind, TYPES},
 };
+use os::IgnorePoison;
 
 use super::{Call, Engine, scale_of};
 pub(crate) use crate::quota::Charge;
@@ -20,6 +21,10 @@ pub(crate) use crate::quota::Charge;
 impl Notes for Call<'_> {
     fn warn(&self, warning: &str) {
         Call::warn(self, warning);
+    }
+
+    fn waited_for_webhooks(&self, time: Duration) {
+        self.webhook_time.inspect(|total| *total.lock().ignore_poison() += time);
     }
 
     fn annotate(&self, key: &str, value: &str) {
@@ -115,25 +120,32 @@ pub(crate) fn has_mutating_plugins(call: &Call<'_>) -> bool {
     call.target.subresource != "status" && call.engine.access.admission.has_mutating_plugins(call.resource)
 }
 
-/// Validates an object in its final form. `old` is the object that it replaces. The result contains the quotas that the
-/// write is charged to. The caller writes the quotas in the same transaction as the object, and holds the result until
-/// that transaction has finished.
+/// Validates an object in its final form. `old` is the object that it replaces.
 ///
 /// # Errors
-/// When a plugin, a policy, a webhook or a quota refuses it, or a required webhook fails.
-pub(crate) async fn validate<'a>(
-    call: &Call<'a>,
-    object: &Value,
-    old: Option<&Value>,
-) -> Result<Option<Charge<'a>>> {
+/// When a plugin, a policy or a webhook refuses it, or a required webhook fails.
+pub(crate) async fn validate(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
     if is_inner(call) {
-        return Ok(None);
+        return Ok(());
     }
     let options = || options_of(call, operation_of(old));
     let request = request(call, operation_of(old), object::name(object), &options);
     let before = old.map(|old| shown(call, old));
-    call.engine.access.admission.validate(&request, Some(&shown(call, object)), before.as_deref()).await?;
-    if !quota::is_charged(call.resource, &call.target.subresource)
+    call.engine.access.admission.validate(&request, Some(&shown(call, object)), before.as_deref()).await
+}
+
+/// The quotas that a write is charged to. The caller writes them in the same transaction as the object, and holds the
+/// result until that transaction has finished.
+///
+/// # Errors
+/// When a quota refuses the write.
+pub(crate) async fn charge<'a>(
+    call: &Call<'a>,
+    object: &Value,
+    old: Option<&Value>,
+) -> Result<Option<Charge<'a>>> {
+    if is_inner(call)
+        || !quota::is_charged(call.resource, &call.target.subresource)
         || !call.engine.access.admission.is_on(quota::PLUGIN)
     {
         return Ok(None);
@@ -159,8 +171,7 @@ pub(crate) async fn delete(call: &Call<'_>, old: &Value, dry_run: bool, options:
     chain.validate(&request, None, Some(old)).await
 }
 
-/// Whether webhooks are called for writes. Locks that other requests need should not be held during such
-/// calls.
+/// Whether validating webhooks are called for writes.
 pub(crate) fn may_take_long(engine: &Engine) -> bool {
     engine.access.admission.may_take_long(&engine.cluster)
 }

@@ -1,21 +1,23 @@
 //! The last step of a write: stores an object, provided that neither its stored version nor the objects that it was
 //! validated against have changed.
 
+use std::sync::atomic::Ordering;
+
 use kube_json::Value;
 use kube_model::{
     catalog::{Schema, api_version},
     codec, custom,
-    object::{meta, meta_mut},
+    object::{is_deleting, meta, meta_mut},
     status::{Result, Status},
 };
-use kube_storage::{Error, Outcome, Revision, Seen, Write};
+use kube_storage::{Error, Outcome, Revision, Value as Bytes, Write};
 
 use super::{
     Call,
     addresses::{Allocation, release},
     hooks, revision_of,
 };
-use crate::{cluster::converters, engine::admission::Charge};
+use crate::{cluster::converters, engine::admission};
 
 /// Where an attempt reads the objects that it depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +34,7 @@ pub(super) enum Stored {
     Written(Value),
     /// Another request has created, changed or deleted the object.
     Changed,
-    /// Another request has changed something that the write depends on, such as a quota.
+    /// Another request has changed something that admission has seen, such as the address of a service.
     Outdated,
 }
 
@@ -40,9 +42,10 @@ pub(super) enum Stored {
 #[derive(Default)]
 pub(super) struct Extras<'a> {
     /// The namespace and the definition, which must be unchanged.
-    pub(super) containers: Vec<Seen>,
+    pub(super) containers: hooks::Containers,
     pub(super) allocation: Option<&'a Allocation<'a>>,
-    pub(super) charge: Option<&'a Charge<'a>>,
+    /// Whether the write counts towards quotas and the memory for stored objects.
+    pub(super) is_charged: bool,
 }
 
 /// The stored form of an object.
@@ -81,9 +84,12 @@ pub(super) async fn put(
     object: Value,
     encoded: Encoded,
     old: Option<&Value>,
-    extras: Extras<'_>,
+    mut extras: Extras<'_>,
     dry_run: bool,
 ) -> Result<Stored> {
+    if dry_run && extras.is_charged {
+        Box::pin(admission::charge(call, &object, old)).await?;
+    }
     let mut object = encoded.reread.unwrap_or(object);
     let name = meta(&object).name().get().to_owned();
     match old {
@@ -94,29 +100,60 @@ pub(super) async fn put(
         _ if dry_run => return Ok(Stored::Written(object)),
         _ => {}
     }
+    // Removing a finalizer can add an entry to `managedFields`, and must work in a full namespace.
+    let is_released =
+        |old| is_deleting(old) && meta(&object).finalizers().len() < meta(old).finalizers().len();
+    if extras.is_charged && !old.is_some_and(is_released) {
+        hooks::check_room(call, &name, encoded.bytes.len())?;
+    }
     let expected = old.map(revision_of).transpose()?.flatten().unwrap_or_default();
     let lease = hooks::lease(call).await?;
-    let seen = (call.key(&name), expected);
-    let mut write =
-        Write { seen, value: encoded.bytes.into(), lease, others: extras.containers, also: Vec::new() };
-    if let Some(allocation) = extras.allocation {
-        write.others.push(allocation.seen.clone());
-        write.also.extend_from_slice(&allocation.also);
-    }
-    for (key, revision, value) in extras.charge.into_iter().flat_map(|charge| &charge.quotas) {
-        write.others.push((key.clone(), *revision));
-        write.also.push((key.clone(), value.clone()));
-    }
-    call.note_write();
-    let revision = match call.engine.store.commit(write).await? {
-        Outcome::Written(revision) => revision,
-        Outcome::Changed { .. } => return Ok(Stored::Changed),
-        Outcome::Outdated => return Ok(Stored::Outdated),
+    let mut value = Bytes::from(encoded.bytes);
+    // Other writes change the shared keys all the time, so nothing slow may be repeated when they do.
+    let revision = loop {
+        let mut write = Write {
+            lease,
+            others: extras.containers.seen(),
+            ..Write::new((call.key(&name), expected), value.clone())
+        };
+        let mut claim = None;
+        if let Some(allocation) = extras.allocation {
+            claim = Box::pin(allocation.claim(call.engine, &mut write)).await?;
+            if claim.is_none() {
+                return Ok(Stored::Outdated);
+            }
+        }
+        let charge =
+            if extras.is_charged { Box::pin(admission::charge(call, &object, old)).await? } else { None };
+        for (key, revision, value) in charge.iter().flat_map(|charge| &charge.quotas) {
+            write.others.push((key.clone(), *revision));
+            write.also.push((key.clone(), value.clone()));
+        }
+        call.note_write();
+        let outcome = call.engine.store.commit(write).await;
+        drop((claim, charge));
+        match outcome {
+            Ok(Outcome::Written(revision)) => break revision,
+            Ok(Outcome::Changed { .. }) => return Ok(Stored::Changed),
+            Ok(Outcome::Outdated) if old.is_some() => {}
+            Ok(Outcome::Outdated) => {
+                let containers = hooks::check_container(call, &object, Reads::Store).await?;
+                if !containers.admit_like(&extras.containers, call)? {
+                    return Ok(Stored::Outdated);
+                }
+                extras.containers = containers;
+            }
+            // The owners of fields can double an object's size. As in Kubernetes, only an apply insists on them.
+            Err(Error::TooLarge { .. })
+                if !meta(&object).managed_fields().is_empty() && !call.is_apply.load(Ordering::Relaxed) =>
+            {
+                meta_mut(&mut object).managed_fields().clear();
+                value = Box::pin(encode(call, &object)).await?.bytes.into();
+            }
+            Err(error) => return Err(error.into()),
+        }
     };
     call.engine.readiness.wait_until_applied(call.resource, revision).await;
-    if let Some(old) = old {
-        release(call, old, Some(&object), revision).await;
-    }
     meta_mut(&mut object).resource_version().set(&revision.to_string());
     Ok(Stored::Written(object))
 }
@@ -150,7 +187,7 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
         Err(other) => return Err(Status::from(other)),
     };
     call.engine.readiness.wait_until_applied(call.resource, revision).await;
-    release(call, old, None, revision).await;
+    release(call, old, None).await;
     hooks::after_removal(call, old).await;
     Ok(Some(revision))
 }

@@ -57,14 +57,15 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
             pipeline::complete(call, &strategy, &mut attempt, None)?;
             // In Kubernetes this error comes from the store, so any other error takes precedence.
             Box::pin(super::admission::validate(call, &attempt, None)).await?;
+            Box::pin(super::admission::charge(call, &attempt, None)).await?;
             return Err(Status::unclassified("resourceVersion should not be set on objects to be created"));
         }
         match pipeline::store(call, &strategy, attempt, None, reads).await? {
             Stored::Written(object) => return Ok(object),
             Stored::Changed if prefix.is_some() && names < NAMES_MAX => names += 1,
             Stored::Changed => return Err(already_exists(call, &name).await),
-            // Another write has changed the namespace, a quota or the allocations. That is no error for the client, so
-            // only the timeout ends these attempts.
+            // Another server has taken the address, or the labels of the namespace have changed. That is no error for
+            // the client, so only the timeout ends these attempts.
             Stored::Outdated => reads = Reads::Store,
         }
     }

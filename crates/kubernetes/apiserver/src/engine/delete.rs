@@ -99,14 +99,23 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
     hooks::check_deletion(call, name)?;
     let strategy = call.strategy_of("")?;
     let dry_run = deletion.is_dry_run();
+    // Once this request has marked the object, it has had an effect, and nothing may refuse it any more.
+    let mut own: Option<Value> = None;
     // Each conflict means that another write has succeeded. The timeout of the write ends the attempts.
     loop {
-        let old = call.read(name).await?.ok_or_else(|| Status::not_found(call.named(), name))?;
-        deletion.check(call, &old)?;
+        let old = match (call.read(name).await?, &own) {
+            (Some(old), None) => deletion.check(call, &old).map(|()| old)?,
+            (None, None) => return Err(Status::not_found(call.named(), name)),
+            (Some(old), Some(own)) if meta(&old).uid() == meta(own).uid().get() => old,
+            (_, Some(own)) => return Ok((own.clone(), true)),
+        };
         let Some(Plan { marked, removes }) = plan(call, &strategy, deletion, &old) else {
             return Ok((old, false));
         };
-        admission::delete(call, &old, dry_run, deletion.view().json().clone()).await?;
+        if own.is_none() {
+            admission::delete(call, &old, dry_run, deletion.view().json().clone()).await?;
+        }
+        let is_marked = marked.is_some();
         let object = match marked {
             Some(marked) => commit::replace(call, marked, &old, dry_run).await?,
             None => Some(old),
@@ -119,6 +128,7 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
             meta_mut(&mut object).resource_version().set(&revision.to_string());
             return Ok((object, true));
         }
+        own = own.or(is_marked.then_some(object));
     }
 }
 

@@ -12,10 +12,10 @@ use kube_model::{
     status::{Cause, Named, Result, Status},
     view::View,
 };
-use kube_storage::{LeaseId, Revision, Seen, raw};
+use kube_storage::{Entry, LeaseId, Revision, Seen, raw};
 
 use super::{Call, commit::Reads, definitions};
-use crate::aggregated;
+use crate::{aggregated, memory::stored};
 
 /// Namespaces that cannot be deleted.
 const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
@@ -33,16 +33,42 @@ fn is_definitions(resource: &Resource) -> bool {
     is(resource, DEFINITIONS)
 }
 
-/// Refuses a new object whose namespace or definition does not exist or is being deleted. Returns the keys and
-/// revisions of both. They must be unchanged when the object is written, so that no object outlives its namespace or
-/// CRD.
-pub(super) async fn check_container(call: &Call<'_>, object: &Value, reads: Reads) -> Result<Vec<Seen>> {
-    let name = meta(object).name().get();
-    let namespace = namespace_is_open(call, name, reads).await?;
-    Ok(namespace.into_iter().chain(definition_is_open(call, name, reads).await?).collect())
+/// The namespace and the CRD of a new object, as they were seen.
+#[derive(Default)]
+pub(super) struct Containers {
+    namespace: Option<Entry>,
+    definition: Option<Seen>,
 }
 
-async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<Option<Seen>> {
+impl Containers {
+    /// These must be unchanged when the object is written, so that no object outlives its namespace or CRD.
+    pub(super) fn seen(&self) -> Vec<Seen> {
+        let seen = |entry: &Entry| (String::from_utf8_lossy(&entry.key).into_owned(), entry.mod_revision);
+        self.namespace.iter().map(seen).chain(self.definition.clone()).collect()
+    }
+
+    /// Whether the verdict of admission still holds. Policies, webhooks and Pod Security select by the namespace's labels.
+    pub(super) fn admit_like(&self, earlier: &Containers, call: &Call<'_>) -> Result<bool> {
+        let Some((now, before)) = self.namespace.as_ref().zip(earlier.namespace.as_ref()) else {
+            return Ok(true);
+        };
+        let catalog = call.engine.registry.catalog();
+        let namespaces = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
+        let labels = |entry| {
+            codec::glance(namespaces, raw(entry), &["metadata"]).map(|own| meta(&own).labels().json().clone())
+        };
+        Ok(now.create_revision == before.create_revision && labels(now)? == labels(before)?)
+    }
+}
+
+/// Refuses a new object whose namespace or definition does not exist or is being deleted.
+pub(super) async fn check_container(call: &Call<'_>, object: &Value, reads: Reads) -> Result<Containers> {
+    let name = meta(object).name().get();
+    let namespace = namespace_is_open(call, name, reads).await?;
+    Ok(Containers { namespace, definition: definition_is_open(call, name, reads).await? })
+}
+
+async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<Option<Entry>> {
     let namespace = call.namespace();
     if namespace.is_empty() {
         return Ok(None);
@@ -65,7 +91,7 @@ async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<
         || is_open(&*call.engine.cluster.namespaces.decode(namespaces, &entry)?)
     {
         call.open_namespace.get_or_init(|| entry.mod_revision);
-        return Ok(Some((key, entry.mod_revision)));
+        return Ok(Some(entry));
     }
     let why = format!("unable to create new content in namespace {namespace} because it is being terminated");
     let mut refusal = Status::forbidden(call.named(), name, &why);
@@ -143,6 +169,19 @@ async fn report_availability(call: &Call<'_>, object: &Value) -> Result<()> {
     };
     let changed = |old: &Value| availability.applied_to(old, Moment::now());
     definitions::write_status(call.engine, call.resource, meta(object).name().get(), changed).await
+}
+
+/// Refuses a client's write for which the cache has no room. What keeps nodes and the control plane alive is exempt.
+pub(super) fn check_room(call: &Call<'_>, name: &str, len: usize) -> Result<()> {
+    let is_vital = matches!(call.namespace(), "kube-system" | "kube-node-lease")
+        || is(call.resource, Named { group: "", kind: "nodes" });
+    match call.engine.memory.limits.stored {
+        Some(budget) if call.memory.is_some() && !is_vital => {
+            stored::check(&call.engine.store, budget, &call.key(name), len)
+                .map_err(|why| Status::forbidden(call.named(), name, &why))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The lease that is attached to an object on each write. Only events have a lease.

@@ -9,7 +9,7 @@ use super::{Call, Engine};
 use crate::{
     cluster::{ClusterView, converters},
     list_options::{ListOptions, Token, state_of},
-    memory::RequestMemory,
+    memory::{RequestMemory, Stage},
 };
 use kube_model::{
     catalog::Resource,
@@ -149,6 +149,9 @@ async fn page(
     } else {
         options.limit.saturating_add(1)
     };
+    let _copies = (call.memory.filter(|_| !store.is_cached(&prefix)))
+        .map(|memory| memory.account().hold(store.list_bytes(&prefix, &start, needed), Stage::Finish))
+        .transpose()?;
     let (revision, objects) = store.list(&prefix, &start, needed, options.at).await?;
     let objects =
         if is_single { objects } else { narrow(store, resource, &prefix, &selector, objects).await };

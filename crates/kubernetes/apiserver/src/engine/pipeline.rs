@@ -25,7 +25,7 @@ use kube_model::{
 use kube_validation::Write;
 
 use super::{
-    Call,
+    Call, addresses,
     commit::{self, Extras, Reads, Stored},
     hooks, new_uid,
 };
@@ -127,8 +127,11 @@ pub(super) async fn store(
     old: Option<&Value>,
     reads: Reads,
 ) -> Result<Stored> {
-    let containers =
-        if old.is_none() { hooks::check_container(call, &object, reads).await? } else { Vec::new() };
+    let containers = if old.is_none() {
+        hooks::check_container(call, &object, reads).await?
+    } else {
+        hooks::Containers::default()
+    };
     call.engine.access.authorizers.may_grant(call.user, call.target, &object, old)?;
     let allocation = call.engine.addresses.give(call, &mut object, old).await?;
     complete(call, strategy, &mut object, old)?;
@@ -141,13 +144,15 @@ pub(super) async fn store(
             .await?
             .map_or(Stored::Changed, |_| Stored::Written(object)));
     }
-    // Encoding can call a conversion webhook. It runs before validating admission, which takes the lock of a quota.
     let encoded = commit::encode(call, &object).await?;
-    let charge = Box::pin(admission::validate(call, &object, old)).await?;
-    let extras = Extras { containers, allocation: allocation.as_ref(), charge: charge.as_ref() };
+    Box::pin(admission::validate(call, &object, old)).await?;
+    let extras = Extras { containers, allocation: allocation.as_ref(), is_charged: true };
     let stored = commit::put(call, object, encoded, old, extras, call.dry_run).await?;
-    drop((allocation, charge));
+    drop(allocation);
     if let (Stored::Written(object), false) = (&stored, call.dry_run) {
+        if let Some(old) = old {
+            addresses::release(call, old, Some(object)).await;
+        }
         hooks::after_write(call, object).await;
     }
     Ok(stored)

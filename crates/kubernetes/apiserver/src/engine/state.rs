@@ -11,6 +11,7 @@ use crate::{
     aggregated::Aggregated,
     backend_tls::BackendTls,
     cluster::ClusterView,
+    findings::Findings,
     flow_control::FlowControl,
     memory::{Limits, Memory},
     metrics::Metrics,
@@ -20,6 +21,7 @@ use crate::{
     registry::Registry,
     roles::Indexed,
     settings::Settings,
+    survey::Survey,
     workers::Workers,
 };
 
@@ -37,6 +39,8 @@ pub(crate) struct Engine {
     pub(crate) quotas: Quotas,
     pub(crate) addresses: Addresses,
     pub(crate) readiness: Readiness,
+    pub(crate) findings: Findings,
+    pub(crate) survey: Survey,
     pub(crate) workers: Workers,
     pub(crate) memory: Memory,
     pub(crate) backends: BackendTls,
@@ -82,6 +86,8 @@ impl Engine {
             cluster,
             addresses: Addresses::default(),
             readiness: Readiness::default(),
+            findings: Findings::default(),
+            survey: Survey::default(),
             workers: Workers::new(Handle::current(), &memory),
             memory,
             backends,

@@ -4,6 +4,7 @@ mod backends;
 mod controllers;
 mod definitions;
 mod deletions;
+mod repairs;
 mod services;
 mod slow_store;
 mod subresources;

@@ -58,6 +58,7 @@ pub(crate) async fn update(
 
 impl Change {
     pub(super) async fn make(self, call: &Call<'_>) -> Result<Written> {
+        call.is_apply.store(matches!(self, Change::Apply(_)), Ordering::Relaxed);
         in_time(pin!(async {
             if let Some(written) = self.attempt_from_cache(call).await? {
                 return Ok(written);
@@ -220,6 +221,7 @@ impl Change {
             manager: call.manager.clone(),
             warnings: Mutex::default(),
             has_written: false.into(),
+            is_apply: matches!(self, Change::Apply(_)).into(),
             open_namespace: call.open_namespace.clone(),
             ..*call
         };

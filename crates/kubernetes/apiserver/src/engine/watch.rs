@@ -44,6 +44,9 @@ const UNCHARGED_BYTES_MAX: usize = 4 << 10;
 /// How long a watch waits for memory before it ends. Clients that do not read are disconnected sooner.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// The room of an uncached watch for new objects and their changes, in addition to a multiple of the existing objects.
+const PRIVATE_BYTES: usize = 8 << 20;
+
 /// An open watch.
 pub(crate) struct Watching {
     encoder: Arc<Encoder>,
@@ -64,6 +67,8 @@ pub(crate) struct Watching {
     timer: Option<Pin<Box<Sleep>>>,
     ends: Instant,
     is_over: bool,
+    /// Pays for the watch's own copy of an uncached resource.
+    _private: Option<Hold>,
 }
 
 /// Opens a watch. As in Kubernetes, errors of the store are reported by its first event.
@@ -80,7 +85,11 @@ pub(crate) async fn watch(
     let options = WatchOptions::read(call.query)?;
     let prefix = engine.store.prefix_of(&resource.storage, call.namespace());
     let scope = Scope::new(&resource, call.namespace(), &selector);
-    let (position, initial, watcher) = match begin(&engine, &prefix, scope, &options).await {
+    let account = engine.memory.accounts.of(&call.user.name);
+    let private_bytes = (engine.settings.memory_limit.is_some() && !engine.store.is_cached(&prefix))
+        .then(|| PRIVATE_BYTES + 3 * call.store().list_bytes(&prefix, "", usize::MAX));
+    let private = private_bytes.map(|bytes| account.hold(bytes, Stage::Begin)).transpose()?;
+    let (position, initial, watcher) = match begin(&engine, &prefix, scope, &options, private_bytes).await {
         Ok((position, objects, watcher)) => {
             let initial = match (objects, only_name(call, &selector)) {
                 (Some(objects), Some(name)) => Some(objects.only(&format!("{prefix}{name}"))),
@@ -97,7 +106,7 @@ pub(crate) async fn watch(
     // Watches that started together, as after a restart, must not time out together.
     let spread = 1.0 + f64::from(random::jitter()) / f64::from(u32::MAX);
     let usual_time = engine.settings.serving.watch_time_min.mul_f64(spread);
-    let account = engine.memory.accounts.of(&call.user.name);
+
     Ok(Watching {
         encoder: Arc::new(Encoder { engine, resource, selection, form, account, has_begun: false.into() }),
         prefix,
@@ -111,6 +120,7 @@ pub(crate) async fn watch(
         timer: None,
         ends: Instant::now() + options.seconds.map_or(usual_time, Duration::from_secs).min(TIME_MAX),
         is_over: false,
+        _private: private,
     })
 }
 
@@ -136,13 +146,14 @@ async fn begin(
     prefix: &str,
     scope: Scope,
     options: &WatchOptions,
+    private_bytes: Option<usize>,
 ) -> Result<(Revision, Option<Objects>, Watcher)> {
     let store = engine.store.of(prefix);
     let resumes = resumes_at(options);
     let (state, cache) = if store.is_cached(prefix) {
         (store.state(if resumes.is_some() { At::Any } else { options.at }).await?, store.cache.clone())
     } else {
-        store.private_cache(prefix, resumes.map_or(options.at, At::Exactly)).await?
+        store.private_cache(prefix, resumes.map_or(options.at, At::Exactly), private_bytes).await?
     };
     let position = resumes.map_or(state.revision(), Revision);
     cache.reach_back(prefix, position).await;

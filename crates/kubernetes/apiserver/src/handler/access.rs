@@ -1,6 +1,6 @@
 //! Authenticates and authorizes a request.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use http::HeaderMap;
 use kube_access::{
@@ -11,9 +11,13 @@ use kube_access::{
 };
 use kube_model::user::User;
 use serve::{Credential, Peer};
+use tls::validity::Validity;
 
 use crate::engine::Engine;
 use kube_model::{request::Target, status::Result};
+
+/// How long a request waits for a thread on which it can ask an authorization webhook.
+const DECISION_WAIT: Duration = Duration::from_secs(15);
 
 /// The effective user of a request, and whether that user is authorized to make it.
 pub(super) async fn decided_user(
@@ -28,6 +32,10 @@ pub(super) async fn decided_user(
         Some(None) => ClientCertificate::Invalid,
         Some(Some((names, der))) => ClientCertificate::verified(names, der),
     };
+    if let Some(validity) = peer.credential.as_ref().and_then(Credential::certificate).and_then(Validity::of)
+    {
+        engine.cluster.metrics.client_certificate(validity.not_after);
+    }
     let authenticators = &engine.access.authenticators;
     let proxy = peer.credential.as_ref().and_then(Credential::verify_proxy);
     let mut user = match proxy.and_then(|proxy| authenticators.named_by(proxy, headers)) {
@@ -47,11 +55,15 @@ pub(super) async fn decided_user(
     };
     let needs_index = decided.as_ref().is_ok_and(is_refused_node);
     if effort.is_spent() || needs_index {
+        let may_block = engine.access.authorizers.may_block();
+        let slot =
+            if may_block { Some(engine.memory.decisions.take(&user, DECISION_WAIT).await?) } else { None };
         let own = Arc::clone(engine);
         let user = user.clone();
         let headers = headers.clone();
         let target = target.clone();
         let again = async move || {
+            let _slot = slot;
             if needs_index {
                 own.index_nodes();
             }

@@ -22,6 +22,8 @@ use kube_model::{
     status::{Result, Status},
 };
 
+const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
 /// The name of a page in metrics. `None` for pages that are not counted.
 pub(super) fn label(path: &str) -> Option<&'static str> {
     match path.split('/').filter(|word| !word.is_empty()).take(3).collect::<Vec<_>>()[..] {
@@ -73,7 +75,9 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     let offer = match words[..] {
         ["metrics"] => {
             let mut page = engine.cluster.metrics.page(&engine.cluster, &engine.store);
+            engine.aggregated.write_metrics(&engine.cluster.metrics, &mut page);
             crate::expiry::write(&engine.settings, &mut page);
+            engine.findings.write(&mut page);
             if let Some(dropped) = engine.access.audit.as_ref().and_then(|audit| audit.dropped_events()) {
                 const NAME: &str = "apiserver_audit_error_total";
                 page += &format!(
@@ -83,8 +87,9 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
             if engine.settings.data_dir.is_some() {
                 crate::metrics::Metrics::write_own_store(&mut page);
             }
-            return Ok(Reply::new(200, "text/plain; version=0.0.4; charset=utf-8", page));
+            return Ok(Reply::new(200, METRICS, page));
         }
+        ["metrics", "slis"] => return Ok(Reply::new(200, METRICS, engine.cluster.metrics.health.page())),
         [".well-known", "openid-configuration"] | ["openid", "v1", "jwks"] => {
             return issuer(engine, words[0] == "openid");
         }
@@ -207,6 +212,9 @@ fn paths(catalog: &Catalog) -> Value {
         paths.push(format!("/apis/{}", group.name));
         paths.extend(group.versions.iter().map(|version| format!("/apis/{}/{}", group.name, version.name)));
     }
-    paths.extend(["/healthz", "/livez", "/metrics", "/openapi/v3", "/readyz", "/version"].map(str::to_owned));
+    paths.extend(
+        ["/healthz", "/livez", "/metrics", "/metrics/slis", "/openapi/v3", "/readyz", "/version"]
+            .map(str::to_owned),
+    );
     json!({ "paths": paths })
 }

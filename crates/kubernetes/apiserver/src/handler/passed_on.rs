@@ -198,6 +198,7 @@ async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer>
     let text = String::from_utf8_lossy(&text).into_owned();
     Err(match code {
         StatusCode::BAD_REQUEST => Status::bad_request(text),
+        StatusCode::FORBIDDEN => Status::forbidden(Named { group: "", kind: "pods/log" }, pod, text.trim()),
         StatusCode::NOT_FOUND => Status::not_found(Named { group: "", kind: "pods/log" }, pod),
         _ => Status::internal(format!("the kubelet has answered {code}: {}", text.trim())),
     })

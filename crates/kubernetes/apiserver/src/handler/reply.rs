@@ -55,7 +55,7 @@ impl Reply {
         }
         let mut reply = Reply::new(status.code, media::JSON, format!("{}\n", status.to_json()));
         let after = status.details.as_ref().map(|details| details.retry_after).filter(|after| *after > 0);
-        if let Some(after) = after.or_else(|| (status.code == 429).then_some(1)) {
+        if let Some(after) = after {
             reply.0.headers_mut().insert(header::RETRY_AFTER, after.into());
         }
         reply

@@ -1,6 +1,9 @@
 //! An authorized request for a resource: decodes its body, calls the engine, and encodes the result.
 
-use std::sync::Arc;
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use http::HeaderMap;
 use kube_access::{audit::Record, authorization::Effort};
@@ -35,6 +38,7 @@ pub(super) struct Incoming {
     pub(super) form: Form,
     pub(super) record: Option<Record>,
     pub(super) memory: RequestMemory,
+    pub(super) webhook_time: Mutex<Duration>,
 }
 
 impl Incoming {
@@ -43,9 +47,13 @@ impl Incoming {
         let mut call = Call::new(&self.engine, &self.resource, &self.target, &self.query, &self.user, agent)?;
         call.record = self.record.as_ref();
         call.memory = Some(&self.memory);
+        call.webhook_time = Some(&self.webhook_time);
         let deprecations =
             [kube_validation::Rules::of(&self.resource).deprecated, &self.resource.deprecation];
-        deprecations.into_iter().filter(|warning| !warning.is_empty()).for_each(|warning| call.warn(warning));
+        for warning in deprecations.into_iter().filter(|warning| !warning.is_empty()) {
+            call.warn(warning);
+            self.engine.cluster.metrics.deprecated(&self.resource, &self.target.subresource);
+        }
         Ok(call)
     }
 

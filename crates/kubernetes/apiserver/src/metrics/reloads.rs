@@ -11,6 +11,7 @@ pub(crate) enum Config {
     Authentication,
     Authorization,
     Encryption,
+    Manifests,
 }
 
 /// For each outcome: how often it has occurred, and when last.
@@ -30,7 +31,13 @@ impl Reloads {
 
     pub(super) fn write(&self, page: &mut String) {
         for (config, outcomes) in self.0.lock().ignore_poison().iter() {
-            let prefix = format!("apiserver_{config:?}_config_controller_automatic_reload").to_lowercase();
+            let subject = match config {
+                Config::Authentication => "authentication",
+                Config::Authorization => "authorization",
+                Config::Encryption => "encryption",
+                Config::Manifests => "manifest_admission",
+            };
+            let prefix = format!("apiserver_{subject}_config_controller_automatic_reload");
             // Writing to a string cannot fail.
             let _ =
                 writeln!(page, "# HELP {prefix}s_total Reloads of the file.\n# TYPE {prefix}s_total counter");

@@ -1,11 +1,12 @@
-//! Reads the files of authentication, authorization and encryption again when they change.
+//! Reads the files of authentication, authorization, admission and encryption again when they change.
 
 use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 
-use kube_access::authentication::AuthenticationConfig;
+use kube_access::{admission::Admission, authentication::AuthenticationConfig};
 use telemetry::log;
 use tokio::{task::spawn_blocking, time::sleep};
 
+use super::manifests;
 use crate::{
     encryption::Encryption,
     engine::Engine,
@@ -41,6 +42,19 @@ pub(super) fn files(settings: &Settings) -> Vec<Followed> {
     all.into_iter().filter_map(follow).collect()
 }
 
+/// Loads the admission manifests for the first time.
+pub(super) fn manifests(admission: &Admission) -> Result<Vec<Followed>, String> {
+    let mut all = Vec::new();
+    for (kind, path) in admission.manifest_directories() {
+        let mut followed =
+            Followed { config: Config::Manifests, path: path.clone(), content: None, is_refused: false };
+        followed.content = followed.read();
+        manifests::load(admission, *kind, path).map_err(|why| format!("staticManifestsDir: {why}"))?;
+        all.push(followed);
+    }
+    Ok(all)
+}
+
 /// Never returns.
 pub(super) async fn run(engine: &Arc<Engine>, mut files: Vec<Followed>) {
     let mut round = 0_u64;
@@ -59,8 +73,15 @@ pub(super) async fn run(engine: &Arc<Engine>, mut files: Vec<Followed>) {
 }
 
 impl Followed {
+    fn read(&self) -> Option<Vec<u8>> {
+        if self.config == Config::Manifests {
+            return manifests::texts(&self.path).ok().map(|texts| format!("{texts:?}").into_bytes());
+        }
+        fs::read(&self.path).ok()
+    }
+
     fn check(&mut self, engine: &Engine, retries: bool) {
-        let content = fs::read(&self.path).ok();
+        let content = self.read();
         if content == self.content && !(retries && self.is_refused) {
             return;
         }
@@ -91,7 +112,14 @@ impl Followed {
             }
             Config::Encryption => {
                 let new = Encryption::read(&self.path).map_err(|error| error.to_string())?;
-                engine.registry.encryption.take_keys(&new).map_err(with_path)
+                engine.registry.encryption.take_keys(&new).map_err(with_path)?;
+                engine.survey.forget();
+                Ok(())
+            }
+            Config::Manifests => {
+                let mut own =
+                    access.admission.manifest_directories().iter().filter(|(_, path)| *path == self.path);
+                own.try_for_each(|(kind, path)| manifests::load(&access.admission, *kind, path))
             }
         }
     }

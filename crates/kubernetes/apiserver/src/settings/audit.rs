@@ -1,5 +1,7 @@
 //! The flags of the audit log.
 
+use std::time::Duration;
+
 use kube_access::audit::{AuditSettings, WebhookSettings};
 use telemetry::log::Rotation;
 
@@ -40,7 +42,15 @@ fn webhook(given: &mut Given) -> Result<Option<WebhookSettings>, String> {
     }
     let older = "audit-webhook-batch-initial-backoff";
     let backoff_flag = if given.0.contains_key(older) { older } else { "audit-webhook-initial-backoff" };
+    let rate: f64 = given.parsed("audit-webhook-batch-throttle-qps", "10", "a number")?;
+    let is_throttled = given.switch("audit-webhook-batch-throttle-enable", true)? && rate > 0.0;
     Ok(Some(WebhookSettings {
+        interval: if is_throttled {
+            Duration::from_secs_f64(rate.recip().min(3600.0))
+        } else {
+            Duration::ZERO
+        },
+        burst: given.parsed("audit-webhook-batch-throttle-burst", "15", "a number of requests")?,
         config,
         buffer_size: given.parsed("audit-webhook-batch-buffer-size", "10000", "a number of events")?,
         batch_size: given.parsed("audit-webhook-batch-max-size", "400", "a number of events")?,

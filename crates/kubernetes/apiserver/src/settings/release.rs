@@ -17,12 +17,16 @@ pub struct Wanted {
     version: Option<String>,
     emulated: Vec<String>,
     gates: Vec<String>,
+    /// Whether the flag or the variable names a version. The variable counts once the release is selected.
+    pub(crate) is_named: bool,
 }
 
 impl Wanted {
     pub(super) fn read(given: &mut Given) -> Wanted {
+        let version = given.last("kubernetes-version").filter(|version| !version.is_empty());
         Wanted {
-            version: given.last("kubernetes-version").filter(|version| !version.is_empty()),
+            is_named: version.is_some(),
+            version,
             emulated: given.list("emulated-version"),
             gates: given.list("feature-gates"),
         }
@@ -79,6 +83,7 @@ mod tests {
             ["kube:HostnameOverride=true", "ContainerStopSignals=true", "other:EnvFiles=true", "EnvFiles"];
         let wanted = Wanted {
             version: None,
+            is_named: false,
             emulated: vec!["kube=1.34".to_owned()],
             gates: gates.map(str::to_owned).into(),
         };

@@ -5,6 +5,7 @@ use kube_model::tables::rows;
 
 pub(super) const FLAGS: &str = include_str!("../../data/flags.tsv");
 
+pub(super) const CHECK: typed::Bool = typed::Bool("check");
 pub(super) const HELP: typed::Bool = typed::Bool("help");
 pub(super) const VERSION: typed::Bool = typed::Bool("version");
 

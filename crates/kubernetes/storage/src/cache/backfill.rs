@@ -67,7 +67,10 @@ async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Rev
                 let after = replayed.after;
                 // A panic was already reported by its thread.
                 let Ok(earlier) = spawn_blocking(move || undo(gap, replayed)).await else { return };
-                shared.change(|state, now| state.resource(key).history.prepend(until, earlier, now));
+                shared.change(|state, now| {
+                    state.resource(key).history.prepend(until, earlier, now);
+                    state.limit_histories();
+                });
                 if after == wanted {
                     continue;
                 }

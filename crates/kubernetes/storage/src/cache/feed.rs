@@ -73,7 +73,13 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
     let error = loop {
         shared.trusted.store(watch.reports_progress(), Ordering::Relaxed);
         // Changes can be read again only from a store that reports progress.
-        let may_release = watch.reports_progress() && shared.state().has_brief_changes;
+        let may_release = {
+            let state = shared.state();
+            if state.is_too_large() {
+                break Error::Compacted { oldest: state.newest.revision };
+            }
+            watch.reports_progress() && state.has_brief_changes
+        };
         tokio::select! {
             changes = watch.next() => {
                 match changes {

@@ -9,6 +9,7 @@ use std::{
 
 use mainstay_client::{Changes, Entry, Key, Revision};
 
+use super::sizes::Sizes;
 use crate::{
     error::Error,
     event::Event,
@@ -30,13 +31,20 @@ pub(super) const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Estimated memory of an event that waits for a follower, besides its objects.
 const EVENT_BYTES: usize = 400;
 
-/// The key prefixes of the resources that do not have the usual history.
+/// The histories are added up again after changes of this size.
+const RECOUNT_BYTES: usize = 1 << 20;
+
+/// The limits of a cache, and the key prefixes of the resources that do not have the usual history.
 #[derive(Debug, Default)]
 pub(crate) struct Histories {
     /// These keep no history.
     pub(crate) none: Vec<Key>,
     /// These keep a change only until their watchers have read it. Later readers get it from the store.
     pub(crate) brief: Vec<Key>,
+    /// The memory of all histories together.
+    pub(crate) bytes_max: Option<usize>,
+    /// The cache ends when its current objects take more memory.
+    pub(crate) object_bytes_max: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -55,6 +63,9 @@ pub(super) struct State {
     /// The revision at each recent tick.
     ticks: VecDeque<(Duration, Revision)>,
     histories: Histories,
+    pub(super) sizes: Sizes,
+    /// The size of the changes since [`State::limit_histories`].
+    unchecked_bytes: usize,
     /// Whether [`State::release`] may find something.
     pub(super) has_brief_changes: bool,
     pub(super) followers: BTreeMap<u64, Backlog>,
@@ -128,6 +139,8 @@ impl State {
             expired: Revision(0),
             ticks: VecDeque::new(),
             histories,
+            sizes: Sizes::default(),
+            unchecked_bytes: 0,
             has_brief_changes: false,
             followers: BTreeMap::new(),
             last_id: 0,
@@ -173,6 +186,8 @@ impl State {
                 History::new(revision, list.resources.get(prefix).cloned().unwrap_or_default());
             resource.statistics.initializations += 1;
         }
+        self.sizes = Sizes::default();
+        list.iter().for_each(|entry| self.sizes.replace(list.root, &entry.key, None, Some(entry)));
         self.newest = list;
     }
 
@@ -227,7 +242,31 @@ impl State {
                 },
             };
             let after = objects.clone();
-            self.record(&Arc::new(Event::new(revision, key, object, previous)), after, now);
+            let [old, new] = [&previous, &object].map(|object| object.as_ref().map(|object| &***object));
+            self.sizes.replace(root, &key, old, new);
+            let event = Arc::new(Event::new(revision, key, object, previous));
+            self.unchecked_bytes += Backlog::size_of(&event);
+            self.record(&event, after, now);
+        }
+        if self.unchecked_bytes >= RECOUNT_BYTES {
+            self.limit_histories();
+        }
+    }
+
+    pub(super) fn is_too_large(&self) -> bool {
+        self.histories.object_bytes_max.is_some_and(|max| self.sizes.total > max)
+    }
+
+    /// Shortens the largest histories until all fit. So a flood in one resource does not end the watches of a calm one.
+    pub(super) fn limit_histories(&mut self) {
+        self.unchecked_bytes = 0;
+        let Some(mut left) = self.histories.bytes_max else { return };
+        let mut all: Vec<&mut History> = self.resources.values_mut().map(|own| &mut own.history).collect();
+        all.sort_by_key(|history| history.memory());
+        let count = all.len();
+        for (index, history) in all.into_iter().enumerate() {
+            history.shrink_to(left / (count - index));
+            left = left.saturating_sub(history.memory());
         }
     }
 

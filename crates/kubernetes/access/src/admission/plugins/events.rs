@@ -43,5 +43,10 @@ pub(super) fn limit(attributes: &Attributes<'_>, event: &Value, _: Option<&Value
     }
     let reasons: Vec<String> =
         reached.iter().map(|(kind, key)| format!("limit reached on type {kind:?} for key {key}")).collect();
-    Err(Status { message: format!("Too many requests: {}", listed(&reasons)), ..Status::too_many_requests() })
+    // With `Retry-After`, clients would send the event again, and no load would be shed.
+    Err(Status {
+        message: format!("Too many requests: {}", listed(&reasons)),
+        details: None,
+        ..Status::too_many_requests()
+    })
 }

@@ -15,8 +15,8 @@ use kube_model::{
 use kube_storage::{Snapshot, raw};
 use kube_validation::kinds::service::{is_external_name, is_headless};
 
-use super::{Refusal, Usage};
-use crate::{engine::Call, ranges::AddressRange};
+use super::{Choice, Held, Refusal};
+use crate::{engine::Engine, ranges::AddressRange};
 
 /// The indexes in `ipFamilies` for which the write allocates an address. Validation refuses changes at any other index.
 pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Range<usize> {
@@ -27,13 +27,13 @@ pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Ra
 }
 
 /// The networks from `--service-cluster-ip-range`, followed by the service CIDRs that accept new services.
-pub(super) fn networks(call: &Call<'_>, state: &Snapshot) -> Result<Vec<AddressRange>> {
-    let mut networks = call.engine.settings.addresses.networks().to_vec();
-    let catalog = call.engine.registry.catalog();
+pub(super) fn networks(engine: &Engine, state: &Snapshot) -> Result<Vec<AddressRange>> {
+    let mut networks = engine.settings.addresses.networks().to_vec();
+    let catalog = engine.registry.catalog();
     let Some(resource) = catalog.resource("networking.k8s.io", "v1", "servicecidrs") else {
         return Ok(networks);
     };
-    for entry in state.prefix(&call.engine.store.prefix_of(&resource.storage, "")) {
+    for entry in state.prefix(&engine.store.prefix_of(&resource.storage, "")) {
         let object = codec::glance(resource, raw(entry), &["metadata", "spec", "status"])?;
         let range = ServiceCIDR::of(&object);
         let is_closed = range.metadata().deletion_timestamp().is_set()
@@ -54,7 +54,7 @@ pub(super) fn allocate(
     mut spec: ServiceSpecMut<'_>,
     old: Option<ServiceSpec<'_>>,
     networks: &[AddressRange],
-    usage: &Usage,
+    choice: &Choice<'_>,
     dry_run: bool,
 ) -> std::result::Result<Vec<IpAddr>, Refusal> {
     let mut allocated = Vec::new();
@@ -71,7 +71,9 @@ pub(super) fn allocate(
                     "the provided IP ({wanted}) is not in the valid range. The range of valid IPs is {first}"
                 ),
                 (false, false) => "the provided network does not match the current range".to_owned(),
-                (true, false) if usage.has_address(wanted) => "provided IP is already allocated".to_owned(),
+                (true, false) if choice.is_taken(Held::Address(wanted)) => {
+                    "provided IP is already allocated".to_owned()
+                }
                 (true, _) => {
                     allocated.push(wanted);
                     continue;
@@ -80,8 +82,10 @@ pub(super) fn allocate(
             let why = format!("failed to allocate IP {wanted}: {why}");
             return Err(Refusal::Invalid(Cause::invalid("spec.clusterIPs", list.json(), &why)));
         }
-        let free = networks
-            .find_map(|network| network.free(usage.latest(is_ipv6), |address| usage.has_address(address)));
+        let free = networks.find_map(|network| {
+            let after = choice.random.map(|number| network.pick(number)).or(choice.usage.latest(is_ipv6));
+            network.free(after, |address| choice.is_taken(Held::Address(address)))
+        });
         let free = free.ok_or_else(|| {
             Refusal::Other(Status::internal("failed to allocate a serviceIP: range is full"))
         })?;

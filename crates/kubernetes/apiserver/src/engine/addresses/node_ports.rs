@@ -8,7 +8,7 @@ use kube_model::{
 };
 use kube_validation::kinds::service::{allocates_node_ports, has_health_check, has_node_ports, node_ports};
 
-use super::{Refusal, Usage};
+use super::{Choice, Held, Refusal};
 use crate::ranges::PortRange;
 
 /// The ports that are reserved for a stored service.
@@ -39,19 +39,14 @@ fn gains_health_check(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> bo
 /// The allocations of one write.
 pub(super) struct NodePorts<'a> {
     range: PortRange,
-    usage: &'a Usage,
+    choice: &'a Choice<'a>,
     dry_run: bool,
-    new: BTreeSet<i64>,
+    pub(super) new: BTreeSet<i64>,
 }
 
 impl<'a> NodePorts<'a> {
-    pub(super) fn new(range: PortRange, usage: &'a Usage, dry_run: bool) -> NodePorts<'a> {
-        NodePorts { range, usage, dry_run, new: BTreeSet::new() }
-    }
-
-    /// All ports in use, as the bitmap that kube-apiserver stores.
-    pub(super) fn bits(&self) -> Vec<u8> {
-        self.range.bits(self.usage.ports().chain(self.new.iter().copied()))
+    pub(super) fn new(range: PortRange, choice: &'a Choice<'a>, dry_run: bool) -> NodePorts<'a> {
+        NodePorts { range, choice, dry_run, new: BTreeSet::new() }
     }
 
     pub(super) fn allocate(
@@ -106,7 +101,7 @@ impl<'a> NodePorts<'a> {
     }
 
     fn is_taken(&self, port: i64) -> bool {
-        self.usage.has_port(port) || self.new.contains(&port)
+        self.choice.is_taken(Held::Port(port)) || self.new.contains(&port)
     }
 
     fn reserve(&mut self, port: i64) -> Result<i64, String> {
@@ -125,7 +120,7 @@ impl<'a> NodePorts<'a> {
     }
 
     fn next(&mut self) -> Result<i64, Refusal> {
-        let port = self.range.free(|port| self.is_taken(port));
+        let port = self.range.free(self.choice.random.unwrap_or_default(), |port| self.is_taken(port));
         let port = port.ok_or_else(|| {
             Refusal::Other(Status::internal("failed to allocate a nodePort: range is full"))
         })?;

@@ -21,7 +21,7 @@ impl Api {
     }
 
     /// Writes to the store, as another server does.
-    async fn overwrite(&self, path: &str, value: &[u8]) {
+    pub(super) async fn overwrite(&self, path: &str, value: &[u8]) {
         let store = &self.0.store;
         let key = self.locate(path).1;
         let seen = store.get(&key).await.unwrap().map(|entry| entry.mod_revision).unwrap_or_default();
@@ -33,6 +33,13 @@ impl Api {
         let (mut resource, key) = self.locate(path);
         encryption.apply(&mut resource);
         self.overwrite(path, &codec::store(&resource, &key, object).unwrap()).await;
+    }
+
+    pub(super) fn has_finding(&self, id: &str) -> bool {
+        let mut page = String::new();
+        crate::background::inspection::inspect(&self.0);
+        self.0.findings.write(&mut page);
+        page.contains(id)
     }
 
     async fn is_healthy(&self, path: &str) -> bool {
@@ -58,12 +65,14 @@ async fn a_damaged_rule_refuses_until_it_is_deleted() {
         api.overwrite(&path, value).await;
         api.refused("POST", &create, &pod("p"), 500, &api.locate(&path).1).await;
         until(&path, async || !api.is_healthy("/readyz/readable-rules").await).await;
-        assert!(!api.is_healthy("/readyz").await && api.is_healthy("/livez").await);
+        assert!(api.has_finding("apiserver-unreadable"));
+        assert!(api.is_healthy("/readyz").await && api.is_healthy("/livez").await);
 
         api.refused("DELETE", &path, &Value::Null, 500, "cannot be read").await;
         api.ok("DELETE", &format!("{path}{UNSAFELY}&dryRun=All"), &Value::Null).await;
         api.ok("DELETE", &format!("{path}{UNSAFELY}"), &Value::Null).await;
-        until(&path, async || api.is_healthy("/readyz").await).await;
+        until(&path, async || api.is_healthy("/readyz/readable-rules").await).await;
+        assert!(!api.has_finding("apiserver-unreadable"));
         api.0.store.cache.latest().await.unwrap();
         api.ok("POST", &create, &pod("p")).await;
     }
@@ -136,6 +145,7 @@ async fn everything_heals_when_the_key_service_recovers() {
 
     plugin.fail(0);
     until("ready", async || api.is_healthy("/readyz").await).await;
+    until("rules", async || api.is_healthy("/readyz/readable-rules").await).await;
     assert!(may_read(&ann) && api.0.registry.check_known(&read_gear).is_ok());
     until("the node's secret", async || may_read(&node)).await;
     api.ok("POST", MAPS, &map("second")).await;

@@ -1,0 +1,57 @@
+//! Checks flags, feature gates and `--runtime-config`.
+
+use super::report::Report;
+use crate::settings::{Program, Settings, treatment, why_ignored};
+
+/// The values with which a flag that is not implemented asks for what happens anyway.
+const FULFILLED: [(&str, &str); 16] = [
+    ("aggregator-reject-forwarding-redirect", "true"),
+    ("audit-log-format", "json"),
+    ("audit-log-truncate-enabled", "false"),
+    ("audit-log-version", "audit.k8s.io/v1"),
+    ("audit-webhook-truncate-enabled", "false"),
+    ("audit-webhook-version", "audit.k8s.io/v1"),
+    ("disable-http2-serving", "false"),
+    ("emulation-forward-compatible", "false"),
+    ("enable-garbage-collector", "true"),
+    ("enable-logs-handler", "false"),
+    ("logging-format", "json"),
+    ("runtime-config-emulation-forward-compatible", "false"),
+    ("service-account-lookup", "true"),
+    ("shutdown-send-retry-after", "false"),
+    ("shutdown-watch-termination-grace-period", "0s"),
+    ("storage-media-type", "application/vnd.kubernetes.protobuf"),
+];
+const REMOVE: &str = "if the cluster can do without it, remove it from the flags";
+
+pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &mut Report) {
+    for (flag, _) in
+        unused.iter().filter(|(flag, value)| !value.is_empty() && !FULFILLED.contains(&(flag, value)))
+    {
+        let why = why_ignored(flag).unwrap_or_default();
+        match treatment(flag) {
+            Some("ignored") => report.note(format!("--{flag} is not needed: {why}")),
+            Some("refused") => report.problem(format!("--{flag} would stop the start: {why}"), REMOVE),
+            _ => report.problem(format!("--{flag} would have no effect: {why}"), REMOVE),
+        }
+    }
+    for entry in &settings.ignored {
+        match entry.split('=').next() {
+            Some("runtime-config") => {}
+            Some("audit-policy-file") => {
+                report.note(format!("--{entry} has no effect, as in kube-apiserver"));
+            }
+            _ => report.problem(format!("--{entry} would have no effect"), REMOVE),
+        }
+    }
+    for key in settings.runtime_config.unserved() {
+        report
+            .problem(format!("--runtime-config turns on {key}, but no alpha or beta API is served"), REMOVE);
+    }
+    if settings.accounts.signing_key.is_none() {
+        report.note("there is no --service-account-signing-key-file: the tokens that kube-apiserver has issued need its keys");
+    }
+    if settings.program == Program::Mainstay {
+        report.note("in a cluster, start the server under the name kube-apiserver: it then has that program's defaults, and leaves the controllers to the controller manager");
+    }
+}
