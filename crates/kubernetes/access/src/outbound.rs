@@ -193,7 +193,11 @@ mod tests {
     fn authorities_are_pem() {
         let outbound = Outbound::default();
         let client = |authorities: Vec<u8>| {
-            outbound.client(Server { name: "a".into(), is_service: true, authorities })
+            outbound.client(Server {
+                socket: Socket { host: "a".into(), port: 443 },
+                is_service: true,
+                authorities,
+            })
         };
         assert!(
             client(

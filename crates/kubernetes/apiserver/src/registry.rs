@@ -7,10 +7,9 @@ use std::{
 
 use kube_access::{Lookup, Unreadable};
 use kube_model::{
-    catalog::{Catalog, Resource, Schema},
+    catalog::{Catalog, Resource},
     request::Target,
     status::{Details, Result, Status},
-    types::TYPES,
 };
 use os::IgnorePoison;
 use telemetry::log;
@@ -141,22 +140,6 @@ impl Registry {
         let _old = std::mem::replace(&mut *self.catalogs.write().ignore_poison(), [all, served]);
         drop(known);
         self.changed.notify_one();
-    }
-
-    /// Describes a key that API servers keep for each other. Kubernetes gives it the name of a resource, so that wildcards in
-    /// the encryption configuration cover it.
-    pub(crate) fn internal(&self, name: &str, kind: &str) -> Result<Resource> {
-        let like = self.built_in.resource("", "v1", "endpoints").zip(TYPES.of_kind("", "v1", kind));
-        let (like, id) = like.ok_or_else(Status::unknown_path)?;
-        let mut resource = Resource {
-            plural: name.to_owned(),
-            kind: kind.to_owned(),
-            schema: Schema::BuiltIn(id),
-            ..Resource::clone(like)
-        };
-        resource.storage.cipher = None;
-        self.encryption.apply(&mut resource);
-        Ok(resource)
     }
 
     /// Sets the encryption of custom resources.

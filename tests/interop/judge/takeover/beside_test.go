@@ -78,7 +78,7 @@ func TestEachServiceMeetsItsWebhookOnce(t *testing.T) {
 	a.checkNothingIsGivenTwice()
 }
 
-// The wildcard also encrypts the keys that the servers keep for each other.
+// The servers must agree on which of the keys that they keep for each other the wildcard covers.
 var encrypted = map[string]string{"encryption.yaml": `{"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
  "resources": [{"resources": ["*.*"], "providers": [{"aesgcm": {"keys": [{"name": "a", "secret": "MDEyMzQ1Njc4OWFiY2RlZg=="}]}}]}]}`}
 

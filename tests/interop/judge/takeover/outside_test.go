@@ -46,12 +46,9 @@ func (o *outside) count(name string, more int) int {
 	return o.calls[name]
 }
 
-func (o *outside) serve(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(r.Body)
-	if r.UserAgent() == "" && r.Method == "POST" {
-		o.t.Errorf("%s has no User-Agent", r.URL)
-	}
-	if found := caseName.FindStringSubmatch(string(body)); found != nil {
+// misbehaves acts as the case in a text says, and returns whether it has answered.
+func (o *outside) misbehaves(w http.ResponseWriter, r *http.Request, text string) bool {
+	if found := caseName.FindStringSubmatch(text); found != nil {
 		switch calls, mode := o.count(found[0], 1), found[1]; {
 		case mode == "slow":
 			time.Sleep(300 * time.Millisecond)
@@ -60,16 +57,27 @@ func (o *outside) serve(w http.ResponseWriter, r *http.Request) {
 			fallthrough
 		case mode == "503":
 			w.WriteHeader(503)
-			return
+			return true
 		case mode == "denies":
 			w.WriteHeader(403)
-			return
+			return true
 		case mode == "silent":
 			<-r.Context().Done()
 			fallthrough
 		case mode == "breaks":
 			panic(http.ErrAbortHandler)
 		}
+	}
+	return false
+}
+
+func (o *outside) serve(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	if r.UserAgent() == "" && r.Method == "POST" {
+		o.t.Errorf("%s has no User-Agent", r.URL)
+	}
+	if o.misbehaves(w, r, string(body)) {
+		return
 	}
 	review := tree.Map{}
 	_ = tree.Decode(body, &review)

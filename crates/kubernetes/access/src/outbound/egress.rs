@@ -216,6 +216,40 @@ mod tests {
         }
     }
 
+    /// The bytes are those of RFC 1928 and RFC 1929.
+    #[tokio::test]
+    async fn a_socks_proxy_gets_the_login_and_the_unresolved_name() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let route = proxy_of(&format!("socks5://me:pw@{}", listener.local_addr().unwrap())).unwrap();
+        let proxy = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let exchanges: [(&[u8], &[u8]); 3] = [
+                (b"\x05\x01\x02", b"\x05\x02"),
+                (b"\x01\x02me\x02pw", b"\x01\0"),
+                (b"\x05\x01\0\x03\x06a.test\x01\xbb", b"\x05\0\0\x01\0\0\0\0\0\0"),
+            ];
+            for (expected, answer) in exchanges {
+                let mut received = vec![0; expected.len()];
+                stream.read_exact(&mut received).await.unwrap();
+                assert_eq!(received, expected);
+                stream.write_all(answer).await.unwrap();
+            }
+            stream.read_u8().await.unwrap()
+        };
+        let client = async {
+            let to = Socket { host: "a.test".to_owned(), port: 443 };
+            route
+                .connect(&to, None, std::time::Duration::from_secs(30))
+                .await
+                .unwrap()
+                .write_u8(7)
+                .await
+                .unwrap();
+        };
+        assert_eq!(tokio::join!(proxy, client).0, 7);
+    }
+
     #[test]
     fn the_proxy_of_the_environment_has_exceptions() {
         let mut egress = Egress::default();

@@ -11,7 +11,7 @@ use telemetry::log;
 use tokio::time::{Instant, timeout_at};
 
 use super::{cleaning, system};
-use crate::engine::Engine;
+use crate::{engine::Engine, media::Media};
 use kube_model::{
     codec,
     object::{at, name},
@@ -71,7 +71,7 @@ async fn announce(engine: &Engine, own: IpAddr) -> Result<()> {
     let address = own.to_string();
     let record = json!({"kind": "Endpoints", "apiVersion": "v1", "metadata": {}, "subsets": [{"addresses": [{"ip": address}]}]});
     let key = store.own_key(&format!("{KEYS}{address}"));
-    let record = codec::store(&engine.registry.internal("apiServerIPInfo", "Endpoints")?, &key, &record)?;
+    let record = codec::write(Media::Protobuf, &record, false)?;
     let written = store.get(&key).await?.map(|entry| entry.mod_revision).unwrap_or_default();
     store
         .commit(Write { lease: Some(store.lease(LIFE).await?), ..Write::new((key, written), record) })

@@ -199,6 +199,7 @@ async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer>
     Err(match code {
         StatusCode::BAD_REQUEST => Status::bad_request(text),
         StatusCode::FORBIDDEN => Status::forbidden(Named { group: "", kind: "pods/log" }, pod, text.trim()),
+        StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(text),
         StatusCode::NOT_FOUND => Status::not_found(Named { group: "", kind: "pods/log" }, pod),
         _ => Status::internal(format!("the kubelet has answered {code}: {}", text.trim())),
     })

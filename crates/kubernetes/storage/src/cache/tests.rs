@@ -392,3 +392,31 @@ async fn a_cache_that_is_ahead_of_a_restored_store_lists_again() {
     assert!(cache.exactly("/r/pods/", Revision(3)).await.is_ok());
     assert!(matches!(follower.next().await, Err(Error::Compacted { .. })));
 }
+
+#[tokio::test]
+async fn all_histories_share_a_budget_and_the_largest_pay_for_it() {
+    let fixture = Fixture::with(Options { history_bytes_max: Some(2 << 20), ..Options::default() }).await;
+    let cache = &fixture.store.cache;
+    let calm = fixture.put_pod("calm/a", "one").await;
+    fixture.put_pod("calm/a", "two").await;
+    let own = cache.bytes();
+    for round in 0..80 {
+        fixture.put(&format!("flood{}/loud/a", round % 4), vec![0; 256 << 10]).await;
+    }
+    let kept = |index| cache.statistics(&format!("/registry/flood{index}/")).history;
+    assert!((0..4).map(kept).sum::<usize>() <= 12);
+    assert!(cache.exactly(&fixture.prefix, calm).await.is_ok());
+    assert_eq!(cache.bytes_beside("/registry/secrets/calm/b"), own);
+    assert_eq!(cache.bytes_beside("/registry/secrets/loud/b") >> 18, 4);
+}
+
+#[tokio::test]
+async fn a_private_cache_ends_when_it_outgrows_its_memory() {
+    let fixture = Fixture::new().await;
+    let (_, private) =
+        fixture.store.private_cache(&fixture.prefix, crate::At::Latest, Some(8000)).await.unwrap();
+    assert!(private.at_least(fixture.put("pods/a/small", vec![0; 100]).await).await.is_ok());
+    fixture.put("pods/a/large", vec![0; 5000]).await;
+    let later = fixture.put("pods/a/small", vec![0; 100]).await;
+    assert!(matches!(private.at_least(later).await, Err(Error::Compacted { .. })));
+}

@@ -66,7 +66,7 @@ impl Repair {
         self.unused = unused.map(|port| (*port, self.unused.get(port).copied().unwrap_or(now))).collect();
         self.unused.retain(|_, since| now - *since <= GRACE_SECONDS);
         wanted.extend(self.unused.keys());
-        let is_wrong = wanted != bitmap.ports || bitmap.is_stale;
+        let is_wrong = wanted != bitmap.ports || bitmap.range.is_none();
         bitmap.ports = wanted;
         is_wrong.then(|| bitmap.write(range)).transpose()
     }

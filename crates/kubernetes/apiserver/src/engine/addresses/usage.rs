@@ -126,7 +126,8 @@ impl Usage {
             }
         }
         self.counted = now;
-        Bitmap::read(engine, &state).map(|bitmap| (state, bitmap))
+        let bitmap = Bitmap::read(engine, &state);
+        Ok((state, bitmap))
     }
 }
 
