@@ -60,7 +60,7 @@ use kube_model::{
     status::{Named, Result, Status},
 };
 
-pub(crate) use addresses::{Repair, stored_port_range};
+pub(crate) use addresses::{Repair, shared_addresses, stored_port_range};
 pub(crate) use backends::{backend, is_long_running, is_passed_on};
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::{establish, write_status};

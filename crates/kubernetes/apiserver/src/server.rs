@@ -215,8 +215,8 @@ pub fn start(
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
     // Binds without listening yet. Otherwise thousands of kubelets would wait in the backlog, and all be served at the
     // same moment.
-    let sockets = serve::reserve(&listen(address, tls, &settings))
-        .map_err(|error| StartError::Listen(error.to_string()))?;
+    let sockets =
+        serve::reserve(&listen(address, tls, &settings)).map_err(|error| unusable_listener(&error))?;
     let address = if settings.bind_address.is_unspecified() {
         format!("127.0.0.1:{}", port_of(&sockets))
     } else {
@@ -366,6 +366,16 @@ fn listen(address: Address, tls: serve::Tls, settings: &Settings) -> Listen {
         reuse_port: settings.serving.shares_port,
         ..Listen::default()
     }
+}
+
+/// The errors of listeners name the flags of a member.
+fn unusable_listener(error: &dyn std::error::Error) -> StartError {
+    let flags = [
+        ("--cert-file", "--tls-cert-file"),
+        ("--key-file", "--tls-private-key-file"),
+        ("--trusted-ca-file", "--client-ca-file"),
+    ];
+    StartError::Listen(flags.iter().fold(error.to_string(), |text, (other, own)| text.replace(other, own)))
 }
 
 fn port_of(sockets: &serve::Reserved) -> u16 {

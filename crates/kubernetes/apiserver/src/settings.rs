@@ -361,7 +361,7 @@ impl Given {
             audit: audit::read(&mut self, &mut ignored)?,
             event_ttl: self.time("event-ttl", "1h0m0s")?,
             compaction: self.time("etcd-compaction-interval", "5m0s")?,
-            plugins_off: self.plugins_off()?,
+            plugins_off: self.plugins_off(&mut ignored)?,
             admission_config: self.path("admission-control-config-file"),
             toleration_seconds: [
                 self.parsed("default-not-ready-toleration-seconds", "300", "a number")?,
@@ -429,8 +429,10 @@ impl Given {
         )
     }
 
-    /// Refuses unsupported plugins, since users would rely on their restrictions.
-    fn plugins_off(&mut self) -> Result<Vec<String>, String> {
+    /// Refuses unsupported plugins, since users would rely on their restrictions. A check adds them to `ignored`
+    /// instead, so that it can go on.
+    fn plugins_off(&mut self, ignored: &mut Vec<String>) -> Result<Vec<String>, String> {
+        let is_check = self.switch("check", false)?;
         let mut off = self.list("disable-admission-plugins");
         // In kube-apiserver the older flag replaces the defaults. Here it has always added to them, and an upgrade must
         // not lift restrictions. So it turns plugins off only if it names none, which can have no other purpose.
@@ -444,7 +446,10 @@ impl Given {
         for flag in ["enable-admission-plugins", "admission-control"] {
             for name in self.list(flag) {
                 if name != "AlwaysAdmit" && !admission::is_known(&name) {
-                    return Err(format!("--{flag}: {name} is not supported"));
+                    if !is_check {
+                        return Err(format!("--{flag}: {name} is not supported"));
+                    }
+                    ignored.push(format!("{flag}={name}"));
                 }
                 optional.retain(|own| *own != name);
             }

@@ -119,7 +119,8 @@ fn definition_to_v1(definition: &mut Value) {
             rename(column, [("JSONPath", "jsonPath")]);
         }
     }
-    if spec.get("preserveUnknownFields") == Some(&json!(false)) {
+    // The two versions have opposite defaults.
+    if *spec.entry("preserveUnknownFields").or_insert(json!(true)) == false {
         spec.remove("preserveUnknownFields");
     }
     if let Some(Value::Object(conversion)) = spec.get_mut("conversion") {

@@ -27,6 +27,9 @@ pub struct Schema {
     pub versions: Arc<BTreeMap<String, Arc<Root>>>,
     /// Its patterns and rules. Versions with the same schema share them.
     pub validator: Arc<dyn Validator>,
+    /// `spec.preserveUnknownFields`, the default of CRDs that were created as `v1beta1`: the schema only validates. It has no
+    /// defaults, and neither unknown fields nor nulls are pruned.
+    pub only_validates: bool,
 }
 
 /// Validates custom resources. Implemented by the crate that compiles schemas. `root` is the schema, and `old` the
@@ -55,6 +58,9 @@ impl Schema {
         stored: Option<&Value>,
         unknown: &mut Vec<String>,
     ) -> Result<(), String> {
+        if self.only_validates {
+            return Ok(());
+        }
         let mut faults = malformed(&self.root, object, true, unknown);
         if let Some(stored) = stored.filter(|_| (1..FAULTS_MAX).contains(&faults.len())) {
             let known = malformed(&self.root, &mut stored.clone(), true, &mut Vec::new());
@@ -76,8 +82,10 @@ impl Schema {
     /// Shapes an object that was stored in the version `stored`. It gets the defaults of that version only. If the
     /// defaults exceed their size limit, some are omitted, but the object stays readable.
     pub fn shape_stored(&self, object: &mut Value, stored: &str) {
-        fill_in(self.of_version(stored), object, true);
-        prune(&self.root, object);
+        if !self.only_validates {
+            fill_in(self.of_version(stored), object, true);
+            prune(&self.root, object);
+        }
     }
 }
 

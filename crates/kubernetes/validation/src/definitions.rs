@@ -35,11 +35,17 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
     }
     let group = definition.spec().group().get();
     let versions = definition.spec().versions();
+    let only_validates = definition.spec().preserve_unknown_fields().get();
     // Versions often have the same schema, which can take megabytes.
     let mut distinct: Vec<Arc<Root>> = Vec::new();
     let mut roots = BTreeMap::new();
     for version in versions {
-        let root = Root::new(&root(version));
+        let mut root = root(version);
+        if only_validates {
+            // For the field manager and for OpenAPI, this opens all that is below it.
+            root.to_mut()["x-kubernetes-preserve-unknown-fields"] = true.into();
+        }
+        let root = Root::new(&root);
         let index = distinct.iter().position(|known| known.digest() == root.digest()).unwrap_or_else(|| {
             distinct.push(Arc::new(root));
             distinct.len() - 1
@@ -57,7 +63,12 @@ pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
             validators.insert(kept.digest(), Arc::new(validator));
         }
         let validator = Arc::clone(&validators[kept.digest()]);
-        let schema = custom::Schema { root: Arc::clone(kept), versions: Arc::clone(&schemas), validator };
+        let schema = custom::Schema {
+            root: Arc::clone(kept),
+            versions: Arc::clone(&schemas),
+            validator,
+            only_validates,
+        };
         resources.push(resource(definition, version, schema));
     }
     Ok(resources)

@@ -162,7 +162,12 @@ fn a_log_is_plain_text_from_the_pod_in_the_path() {
     let kubelet = Backend::as_kubelet(&api);
     for code in CODES {
         let (status, text) = ask_once(&api, "GET", &format!("{PODS}/status-{code}/log"), "");
-        assert_eq!(status, if matches!(code, 200 | 204) { 200 } else { 500 }, "{text}");
+        let expected = match code {
+            200 | 204 => 200,
+            403 => 403,
+            _ => 500,
+        };
+        assert_eq!(status, expected, "{text}");
         assert!(!text.contains(ELSEWHERE) && !text.contains("text/html"), "{text}");
     }
     let log = |query: &str| api.get(&format!("{PODS}/status-200/log?{query}"));

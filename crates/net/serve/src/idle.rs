@@ -71,7 +71,7 @@ mod tests {
         };
         assert!(until_closed(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n").ends_with(b"$"));
         // This client sends its settings, and then ignores GOAWAY.
-        let frames = until_closed(&[http2::PREFACE, b"\0\0\0\x04\0\0\0\0\0"].concat());
+        let frames = until_closed(&[&http2::PREFACE[..], b"\0\0\0\x04\0\0\0\0\0"].concat());
         assert!(frames.windows(4).any(|head| head == b"\0\0\x08\x07"));
     }
 }

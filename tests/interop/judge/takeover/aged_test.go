@@ -87,8 +87,17 @@ func (r recording) replay(t *testing.T) (store, api) {
 			if namespace != "" {
 				version += "namespaces/" + namespace
 			}
-			if code, text := a.send("MERGE", path.Join(version, plural, name), `{"metadata": {"labels": {"touched": ""}}}`); code != 200 {
+			label := tree.Map{"name": name, "labels": tree.Map{"touched": path.Base(path.Dir(list))}}
+			code, text := a.send("MERGE", path.Join(version, plural, name)+"?fieldValidation=Strict", tree.Text(tree.Map{"metadata": label}))
+			if code != 200 {
 				t.Errorf("%s %s cannot be changed: %.400s", list, name, text)
+			} else if tree.Has(object, "kind") {
+				// A custom resource must lose nothing, and be accepted as it is.
+				whole := tree.Edited(object, tree.Edit{Path: tree.Path{"metadata"}, Value: label})
+				if tree.Text(tree.At(tree.Literal(text), "spec")) != tree.Text(tree.At(object, "spec")) {
+					t.Errorf("%s %s has become %s", list, name, text)
+				}
+				a.want(200, "APPLY", path.Join(version, plural, name)+"?fieldManager=a&dryRun=All", tree.Text(whole))
 			}
 		}
 	}
@@ -118,9 +127,11 @@ func TestCheck(t *testing.T) {
 	}
 	check(1, "no keys below /registry/")
 	s.put(readRecording().Pairs...)
+	s.put(pair{[]byte("/registry/configmaps/default/yaml"), []byte("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: yaml\n")})
+	check(1, "NamespaceExists.*finish the cluster's upgrade.*2 problems", "--enable-admission-plugins=NamespaceExists", "--emulated-version=1.33")
 	check(0, "note: /registry/podsecuritypolicy/.*no problems", "--profiling=false", "--audit-log-format=json")
 	check(1, "would serve v1.storagemigration.k8s.io", "--kubernetes-version=1.37")
-	check(1, "would not start.*/missing", "--tls-cert-file=/missing", "--tls-private-key-file=/missing")
+	check(1, "would not start.*--tls-.*/missing", "--tls-cert-file=/missing", "--tls-private-key-file=/missing")
 	check(1, "audit-log-format.*authorization-policy-file.*CBOR.*api/all.*serves batch/v1.*10.0.0.0/16.*30000-32767.*7 problems",
 		"--audit-log-format=legacy", "--authorization-policy-file=a", "--feature-gates=CBORServingAndStorage=true",
 		"--runtime-config=api/all=true,batch/v1=false", "--service-cluster-ip-range=10.1.0.0/16", "--service-node-port-range=1-9")

@@ -188,7 +188,9 @@ pub(crate) async fn convert_all(
             let before = text(object, "apiVersion").to_owned();
             convert(&resource.kind, &before, &wanted, object);
             set(object, "apiVersion", wanted.as_str());
-            if let Schema::Custom(schema) = &resource.schema {
+            if let Schema::Custom(schema) = &resource.schema
+                && !schema.only_validates
+            {
                 // An object has only the defaults of the version in which it was written or stored.
                 custom::prune(&schema.root, object);
             }

@@ -32,7 +32,10 @@ use self::{
     node_ports::NodePorts,
     usage::{Held, Usage},
 };
-pub(crate) use self::{bitmap::stored_port_range, repair::Repair};
+pub(crate) use self::{
+    bitmap::stored_port_range,
+    repair::{Repair, shared_addresses},
+};
 use super::{Call, Engine};
 use crate::engine::admission;
 

@@ -60,7 +60,9 @@ pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
     let storage = &call.resource.storage;
     let mut stored = converters::stored(&call.engine.cluster, resource, object).await?;
     let is_converted = api_version(&storage.group, &storage.version) != resource.api_version();
-    if let (true, Schema::Custom(schema)) = (is_converted, &resource.schema) {
+    if let (true, Schema::Custom(schema)) = (is_converted, &resource.schema)
+        && !schema.only_validates
+    {
         custom::prune(schema.of_version(&api_version(&storage.group, &storage.version)), stored.to_mut());
     }
     let key = call.key(meta(object).name().get());

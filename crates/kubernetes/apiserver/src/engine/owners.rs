@@ -9,7 +9,6 @@ use kube_model::{
     codec::BodyKind,
     fields::{Conversion, FieldManager, Node, Version, Versions},
     status::{Result, Status},
-    types::TYPES,
 };
 
 use super::Call;
@@ -68,8 +67,6 @@ impl Versions for Owners<'_> {
             }
             // A definition can have versions that are not served. Their managers keep their fields.
             _ if is_custom => Version::Same,
-            // So do the managers that wrote a built-in kind while it was beta.
-            _ if TYPES.of_older_kind(api_version, self.sent.kind).is_some() => Version::Same,
             _ => Version::Unknown,
         }
     }

@@ -12,7 +12,7 @@ use kube_access::Access;
 use serve::Address;
 
 pub use self::report::Report;
-use super::{STACK_BYTES, StartError, access, identity, listen, open_engine, reload};
+use super::{STACK_BYTES, StartError, access, identity, listen, open_engine, reload, unusable_listener};
 use crate::{backend_tls::BackendTls, background::apis, encryption::Encryption, settings::Settings};
 
 /// `unused` is the list of [`crate::Command::Check`]. `scratch` is an empty directory for the keys that a start would make.
@@ -50,7 +50,7 @@ fn open_files(settings: &Settings) -> Result<Files, StartError> {
     let (tls, _) = identity::create(settings)?;
     // This loads the certificates, and does not listen. The running server has the real port.
     serve::reserve(&listen(Address::Tcp("127.0.0.1:0".to_owned()), tls, settings))
-        .map_err(|error| StartError::Listen(error.to_string()))?;
+        .map_err(|error| unusable_listener(&error))?;
     let access = access(settings, &identity::directory(settings))?;
     reload::manifests(&access.admission).map_err(StartError::File)?;
     Ok((access, BackendTls::read(settings).map_err(StartError::File)?, encryption))

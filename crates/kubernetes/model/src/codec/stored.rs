@@ -23,6 +23,7 @@ use crate::{
     status::{Result, Status},
     typed,
     types::{TYPES, TypeId},
+    yaml,
 };
 
 /// An object as the store has it.
@@ -187,7 +188,8 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
     let revision = raw.revision;
     let mut copied = || {
         str::from_utf8(&plain).ok()?;
-        let members = members(&plain).filter(|_| is_settled(&schema.root, &plain))?;
+        let members =
+            members(&plain).filter(|_| schema.only_validates || is_settled(&schema.root, &plain))?;
         // The defaults of the stored version apply.
         let (_, version) = members.iter().find(|member| is_named(member, "apiVersion"))?;
         let version: &str = serde_json::from_slice(version).ok()?;
@@ -254,7 +256,7 @@ pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result
     let mut object = if bytes.starts_with(MAGIC) {
         open_stored(bytes, &resource.kind, &version)
     } else {
-        json::value(bytes, STORED_DEPTH_MAX)
+        json::value(bytes, STORED_DEPTH_MAX).or_else(|why| from_yaml(resource, bytes).ok_or(why))
     }
     .and_then(|object| check_shape(resource, &object, bytes).map(|()| object))
     .map_err(|why| unreadable(resource, &why))?;
@@ -276,6 +278,13 @@ pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result
     }
     set(&mut object, "apiVersion", version);
     Ok(object)
+}
+
+/// Reads what kube-apiserver stores with `--storage-media-type=application/yaml`. Nearly any text is YAML, so it must name
+/// its kind.
+fn from_yaml(resource: &Resource, bytes: &[u8]) -> Option<Value> {
+    let is_possible = resource.storage.encoding == Encoding::Protobuf && !bytes.starts_with(b"{");
+    is_possible.then(|| yaml::read(bytes).ok())?.filter(|object| text(object, "kind") == resource.kind)
 }
 
 /// Refuses a value that is well-formed, but is not an object of the resource. All its fields would count as absent, so

@@ -30,3 +30,14 @@ spec:
   names: {plural: relics, kind: Relic}
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {age: {type: integer, default: 1}}}}}]
 --- {apiVersion: takeover.example.com/v1, kind: Relic}
+---
+# In this version, unknown fields are preserved by default, and a schema need not be structural.
+apiVersion: apiextensions.k8s.io/v1beta1
+kind: CustomResourceDefinition
+metadata: {name: fossils.takeover.example.com}
+spec:
+  group: takeover.example.com
+  names: {plural: fossils, kind: Fossil}
+  versions: [{name: v1, served: true, storage: true}, {name: v1beta1, served: true, storage: false}]
+  validation: {openAPIV3Schema: {properties: {spec: {type: object, properties: {age: {type: integer}, bones: {type: array}, any: {}}}}}}
+--- {apiVersion: takeover.example.com/v1, kind: Fossil, top: 1, spec: {age: 1, extra: kept, nothing: null, any: {a: b}, bones: [{a: b}]}}

@@ -31,13 +31,7 @@ impl Repair {
                 && !usage.holders.contains_key(&Held::Address(**address))
         });
         let leaked: Vec<_> = leaked.map(|(_, record)| record.seen.clone()).collect();
-        let shared = usage.holders.iter().filter_map(|(value, holders)| match &holders[..] {
-            [(first, _), (second, _), ..] => {
-                Some(format!("the services {first} and {second} both have the {value}"))
-            }
-            _ => None,
-        });
-        let shared = shared.collect();
+        let shared = usage.shared();
         drop(usage);
         for write in writes {
             engine.store.commit(write).await?;
@@ -70,6 +64,12 @@ impl Repair {
         bitmap.ports = wanted;
         is_wrong.then(|| bitmap.write(range)).transpose()
     }
+}
+
+/// The result of [`Repair::run`], without any write.
+pub(crate) async fn shared_addresses(engine: &Engine) -> Result<Vec<String>> {
+    let mut usage = engine.addresses.usage.lock().await;
+    usage.refresh(engine).await.map(|_| usage.shared())
 }
 
 /// Writes a record for each address of a service that has none, or one that names another parent.

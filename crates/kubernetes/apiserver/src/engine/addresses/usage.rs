@@ -88,6 +88,17 @@ impl Usage {
         self.holders.range(Held::Port(i64::MIN)..).filter_map(|(value, _)| value.port())
     }
 
+    /// Describes each value that several services have.
+    pub(super) fn shared(&self) -> Vec<String> {
+        let shared = self.holders.iter().filter_map(|(value, holders)| match &holders[..] {
+            [(first, _), (second, _), ..] => {
+                Some(format!("the services {first} and {second} both have the {value}"))
+            }
+            _ => None,
+        });
+        shared.collect()
+    }
+
     pub(super) fn latest(&self, is_ipv6: bool) -> Option<IpAddr> {
         self.latest[usize::from(is_ipv6)]
     }
@@ -113,6 +124,7 @@ impl Usage {
                 let holders = self.holders.entry(value).or_default();
                 holders.retain(|(other, _)| *other != service);
                 holders.extend(is_new.then(|| (service.clone(), revision)));
+                holders.sort();
                 if holders.is_empty() {
                     self.holders.remove(&value);
                 }

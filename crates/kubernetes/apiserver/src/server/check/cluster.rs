@@ -12,7 +12,7 @@ use kube_model::{
 use super::report::Report;
 use crate::{
     aggregated::local,
-    engine::{Engine, stored_port_range},
+    engine::{Engine, shared_addresses, stored_port_range},
     findings,
     memory::stored,
 };
@@ -35,6 +35,10 @@ pub(super) async fn check(engine: &Engine, report: &mut Report) {
         check_versions(engine, report);
     }
     check_ranges(engine, report);
+    // An unreadable service is reported with all other objects.
+    for case in shared_addresses(engine).await.unwrap_or_default() {
+        report.note(format!("{case}: {}", findings::SHARED_ADDRESS.advice));
+    }
     if engine.memory.limits.stored.is_some_and(|budget| stored::is_tight(&engine.store, budget)) {
         let what = format!(
             "the objects take {} MiB, over a quarter of the memory limit",
@@ -120,7 +124,7 @@ fn check_versions(engine: &Engine, report: &mut Report) {
         report.problem(
             what,
             format!(
-                "upgrade the cluster to 1.{} first, or give its --runtime-config",
+                "upgrade the cluster to 1.{} first, or give its --runtime-config. If the APIService was deleted, restart kube-apiserver",
                 Release::current().minor()
             ),
         );

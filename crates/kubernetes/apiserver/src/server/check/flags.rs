@@ -4,7 +4,7 @@ use super::report::Report;
 use crate::settings::{Program, Settings, treatment, why_ignored};
 
 /// The values with which a flag that is not implemented asks for what happens anyway.
-const FULFILLED: [(&str, &str); 16] = [
+const FULFILLED: [(&str, &str); 15] = [
     ("aggregator-reject-forwarding-redirect", "true"),
     ("audit-log-format", "json"),
     ("audit-log-truncate-enabled", "false"),
@@ -15,13 +15,14 @@ const FULFILLED: [(&str, &str); 16] = [
     ("emulation-forward-compatible", "false"),
     ("enable-garbage-collector", "true"),
     ("enable-logs-handler", "false"),
-    ("logging-format", "json"),
     ("runtime-config-emulation-forward-compatible", "false"),
     ("service-account-lookup", "true"),
     ("shutdown-send-retry-after", "false"),
     ("shutdown-watch-termination-grace-period", "0s"),
     ("storage-media-type", "application/vnd.kubernetes.protobuf"),
 ];
+/// Flags whose effect is missing, and on which no request depends.
+const HARMLESS: [&str; 3] = ["kubelet-timeout", "logging-format", "vmodule"];
 const REMOVE: &str = "if the cluster can do without it, remove it from the flags";
 
 pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &mut Report) {
@@ -31,6 +32,9 @@ pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &m
         let why = why_ignored(flag).unwrap_or_default();
         match treatment(flag) {
             Some("ignored") => report.note(format!("--{flag} is not needed: {why}")),
+            _ if HARMLESS.contains(&flag.as_str()) => {
+                report.note(format!("--{flag} would have no effect: {why}"))
+            }
             Some("refused") => report.problem(format!("--{flag} would stop the start: {why}"), REMOVE),
             _ => report.problem(format!("--{flag} would have no effect: {why}"), REMOVE),
         }
@@ -38,6 +42,14 @@ pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &m
     for entry in &settings.ignored {
         match entry.split('=').next() {
             Some("runtime-config") => {}
+            Some("emulated-version") => {
+                let cure = "finish the cluster's upgrade with kube-apiserver first: leaving the flag out is an upgrade";
+                report.problem(format!("--{entry} names a release that cannot be served"), cure);
+            }
+            Some("enable-admission-plugins" | "admission-control") => {
+                report
+                    .problem(format!("--{entry} would stop the start: there is no such plugin here"), REMOVE);
+            }
             Some("audit-policy-file") => {
                 report.note(format!("--{entry} has no effect, as in kube-apiserver"));
             }
