@@ -20,11 +20,12 @@ func TestEmptyMembers(t *testing.T) {
 	}
 	var runs sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
-		"etcd with TLS, restored": besideRestoredEtcd,
-		"peers that come later":   beforeThePeers,
-		"the first member":        firstOfAGrownCluster,
-		"old copies":              oldCopies,
-		"a new cluster":           takeover,
+		"etcd with TLS, restored":  besideRestoredEtcd,
+		"peers that come later":    beforeThePeers,
+		"the first member":         firstOfAGrownCluster,
+		"old copies":               oldCopies,
+		"a new cluster":            takeover,
+		"one that is not restored": notRestored,
 	} {
 		runs.Go(func() { t.Run(name, test) })
 	}
@@ -43,6 +44,32 @@ func (w *world) restoreSnapshot() {
 		w.start(n)
 	}
 	w.settle()
+}
+
+// notRestored restores two members under the old token, so the flags of the empty third one give the
+// same ids and the same first entries.
+func notRestored(t *testing.T) {
+	w := newWorld(t, 3, "--strict-reconfig-check=false")
+	w.found()
+	mainstay(w, "put", "restored", "kept", w.endpoints())
+	file := filepath.Join(w.dir, "snapshot")
+	mainstay(w, "get", "restored", "--endpoints", w.address(1, 2379))
+	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
+	w.wipe(w.members...)
+	for _, n := range []int{1, 2} {
+		mainstay(w, "etcdutl", "snapshot", "restore", file, "--data-dir", w.data(n), fmt.Sprintf("--name=m%d", n),
+			"--initial-cluster", w.list(w.listed), "--initial-advertise-peer-urls", w.peerURL(n))
+		w.start(n)
+	}
+	for _, n := range w.members {
+		if n == 3 {
+			w.start(n, replace)
+		}
+		w.until(fmt.Sprintf("the restored key at m%d", n), func(context.Context) bool {
+			said, _, _ := try(w, "etcdctl", "get", "restored", "--endpoints", w.address(n, 2379))
+			return strings.Contains(said, "kept")
+		})
+	}
 }
 
 func besideRestoredEtcd(t *testing.T) {

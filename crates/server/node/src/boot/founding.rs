@@ -71,10 +71,12 @@ impl Founding {
                 let metadata = first_ids(config, &members);
                 let running = config.running_cluster.as_ref();
                 running.map_or(Ok(()), |running| check_new(config, running, metadata))?;
-                // If the cluster already reached a quorum without this member, this member is not founding it.
-                let works = running.is_some_and(|running| !running.started.is_empty());
-                if !config.may_found && !works && members.len() > 1 {
-                    return Err(BootError::Unconfirmed);
+                if !config.may_found && members.len() > 1 {
+                    // If the cluster already reached a quorum without this member, this member is not founding it. It writes no
+                    // first entries: a restored cluster has the same ones, and its leader would then send no database.
+                    let working = running.filter(|running| !running.started.is_empty());
+                    let joined = working.ok_or(BootError::Unconfirmed)?.members.clone();
+                    return Ok(Founding { metadata, entries: Vec::new(), joined });
                 }
                 Ok(Founding { metadata, entries: bootstrap_entries(&members), joined: Vec::new() })
             }
