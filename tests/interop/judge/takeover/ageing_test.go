@@ -141,11 +141,18 @@ func TestAgeing(t *testing.T) {
 		must(0, writer.Close())
 		must(0, os.WriteFile(recorded, packed.Bytes(), 0o644))
 	}
-	// The way back: what we have rewritten, the real server reads.
+	r.replay(t)
+}
+
+// TestTheWayBack has the real server read what we have rewritten.
+func TestTheWayBack(t *testing.T) {
+	real := program(t, newest, "kube-apiserver")
+	r := readRecording()
 	copied, own := r.replay(t)
-	back := start(t, copied.URL, []string{program(t, newest, "kube-apiserver"), isolated}, nil)
+	back := start(t, copied.URL, []string{real, isolated}, nil)
 	isTouched := "?labelSelector=touched"
 	for path := range r.Lists {
+		eventually(t, "the cache", func() bool { return back.code("GET", path, "") == 200 })
 		compareLists(t, path, tree.List(back.get(path+isTouched), "items"), tree.List(own.get(path+isTouched), "items"), copied.revision())
 	}
 }
