@@ -54,7 +54,7 @@ test('members without --ui are compared, each has a page, and copied commands wo
   await page.locator('#where').getByText('shop').waitFor();
   assert.ok(!page.url().includes('token'));
   await page.locator('.chart', { hasText: 'Database' }).getByText(/\d kB/).nth(3).waitFor();
-  await page.locator('.chart', { hasText: 'Request latency' }).getByText(/^peak/).waitFor();
+  await page.locator('.chart', { hasText: 'Mean latency' }).getByText(/^peak/).waitFor();
   await isAccessible(page, 'the overview');
   await page.getByRole('link', { name: 'm1' }).click();
   await page.getByRole('region', { name: 'Addresses' }).getByText(cluster.members[1].peer).waitFor();
@@ -71,6 +71,7 @@ test('members without --ui are compared, each has a page, and copied commands wo
   await go(page, '');
   await cluster.kill(cluster.members[2]);
   await page.getByRole('heading', { name: /m2 does not answer/ }).waitFor();
+  await page.getByText('mainstay --context=shop member remove').waitFor();
   assert.deepEqual(page.faults, []);
   await page.close();
 });

@@ -1,20 +1,61 @@
 //! The checks of a start that write nothing, open no port, and run no command.
 
-use anyhow::{Error, Result};
-use config::Settings;
+use std::path::Path;
+
+use anyhow::{Context, Error, Result, anyhow, ensure};
+use cluster::InitialCluster;
+use config::{Discovery, LogOutput, Settings};
 use keysource::Source;
 
-use crate::{backups, features, plan};
+use crate::{backups, features, plan, spelling};
 
-/// The reasons why a member would not start with these settings. The data directory and the other members are not looked at.
+/// The reasons why a member would not start with these settings. Its data and the other members are not looked at.
 pub fn check_settings(settings: &Settings) -> Vec<Error> {
-    let checks =
-        [features::check(settings), certificates(settings), backups::plan(settings).map(drop), key(settings)];
+    let checks = [
+        features::check(settings),
+        planned(settings),
+        log(settings),
+        backups::plan(settings).map(drop),
+        key(settings),
+    ];
     checks.into_iter().filter_map(Result::err).collect()
 }
 
-fn certificates(settings: &Settings) -> Result<()> {
-    let mut listen = plan::plan(settings)?.network.listen;
+fn planned(settings: &Settings) -> Result<()> {
+    let plan = plan::plan(settings)?;
+    let has_data = settings.member.data_dir.join("member").exists();
+    if !has_data && settings.cluster.join.is_empty() && matches!(settings.cluster.discovery, Discovery::None)
+    {
+        initial_cluster(plan.node).context("--initial-cluster")?;
+    }
+    certificates(plan.network.listen, settings)
+}
+
+fn initial_cluster(mut config: node::Config) -> Result<()> {
+    spelling::make_alike(&mut config, &[]);
+    let cluster = InitialCluster::parse(&config.initial_cluster)?;
+    cluster.check(&config.name)?;
+    cluster.members(&config.initial_cluster_token)?;
+    cluster
+        .advertise_mismatch(&config.name, &config.advertise_peer_urls, "")
+        .map_or(Ok(()), |why| Err(anyhow!("{why}")))
+}
+
+/// A log that rotates creates its directory.
+fn log(settings: &Settings) -> Result<()> {
+    for output in settings.log.outputs.iter().filter(|_| settings.log.rotation.is_none()) {
+        if let LogOutput::File(name) = output {
+            let file = Path::new(".").join(name);
+            ensure!(
+                !file.is_dir() && file.parent().is_some_and(Path::is_dir),
+                "--log-outputs: {name} is not a file in a directory that exists"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn certificates(mut listen: rpc::Listen, settings: &Settings) -> Result<()> {
     // A start would make these certificates.
     listen.listeners.retain(|listener| {
         let tls =

@@ -62,6 +62,7 @@ fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
         "1\nbetter\nann,ben\n",
     );
     home.says("mainstay undo other/ --yes", 2, "no deletion is known");
+    home.says("mainstay --context demo get app/new --revision 9999", 1, "`mainstay --context=demo status`");
     home.says("mainstay __complete member lead :", 0, "m1\t");
 }
 

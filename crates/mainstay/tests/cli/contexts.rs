@@ -35,6 +35,8 @@ fn a_context_is_used_whole_or_not_at_all() {
         ("MAINSTAY_CONTEXT=b MAINSTAY_ENDPOINTS=unix://other:1 mainstay health", 2, "both"),
         ("mainstay health --context b --endpoints unix://other:1", 2, "used whole"),
         ("mainstay health --user ann:x", 2, "used whole"),
+        ("MAINSTAY_CONTEXT= mainstay etcdctl del k", 2, "is empty"),
+        ("MAINSTAY_ENDPOINTS= mainstay put k v", 2, "is empty"),
         ("mainstay health --context c", 2, "one of a, b"),
         ("mainstay etcdctl endpoint health", 1, "one:1"),
         ("ETCDCTL_ENDPOINTS=unix://other:1 mainstay --context b etcdctl endpoint health", 1, "two:1"),

@@ -1,5 +1,6 @@
 //! The flags, arguments and environment of a command.
 
+mod advice;
 mod choice;
 pub(crate) mod file;
 pub(crate) mod password;
@@ -135,25 +136,6 @@ impl Context {
         self.named()
             .map(|entry| format!("context {}: ", output::shown(entry.name.as_bytes())))
             .unwrap_or_default()
-    }
-
-    /// A command of ours for the user to paste, with the typed flags that lead it to the same cluster. Passwords are left out.
-    pub(crate) fn suggest(&self, command: &str) -> String {
-        let names = [flag::CONTEXT.0, flag::PASSWORD_FILE.0].into_iter().chain(CONNECTION);
-        let typed =
-            names.filter(|name| self.is_typed(typed::Text(name))).filter_map(|name| self.flags.find(name));
-        let word = |entry: &cmdline::Entry| {
-            let all = entry.given.join(",");
-            let last = entry.given.last().map_or("", String::as_str);
-            let value = match entry.flag.name {
-                "endpoints" => &all,
-                "user" => last.split(':').next().unwrap_or_default(),
-                _ => last,
-            };
-            format!(" --{}={}", entry.flag.name, output::quoted(value))
-        };
-        let (program, rest) = command.split_once(' ').unwrap_or((command, ""));
-        format!("{program}{} {rest}", typed.map(word).collect::<String>())
     }
 
     /// Gives a flag a value that the command has found out.

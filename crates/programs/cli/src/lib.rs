@@ -128,11 +128,11 @@ pub fn run(words: &[String]) -> ExitCode {
                 done
             }));
         }
-        [first, name, rest @ ..]
+        [first, rest @ ..]
             if first == "help"
-                && let Some(command) = tree::foreign::find(name) =>
+                && let Some(page) = tree::foreign::page(rest) =>
         {
-            return end(tree::foreign::page(command, rest).and_then(say));
+            return end(page.and_then(say));
         }
         _ => {}
     }
@@ -154,10 +154,7 @@ pub fn run(words: &[String]) -> ExitCode {
         });
         // A normal shutdown would wait for a thread that is reading input.
         runtime.shutdown_background();
-        done.map_err(|failed| match failed {
-            Failed { unanswered: true, .. } => Failed { what: again.header() + &failed.what, ..failed },
-            failed => failed,
-        })
+        done.map_err(|failed| again.explain(failed))
     });
     end(done)
 }

@@ -15,7 +15,7 @@ pub(crate) fn read(text: &str) -> Done<Time> {
     let zone = TimeZone::system();
     let time = parse(text, backup::clock(), &zone).map_err(|why| {
         Failed::misused(format!("{text:?} is not a time{why}")).next(
-            "2h, \"1 week ago\", 09:48, \"yesterday 14:00\", 2026-12-21T04:05:06Z, or @ with Unix seconds",
+            "2h, \"1 week ago\", 09:48, \"yesterday 14:00\", 2026-12-21T04:05:06Z, or @ with Unix seconds; a revision needs --revision",
         )
     })?;
     if !text.ends_with('Z') {
@@ -43,6 +43,13 @@ fn parse(text: &str, now: Time, zone: &TimeZone) -> Result<Time, String> {
     if let Ok(time) = Time::parse(text, now) {
         return Ok(time);
     }
+    // As in journalctl, a day alone is its beginning. To GNU it is the present time on that day.
+    let text = match text.to_lowercase().as_str() {
+        day @ ("today" | "yesterday") => format!("{day} 00:00"),
+        lower if let Some(("a" | "an", rest)) = lower.split_once(' ') => format!("1 {rest}"),
+        _ => text.to_owned(),
+    };
+    let text = text.as_str();
     let here = in_zone(now, zone).filter(|_| text.len() <= TEXT_BYTES_MAX).ok_or("")?;
     let moment = if text.bytes().all(|byte| byte.is_ascii_digit()) {
         // A shorter number is more likely a revision, a year or an hour.
@@ -91,6 +98,9 @@ mod tests {
     fn typed_and_printed_times_are_read() {
         let cases = [
             ("now", "2027-01-03T12:00:00Z"),
+            ("today", "2027-01-02T23:00:00Z"),
+            ("Yesterday", "2027-01-01T23:00:00Z"),
+            ("an hour ago", "2027-01-03T11:00:00Z"),
             ("2h", "2027-01-03T10:00:00Z"),
             ("-2h", "2027-01-03T10:00:00Z"),
             ("1m30s ago", "2027-01-03T11:58:30Z"),

@@ -22,7 +22,7 @@ const rate = (value) => `${value > 0 && value < 10 ? value.toFixed(1) : number(M
 const CHARTS = [
   ['Writes', 'writes', rate, 1],
   ['Reads', 'reads', rate, 1],
-  ['Request latency, mean', 'request_seconds', time, 0.001],
+  ['Mean latency', 'request_seconds', time, 0.001],
   ['Disk sync, p99', 'sync_seconds', time, 0.001],
   ['Database', 'db_bytes', size, 1 << 20],
 ];

@@ -2,6 +2,7 @@
 
 import { adoptUser, call, data, isLocal } from './api.js';
 import { judge, LOST, lostLocally } from './state.js';
+import { program } from './text.js';
 
 /**
  * The figures of a member.
@@ -121,7 +122,10 @@ async function look() {
     const state = judge(self, members, backup, findings);
     latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, local, findings, members, events, zones, backups, backup, state };
     others = local ? [] : members.filter(({ id }) => id !== self);
-    if (local) adoptUser(local.user);
+    if (local) {
+      program.words = local.program;
+      adoptUser(local.user);
+    }
     if (!state.hasQuorum) quorum.abort();
     else if (quorum.signal.aborted) quorum = new AbortController();
   } catch (error) {

@@ -1,9 +1,8 @@
 // The page only reads. For a change, it shows the command to copy.
 
 import { toText } from './bytes.js';
-import { view } from './cluster.js';
 import { h } from './dom.js';
-import { plain } from './text.js';
+import { forCluster, plain } from './text.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 
@@ -26,10 +25,8 @@ export function argument(key) {
  * @param {...[purpose: string, command: string]} rows
  */
 export function commands(...rows) {
-  const now = view();
-  const program = now && 'local' in now ? now.local?.program : undefined;
   return h('ul', { class: 'commands' }, ...rows.map(([purpose, command]) => {
-    const text = command.replace(/^mainstay/, (name) => program ?? name);
+    const text = forCluster(command);
     const code = h('code', {}, plain(text));
     // Without TLS or localhost there is no clipboard, and the user copies the selection.
     const copy = () => {

@@ -39,13 +39,19 @@ export function plain(text, lines = false) {
   return fragment;
 }
 
+/** The start of a command for this cluster. `mainstay ui` adds its context. */
+export const program = { words: 'mainstay' };
+
+/** @param {string} command */
+export const forCluster = (command) => (/^\w+ (server|cert|restore|etcdutl|repair|-)|^[^']* --endpoints /.test(command) ? command : command.replace(/^mainstay(?= )/, () => program.words));
+
 /**
  * A message in which commands and flags are enclosed in backticks.
  * @param {string} text
  */
 export function prose(text) {
   const fragment = document.createDocumentFragment();
-  fragment.append(...text.split(/`([^`]+)`/).map((piece, place) => (place % 2 === 0 ? plain(piece) : h('code', { class: 'inline' }, plain(piece)))));
+  fragment.append(...text.split(/`([^`]+)`/).map((piece, place) => (place % 2 === 0 ? plain(piece) : h('code', { class: 'inline' }, plain(forCluster(piece))))));
   return fragment;
 }
 

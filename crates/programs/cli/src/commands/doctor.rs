@@ -25,7 +25,10 @@ use crate::{
 /// Runs all checks and prints the findings.
 pub(crate) async fn run(context: Context) -> Done {
     let survey = Survey::of(&context).await?;
-    let found = examine(&context, &survey).await;
+    let mut found = examine(&context, &survey).await;
+    for finding in &mut found {
+        finding.next = context.advice(&finding.next);
+    }
     if context.format == Format::Plain {
         output::say(context.header().replace(": ", ":\n"))?;
         output::say(encrypted::lines(&encrypted::of_reports(&survey.seen)))?;

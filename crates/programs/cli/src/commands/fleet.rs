@@ -101,7 +101,14 @@ pub(crate) async fn run(context: Context) -> Done {
     if !address.is_empty() {
         return page::serve(address, clusters).await;
     }
-    let reports = look_at(&clusters).await;
+    let mut reports = look_at(&clusters).await;
+    for report in reports.iter_mut().filter(|_| context.args.is_empty()) {
+        let mut own = context.again();
+        own.flags.set_plainly(flag::CONTEXT.0, &report.name).map_err(Failed::misused)?;
+        for trouble in &mut report.troubles {
+            trouble.next = own.advice(&trouble.next);
+        }
+    }
     if context.flags.get(flag::DISCOVERY) {
         output::say(output::document(&page::discovery(&reports)))?;
         return Ok(());

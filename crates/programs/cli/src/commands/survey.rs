@@ -41,7 +41,11 @@ impl Survey {
     pub(super) async fn of(context: &Context) -> Done<Survey> {
         let http = [flag::METRICS, flag::HTTP_ENDPOINTS]
             .map(|flag| context.flags.optional(flag).unwrap_or_default());
-        Survey::take(&context.settings()?, &http.join(",")).await
+        let mut survey = Survey::take(&context.settings()?, &http.join(",")).await?;
+        for finding in &mut survey.found {
+            finding.next = context.advice(&finding.next);
+        }
+        Ok(survey)
     }
 
     /// `http_endpoints` is the value of that flag.

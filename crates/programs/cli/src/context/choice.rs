@@ -17,6 +17,7 @@ pub(crate) const CONNECTION: [&str; 7] =
     ["endpoints", "certs-dir", "cacert", "cert", "key", "insecure-skip-tls-verify", "user"];
 /// These may be typed beside a context.
 pub(super) const PASSWORDS: [&str; 2] = ["password", "password-file"];
+const OVERRIDING: [&str; 3] = ["MAINSTAY_CONTEXT", "MAINSTAY_ENDPOINTS", "ETCDCTL_ENDPOINTS"];
 
 /// What says which cluster is meant.
 #[derive(Clone, Debug)]
@@ -30,8 +31,7 @@ pub(super) enum Choice {
 
 /// The variable that takes precedence over the current context.
 pub(crate) fn overriding(variables: &[(String, String)]) -> Option<&'static str> {
-    let names = ["MAINSTAY_CONTEXT", "MAINSTAY_ENDPOINTS", "ETCDCTL_ENDPOINTS"];
-    names.into_iter().find(|name| value_of(variables, name).is_some())
+    OVERRIDING.into_iter().find(|name| value_of(variables, name).is_some())
 }
 
 /// `flags` are those of the command line alone, and `path` names the command.
@@ -66,6 +66,12 @@ pub(super) fn choose(
     let is_cert = path.first() == Some(&"cert");
     let chosen = found.and_then(|found| {
         let Some(entry) = found else { return Ok(Choice::Flags) };
+        // With a value, it would have disabled the current context.
+        let is_empty = |name: &&str| variables.iter().any(|(other, _)| other == name);
+        if !is_explicit && let Some(variable) = OVERRIDING.into_iter().find(is_empty) {
+            return Err(Failed::misused(format!("{variable} is empty; is a variable not set?"))
+                .next(format!("give it a value, or unset it to use the current context {:?}", entry.name)));
+        }
         if is_cert {
             if !is_explicit && !is_own_authority(path, flags, variables, &entry) {
                 let what = format!("this directory of certificates is not that of the current context {:?}", entry.name);

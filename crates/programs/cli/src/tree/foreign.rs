@@ -3,7 +3,7 @@
 
 use std::process::{self, Stdio};
 
-use cmdline::Command;
+use cmdline::{Command, Cursor};
 
 use super::PROGRAM;
 use crate::{
@@ -15,20 +15,22 @@ pub(super) fn is_foreign(command: &Command<Run>) -> bool {
     command.alone && command.flags.is_empty()
 }
 
-pub(crate) fn find(name: &str) -> Option<&'static Command<Run>> {
-    PROGRAM.root.commands.iter().copied().find(|command| command.name == name && is_foreign(command))
-}
-
-/// What `help` prints for the command, or for one below it.
-pub(crate) fn page(command: &Command<Run>, below: &[String]) -> Done<String> {
+/// What `help` prints for these words; `None` unless they name such a command, or one below it.
+pub(crate) fn page(words: &[String]) -> Option<Done<String>> {
+    let Cursor { command, args, .. } = PROGRAM.cursor(words);
     let examples =
-        if below.is_empty() { format!("Common tasks:\n{}\n\n", command.example) } else { String::new() };
-    Ok(examples + &help(command, below)?)
+        if args.is_empty() { format!("Common tasks:\n{}\n\n", command.example) } else { String::new() };
+    is_foreign(command).then(|| Ok(examples + &help(command, &args)?))
 }
 
 /// The command's own help. Of `below`, only subcommands are used, so that nothing but help is ever run.
 pub(super) fn help(command: &Command<Run>, below: &[String]) -> Done<String> {
-    let mut words = vec![command.name];
+    let parent = PROGRAM
+        .root
+        .commands
+        .iter()
+        .find(|parent| parent.commands.iter().any(|below| std::ptr::eq(*below, command)));
+    let mut words: Vec<&str> = parent.map(|parent| parent.name).into_iter().chain([command.name]).collect();
     let mut text = ask(&words)?;
     for word in below {
         if subcommands(&text).any(|name| name == word) {

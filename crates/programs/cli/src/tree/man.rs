@@ -26,7 +26,7 @@ pub(crate) async fn run(context: Context) -> Done {
     each(&mut vec![PROGRAM.root], &mut |path| {
         let file = folder.join(format!("{}.1", name(path, "-")));
         let mut text = page(path);
-        if let [_, command] = path
+        if let [.., command] = path
             && foreign::is_foreign(command)
         {
             text.push_str(&sections(&foreign::help(command, &[])?));

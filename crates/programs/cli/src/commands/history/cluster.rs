@@ -35,11 +35,10 @@ pub(super) async fn read(
     let client = context.connect().await?;
     let reply = client.range(pb::RangeRequest { count_only: true, ..span.request() }).await?;
     let newest = reply.header.map_or(0, |header| header.revision);
-    // From 2001 on, the seconds since 1970 have ten digits.
-    if before > newest && before >= 1_000_000_000 {
-        let since = before + 1;
+    if before > newest {
         crate::output::eprint_text(&format!(
-            "Warning: there is no revision {since} yet; Unix seconds are written as @{since}\n"
+            "Warning: the cluster has not reached revision {}: it is at {newest}. A time is written as 16:30, or as @ with Unix seconds\n",
+            before + 1
         ));
     }
     let mut reader = Reader { client, span, position: Position::default(), visit };

@@ -71,7 +71,7 @@ async fn resumed(context: Context) -> Done<Context> {
 /// `history` rounds times up, so the state at a time that it prints already has the change.
 async fn before(context: &mut Context, prefixes: &[Vec<u8>]) -> Done {
     let text = context.flags.get(flag::BEFORE);
-    let time = match text.parse::<i64>() {
+    let time = match text.trim_start_matches("revision ").parse::<i64>() {
         Ok(revision @ 2..) => return context.set(flag::REVISION, &(revision - 1).to_string()),
         Ok(_) => {
             return Err(Failed::misused("--before must be more than 1: no change has an earlier revision"));
@@ -130,7 +130,7 @@ async fn before_last_deletion(context: &mut Context, prefixes: &[Vec<u8>]) -> Do
                 (format!("; revisions up to {last} are compacted"), "--from with a backup that has them; or ")
             }
         };
-        return Err(Failed::misused(format!("no deletion is known below this prefix, except of keys with a lease{what}"))
+        return Err(Failed::misused(format!("no deletion is known below this prefix (keys with a lease do not count){what}"))
             .next(format!("{next}--before REVISION or --at TIME, to undo changes. `mainstay history --prefix PREFIX` shows them")));
     };
     if unknown_until > newest.last {
@@ -199,7 +199,7 @@ fn table_of(found: &[Incident]) -> String {
         let what = match incident.keys - incident.missing.len() as u64 {
             _ if !incident.is_deletion => format!("{keys} changed"),
             0 => format!("{keys} deleted"),
-            back => format!("{keys} deleted, {back} back"),
+            back => format!("{keys} deleted, {back} written again"),
         };
         Row::new([], vec![incident.first.to_string(), time, what, shown(&incident.example)])
     };
@@ -227,7 +227,7 @@ pub(super) fn why_nothing(context: &Context, revision: i64) -> String {
         && !flags.changed(flag::AT)
         && !context.is_typed(cmdline::typed::Text(flag::REVISION.0))
     {
-        return format!("Nothing to undo: no key that was {kinds} after revision {revision} still is.\n");
+        return format!("Nothing to undo: since revision {revision}, no keys remain {kinds}.\n");
     }
     let hint = match flags.get(flag::AT) {
         _ if flags.changed(flag::BEFORE) => String::new(),
