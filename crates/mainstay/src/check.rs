@@ -49,5 +49,5 @@ fn line(notice: &Notice) -> String {
 
 fn tell(level: &str, text: &str) {
     // The exit code still has the verdict.
-    let _ = writeln!(io::stderr(), "{level}: {text}");
+    let _ = writeln!(io::stderr(), "{level}: {}", usertext::secret::scrub(text));
 }

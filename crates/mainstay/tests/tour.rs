@@ -63,6 +63,11 @@ fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
     );
     home.says("mainstay undo other/ --yes", 2, "no deletion is known");
     home.says("mainstay --context demo get app/new --revision 9999", 1, "`mainstay --context=demo status`");
+    home.says(
+        r#"echo '{"key":"k","value":"v"}' | mainstay kv import --dry-run -o json"#,
+        0,
+        r#""action": "new""#,
+    );
     home.says("mainstay __complete member lead :", 0, "m1\t");
 }
 

@@ -4,7 +4,7 @@ use crate::{Action, AlarmKind, Finding, Kind, Quorum, Seen, Step, Weight, alarms
 
 const REPLACE: &str = "stop it, move its data directory away, and start it with `--replace-lost-member`. If two members were made anew, the majority may be the wrong side: compare the keys first";
 const KEEP: &str = "replace no member yet: each may have data that no other has. Copy every data directory, and compare the keys \
-    with your backup; then `mainstay recover plan DIRECTORY` continues with the right one, or `mainstay restore` with the backup";
+    with your backup; then `mainstay recover plan DIRECTORY` continues with the right one, or `mainstay restore --from BACKUP --data-dir DIRECTORY` with the backup";
 
 /// A member's answer to `HashKV`.
 #[derive(Clone, Copy, Debug)]

@@ -169,7 +169,7 @@ async fn protections(client: &Client) -> String {
     let reports = reports::ask_endpoints::<doctor::Report>(client.settings(), routes::Route::Report).await;
     let mut text = String::new();
     if reports.iter().flat_map(|report| &report.encryption).any(|encryption| encryption.key.is_some()) {
-        text += "Note: the cluster is encrypted: add --encryption-key-file, with a key from `mainstay encryption new-key`\n";
+        text += "Note: the cluster is encrypted: add --encryption-key-file, with a key from `mainstay encryption new-key FILE`\n";
     }
     if reports.iter().any(|report| report.settings.backup_to.is_some()) {
         text += "Note: the cluster keeps a backup: add the --backup- flags of the other members\n";
@@ -254,14 +254,14 @@ pub(crate) async fn remove(context: Context) -> Done {
         }
         return Err(failed);
     }
-    let mut plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
+    let mut plain = format!("removed {}; its data directory can be deleted\n", label(&member));
     if marked.as_ref().is_some_and(|marked| marked.bars(&client)) {
         plain = format!(
-            "removed {:x}; keep its data directory until `mainstay status` on another machine is healthy\n",
-            member.id
+            "removed {}; keep its data directory until `mainstay status` on another machine is healthy\n",
+            label(&member)
         );
     } else if !has_quorum(&context, &client, &remaining).await {
-        plain = format!("removed {:x}; keep its data directory\n", member.id);
+        plain = format!("removed {}; keep its data directory\n", label(&member));
         goal.left(
             "the remaining members have no quorum",
             "`mainstay status`, and start the members that are down",

@@ -23,7 +23,7 @@ use crate::{
     flag,
     kv::{self, Span},
     left_out::LeftOut,
-    output::{self, shown, size},
+    output::{self, Format, LongList, shown, size},
     progress::Progress,
     table::Row,
 };
@@ -101,9 +101,7 @@ pub(crate) async fn import(context: Context) -> Done {
     let total = selected - claims;
     let differing = || batches.iter().flatten();
     if context.flags.get(flag::DRY_RUN) {
-        for (pair, now) in differing() {
-            output::say(format!("{}  {}\n", if *now == 0 { "new" } else { "changed" }, shown(&pair.key)))?;
-        }
+        list_planned(context.format, differing().map(|(pair, now)| (&pair.key[..], *now == 0)))?;
     }
     left_out.tell("left out", how_to_copy);
     let planned = differing().count();
@@ -145,6 +143,23 @@ pub(crate) async fn import(context: Context) -> Done {
     output::one(context.format, row, plain)?;
     tally.note_unwritten(cas, &mut goal);
     goal.reached()
+}
+
+/// Prints the keys of a dry run, each with whether it is new.
+fn list_planned<'a>(format: Format, mut keys: impl Iterator<Item = (&'a [u8], bool)>) -> Done {
+    let action = |is_new: bool| if is_new { "new" } else { "changed" };
+    if format == Format::Plain {
+        return keys
+            .try_for_each(|(key, is_new)| output::say(format!("{}  {}\n", action(is_new), shown(key))));
+    }
+    let mut list = LongList::new(format, &["KEY", "ACTION"]);
+    for (key, is_new) in keys {
+        let mut row =
+            Row::new([("action", json!(action(is_new)))], vec![shown(key), action(is_new).to_owned()]);
+        kv::put_bytes(&mut row.fields, "key", key);
+        list.add(row)?;
+    }
+    list.finish()
 }
 
 /// # Errors
