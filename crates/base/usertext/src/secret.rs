@@ -92,7 +92,9 @@ fn learn_value(name: &str, value: &str) {
     } else {
         SECRET_NAMES.iter().any(|end| name.ends_with(end)).then_some(value)
     };
-    let password = password.filter(|text| {
+    // Code that takes a URL for a path or a host changes what surrounds the password.
+    let in_url = || Some(&value[shapes::url_password(value, value.find("://")? + "://".len())?]);
+    let password = password.or_else(in_url).filter(|text| {
         text.len() >= PASSWORD_BYTES_MIN && !text.bytes().all(|byte| byte.is_ascii_alphabetic())
     });
     if let Some(secret) = password.or(shapes::may_be_key(value).then_some(value)) {
@@ -183,6 +185,8 @@ mod tests {
             scrub(&format!("ann password zone-one s3cret-one,s3cret-two,s3cret-three,{hex}")),
             "ann password zone-one left out,left out,left out,left out"
         );
+        learn_file(b"data-dir: http://ann:s3cret-four@host\n");
+        assert_eq!(scrub("stat http:/ann:s3cret-four@host"), "stat http:/ann:left out@host");
         assert_eq!(format!("{:?}", Some(Secret::from("x"))), "Some(left out)");
     }
 }

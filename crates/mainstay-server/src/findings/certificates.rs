@@ -1,7 +1,7 @@
 //! Examines the certificates that a member shows, trusts, and sees from its clients.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write,
     path::Path,
     sync::{Arc, Mutex},
@@ -83,7 +83,7 @@ impl Certificates {
         newest.into_values().collect()
     }
 
-    /// The findings, without the affected member. Ports with the same files give equal ones.
+    /// The findings, without the affected member.
     pub(super) fn examine(&self) -> Vec<Finding> {
         self.trust.refresh_blocking();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed();
@@ -95,7 +95,14 @@ impl Certificates {
             *end = validity.not_after.min(*end);
             found.extend(holder.finding(validity, now, next));
         };
-        for acceptor in &self.trust.acceptors {
+        // Ports with the same files differ only while these are invalid. Mending them is then the cure, and no renewal.
+        let mut files = BTreeSet::new();
+        for acceptor in self
+            .trust
+            .acceptors
+            .iter()
+            .filter(|one| files.insert((one.tls.cert.clone(), one.tls.trusted_ca.clone())))
+        {
             let (tls, loaded) = (&acceptor.tls, acceptor.files.current());
             let chain = parse_all(&loaded.chain);
             if let Some(first_to_end) = chain.iter().min_by_key(|one| one.validity.not_after) {

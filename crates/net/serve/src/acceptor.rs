@@ -10,7 +10,7 @@ use tls::{
     watched::{LOOK_TIME_MAX, Watched},
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     sync::oneshot,
     time::timeout,
 };
@@ -28,6 +28,10 @@ use crate::{config::Listen, handshakes::Handshakes, removed_members::RemovedMemb
 
 /// Timeout of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long, and how much, is read from a client whose certificate was refused.
+const LINGER: Duration = Duration::from_millis(500);
+const LINGER_BYTES: u64 = 64 << 10;
 
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
@@ -127,7 +131,7 @@ impl Acceptor {
             let stream = if pages_only {
                 accept_http1(&loaded.tls.config, stream).await?
             } else {
-                TlsAcceptor::from(Arc::clone(&loaded.tls.config)).accept(stream).await?
+                accept_or_linger(&loaded.tls.config, stream).await?
             };
             self.identify(stream, remote, &loaded).await
         };
@@ -192,6 +196,25 @@ impl Acceptor {
         }
         Ok((stream, identity))
     }
+}
+
+/// In TLS 1.3, a client sends its request before its certificate is judged. Closing with that unread would reset the
+/// connection, and the client could lose the alert with the reason.
+async fn accept_or_linger<S: AsyncRead + AsyncWrite + Unpin>(
+    config: &Arc<ServerConfig>,
+    stream: S,
+) -> io::Result<TlsStream<S>> {
+    let (error, mut stream) = match TlsAcceptor::from(Arc::clone(config)).accept(stream).into_fallible().await
+    {
+        Ok(stream) => return Ok(stream),
+        Err(failed) => failed,
+    };
+    let cause = error.get_ref().and_then(|inner| inner.downcast_ref());
+    if matches!(cause, Some(rustls::Error::InvalidCertificate(_))) && stream.shutdown().await.is_ok() {
+        let _ =
+            timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES), &mut tokio::io::sink())).await;
+    }
+    Err(error)
 }
 
 /// A client of gRPC takes a completed handshake as a sign that the server works, and would send its calls here.

@@ -5,9 +5,9 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"regexp"
@@ -41,9 +41,9 @@ var secrets = map[string]string{
 // place is a flag of a program, and the way in which it gets the secret.
 type place struct{ program, flag, way string }
 
-// published are the flags whose values are names, which programs show and store by design. A member refuses a private key
+// published are the flags whose values are names or keys, which programs show and store by design. A member refuses a private key
 // even there; the other kinds could be names.
-var published = []string{"name", "zone"}
+var published = []string{"name", "zone", "prefix", "dest-prefix", "for-user"}
 
 func (s *site) places() (places []place) {
 	add := func(program, flag string, ways ...string) {
@@ -107,12 +107,13 @@ func TestSecrets(t *testing.T) {
 	s.check(unless(strings.Contains(worker{s, "127.0.0.2"}.output(known, "x"+mark), mark), "the test does not see what a program quotes"))
 	places, tried := s.places(), 0
 	s.check(unless(len(places) > 800 && slices.Contains(places, known), "only %d places were found", len(places)))
-	random := rand.New(rand.NewPCG(uint64(number("TRUST_SEED", 1)), 0))
 	leak := regexp.MustCompile(`(?i).{0,120}` + mark + `.{0,40}`)
 	for _, at := range places {
 		for _, kind := range slices.Sorted(maps.Keys(secrets)) {
 			isRefused := at.program == "server" && strings.HasSuffix(kind, " key")
-			if random.IntN(number("TRUST_SAMPLE", 150)) > 0 && at != known || slices.Contains(published, at.flag) && !isRefused {
+			// A new flag does not change which other cases are drawn.
+			draw := int(crc32.ChecksumIEEE(fmt.Append(nil, at, kind))) + number("TRUST_SEED", 0)
+			if draw%number("TRUST_SAMPLE", 150) > 0 && at != known || slices.Contains(published, at.flag) && !isRefused {
 				continue
 			}
 			tried++

@@ -62,7 +62,7 @@ fn private_keys(text: &str) -> Vec<Range<usize>> {
 }
 
 /// The password of the URL whose scheme ends at `start`. It may have slashes, as the keys of AWS do.
-fn url_password(text: &str, start: usize) -> Option<Range<usize>> {
+pub(super) fn url_password(text: &str, start: usize) -> Option<Range<usize>> {
     let rest = &text[start..text.floor_char_boundary(start + LOGIN_BYTES_MAX)];
     let url = rest.split(|c: char| c.is_whitespace() || "\"\\,".contains(c)).next()?;
     let (login, _) = url.rsplit_once('@')?;

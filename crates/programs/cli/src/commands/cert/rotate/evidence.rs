@@ -128,6 +128,10 @@ impl Evidence {
     pub(super) fn check_clients(&mut self, new: &[u8], old: &[u8]) {
         let reports: Vec<_> =
             self.members.iter().filter_map(|one| Some((one.label(), one.report()?))).collect();
+        // Until the members have their new certificates, even this command's connections rely on the old authority.
+        if reports.iter().flat_map(|(_, report)| &report.certificates).any(|Der(own)| has_signed(old, own)) {
+            return;
+        }
         let mut lines = old_clients(&reports, &key_id(old).unwrap_or_default());
         if lines.len() > NAMED_MAX {
             let more = lines.split_off(NAMED_MAX).len();
