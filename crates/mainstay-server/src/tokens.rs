@@ -57,8 +57,14 @@ mod tests {
 
     fn chosen(token: &str) -> Result<node::TokenKind, String> {
         let token_ttl = Duration::from_secs(7);
-        let auth =
-            config::Auth { token: token.into(), bcrypt_cost: 4, token_ttl, end_revoked_watches: false };
+        let auth = config::Auth {
+            gateway_cert_auth: false,
+            root_password_file: None,
+            token: token.into(),
+            bcrypt_cost: 4,
+            token_ttl,
+            end_revoked_watches: false,
+        };
         tokens(&auth).map(|(_, kind)| kind).map_err(|error| error.to_string())
     }
 

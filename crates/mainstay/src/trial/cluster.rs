@@ -68,7 +68,7 @@ impl Cluster {
                     return Ok(found);
                 }
                 Err(error) => {
-                    failure = failure.or(Some(explain(error).context(format!("cannot ask {endpoint}"))))
+                    failure = failure.or(Some(explain(error).context(format!("cannot ask {endpoint}"))));
                 }
             }
         }

@@ -33,7 +33,7 @@ pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &m
         match treatment(flag) {
             Some("ignored") => report.note(format!("--{flag} is not needed: {why}")),
             _ if HARMLESS.contains(&flag.as_str()) => {
-                report.note(format!("--{flag} would have no effect: {why}"))
+                report.note(format!("--{flag} would have no effect: {why}"));
             }
             Some("refused") => report.problem(format!("--{flag} would stop the start: {why}"), REMOVE),
             _ => report.problem(format!("--{flag} would have no effect: {why}"), REMOVE),
