@@ -33,8 +33,9 @@ pub(super) fn check(
     let Some(bytes_max) = bytes_max else { return Ok(()) };
     let Risks { deleted, leased, .. } = risks;
     for (lease, key) in leased {
-        let keys_max = (bytes_max / key_bytes(key.len())).max(FEW_KEYS);
         let lease = LeaseId(*lease);
+        let first_len = state.leases().keys(lease).next().map_or(0, |first| first.len());
+        let keys_max = (bytes_max / key_bytes(key.len().max(first_len))).max(FEW_KEYS);
         if state.leases().key_count(lease) as u64 >= keys_max && state.leases().lease_of(key) != Some(lease) {
             judge(state, subject, &PutRequest { key: key.clone(), ..PutRequest::default() })?;
             return Err(Error::LeaseTooLarge { keys_max });
