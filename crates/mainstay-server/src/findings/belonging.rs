@@ -30,8 +30,14 @@ impl Belonging {
             return;
         }
         let is_running = |at: &String| rejections.iter().any(|(id, _)| id.to_string() == *at);
-        found.retain(|finding| match finding.kind {
-            Kind::NotServing | Kind::NoQuorum => false,
+        found.retain_mut(|finding| match finding.kind {
+            // By this finding, commands recognise a member that waits.
+            Kind::NotServing => {
+                finding.next = "follow the advice of the finding that says why the others refuse it".into();
+                finding.cure.clear();
+                true
+            }
+            Kind::NoQuorum => false,
             Kind::MemberDown => !finding.at.iter().all(is_running),
             _ => true,
         });
@@ -44,7 +50,7 @@ fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
             Kind::OtherFounding,
             format!("member {by} belongs to founding {theirs} of the cluster, and this one to founding {own}"),
             "members that started with empty or restored directories have created the cluster again. The two hold different data and exchange none; the majority may be the side that has lost it",
-            "delete and replace nothing yet. Stop the members, and compare their directories with `mainstay recover plan DATA-DIR`. To keep the data of a minority, follow that plan; otherwise move its directories away, and start it with --replace-lost-member".to_owned(),
+            "delete and replace nothing yet. Stop the members, and compare their directories with `mainstay recover plan DATA-DIR`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member".to_owned(),
             // Only a person can choose which data to give up.
             Vec::new(),
         ),

@@ -34,6 +34,9 @@ pub struct Survivor {
     pub id: String,
     /// The cluster's id in hexadecimal.
     pub cluster: String,
+    /// The identity of the cluster's founding, if the member knows it. Logs of different foundings cannot be compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founding: Option<String>,
     /// All members of the cluster. Includes this survivor even if it was removed or has not finished joining.
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.

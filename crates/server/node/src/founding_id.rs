@@ -44,7 +44,7 @@ impl FoundingId {
     }
 
     /// The stored identity. A member whose file is unreadable has none, and learns it from the others again.
-    pub(crate) fn load(config: &Config, disk: &dyn Disk, owner: Metadata) -> Option<FoundingId> {
+    pub fn load(config: &Config, disk: &dyn Disk, owner: Metadata) -> Option<FoundingId> {
         let path = path(config);
         let read = disk.open(&path, OpenMode::Read).and_then(|file| {
             let bytes = file.read_vec_at(file.len()?.min(FILE_BYTES_MAX) as usize, 0)?;

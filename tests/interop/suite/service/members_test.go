@@ -54,7 +54,10 @@ func TestSecondFounding(t *testing.T) {
 			wantKeys(t, c.Members[1], "new/", int64(writes))
 			wantKeys(t, c.Members[1], "old/", 0)
 
+			failsWith(t, "belongs to founding", "doctor", "--endpoints", survivor.Addr)
+
 			killAll(c)
+			failsWith(t, "created more than once", "recover", "plan", c.Members[0].DataDir, survivor.DataDir)
 			awaitServing(t, c.Respawn(2, "--force-new-cluster"))
 			wantKeys(t, c.Members[2], "old/", 20)
 			wantKeys(t, c.Members[2], "new/", 0)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -109,6 +110,16 @@ func mainstay(t *testing.T) harness.Binary {
 		t.Skip("etcd does not do this")
 	}
 	return bin
+}
+
+// failsWith runs a command of mainstay, which must fail and print text.
+func failsWith(t *testing.T, text string, args ...string) {
+	t.Helper()
+	said, err := exec.CommandContext(t.Context(), mainstay(t).Path, args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(said), text) {
+		t.Fatalf("%v: %v\n%s", args, err, said)
+	}
+	t.Logf("%s", said)
 }
 
 func long(t *testing.T) {

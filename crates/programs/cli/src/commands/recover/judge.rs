@@ -42,10 +42,29 @@ pub(super) fn voters(left: &[Survivor], live: &[Live]) -> (BTreeSet<String>, BTr
     (all, left)
 }
 
+/// The longer log of two foundings is not the better one, so only the user can choose.
+fn check_one_founding(left: &[Survivor]) -> Done<()> {
+    let foundings: BTreeSet<&String> = left.iter().filter_map(|one| one.founding.as_ref()).collect();
+    if foundings.len() < 2 {
+        return Ok(());
+    }
+    let describe = |one: &Survivor| {
+        format!("{} (keys: {}, revision: {})", label(&one.name, &one.id), one.keys, one.revision)
+    };
+    let side = |founding: &String| {
+        let members = left.iter().filter(|one| one.founding.as_ref() == Some(founding));
+        format!("founding {founding} has {}", members.map(describe).collect::<Vec<_>>().join(" and "))
+    };
+    let sides = foundings.into_iter().map(side).collect::<Vec<_>>().join("; ");
+    let next = "decide which data to keep, and run this command with the members of that founding only. Members that started empty have none of the earlier keys, even if their revision is higher";
+    Err(Failed::new(format!("the cluster was created more than once, with different data: {sides}"))
+        .next(next))
+}
+
 /// Chooses the way to recover.
 ///
 /// # Errors
-/// When the survivors belong to different clusters, or the cluster has a leader.
+/// When the survivors belong to different clusters or foundings, or the cluster has a leader.
 pub(super) fn judge(left: &[Survivor], live: &[Live]) -> Done<Verdict> {
     let clusters: BTreeSet<&String> =
         left.iter().map(|survivor| &survivor.cluster).chain(live.iter().map(|live| &live.cluster)).collect();
@@ -54,6 +73,7 @@ pub(super) fn judge(left: &[Survivor], live: &[Live]) -> Done<Verdict> {
         return Err(Failed::new(format!("these are members of different clusters: {}", ids.join(", ")))
             .next("specify members of one cluster only"));
     }
+    check_one_founding(left)?;
     if let Some(member) = live.iter().find(|live| live.has_leader) {
         let name = label(&member.name, &member.id);
         return Err(Failed::new(format!("{name} has a leader: the cluster works, and needs no recovery"))
