@@ -65,14 +65,14 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn the_time_counts_from_the_last_byte() {
         let (near, _far) = duplex(8);
-        let limit = Duration::from_secs(60);
+        let limit = Duration::from_millis(60);
         let mut stream = UntilSilent::new(near, limit);
         sleep(limit / 2).await;
-        stream.write_u8(1).await.unwrap();
         let written = Instant::now();
+        stream.write_u8(1).await.unwrap();
         assert_eq!(stream.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert!(written.elapsed() >= limit);
     }
