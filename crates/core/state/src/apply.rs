@@ -152,6 +152,9 @@ impl State {
         entry: &Entry,
         is_awaited: impl FnOnce(u64) -> bool,
     ) -> Result<Option<Applied>, String> {
+        if let Some(applied) = v2::without_effect(&entry.data) {
+            return Ok(Some(applied));
+        }
         let content = match EntryContent::decode(&entry.data) {
             Ok(content) => content,
             Err(error) => return self.apply_v2(&entry.data, &error).map(Some),

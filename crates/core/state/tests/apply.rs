@@ -267,6 +267,16 @@ fn members_of_etcd_3_5_publish_their_names_with_the_v2_api() {
 }
 
 #[test]
+fn health_checks_and_expiries_of_the_v2_api_are_no_puts() {
+    for entry in [
+        b"\x08\x87\x01\x12\x04QGET\x1a\x00\x22\x00\x28\x00",
+        b"\x08\x87\x01\x12\x04SYNC\x1a\x00\x22\x00\x28\x00",
+    ] {
+        assert_eq!(Machine::new().try_apply_bytes(entry).unwrap().outcome.unwrap(), Reply::Nothing);
+    }
+}
+
+#[test]
 fn a_write_of_a_client_of_the_v2_api_stops_the_member() {
     let error = Machine::new().try_apply_bytes(&v2_put("/1/a", "1")).unwrap_err();
     assert!(error.contains("a client of the v2 API (PUT /1/a)"), "{error}");

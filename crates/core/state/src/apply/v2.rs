@@ -7,6 +7,26 @@ use types::MemberId;
 use super::{Applied, Done, Execution, Reply, done};
 use crate::{State, Unread};
 
+/// The result of a v2 request without a path: QGET, with which etcd 3.5 answers `/health` under `--enable-v2`, or SYNC,
+/// with which it expires v2 keys. Their empty fields would also decode as a put of the empty key.
+#[inline]
+pub(super) fn without_effect(data: &[u8]) -> Option<Applied> {
+    // The id is field 1, the method field 2, and the path field 3.
+    let id = data.strip_prefix(b"\x08")?;
+    let rest = &id[id.iter().position(|byte| *byte < 0x80)? + 1..];
+    if !rest.starts_with(b"\x12\x04QGET\x1a\x00") && !rest.starts_with(b"\x12\x04SYNC\x1a\x00") {
+        return None;
+    }
+    Some(Applied {
+        request_id: 0,
+        outcome: Ok(Reply::Nothing),
+        changes: Default::default(),
+        effect: None,
+        operation: "",
+        unread: Unread::default(),
+    })
+}
+
 impl State {
     /// Applies an entry that is not a request of the current API; `error` says why it could not be decoded as one. As
     /// in etcd 3.6, member names and the cluster version take effect, so that the database stays identical to a 3.5
