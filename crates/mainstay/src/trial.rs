@@ -83,6 +83,7 @@ pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) 
     let is_stopped = catch_signals()?;
     // If the machine runs out of memory, Linux should end the trial rather than a voter. Other systems lack the file.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    record.member = record.member.filter(|_| record.is_member);
     record.is_member = true;
     record.ending = None;
     record.database_remarks = None;
@@ -118,6 +119,9 @@ pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) 
     let left = runtime.block_on(cluster.leave(&record, || learner.as_ref().is_some_and(votes)));
     let has_served = learner.as_ref().is_some_and(|learner| learner.handle().is_some());
     drop(learner);
+    if left.is_ok() && matches!(ending, Ending::Failed(_)) {
+        runtime.block_on(observe::renew_remarks(&mut cluster, &mut record));
+    }
     runtime.shutdown_background();
     record.ending = Some(match &left {
         Ok(Some(seat)) if !seat.is_learner => Ending::Promoted,
@@ -203,9 +207,7 @@ async fn guard(learner: &Learner, is_stopped: &AtomicBool, options: &Options, db
 
 fn catch_signals() -> Result<Arc<AtomicBool>> {
     let is_stopped = Arc::<AtomicBool>::default();
-    // A closed terminal ends the trial. Under nohup, neither output is a terminal.
-    let has_terminal = io::stdout().is_terminal() || io::stderr().is_terminal();
-    for signal in [SIGINT, SIGTERM, SIGQUIT].into_iter().chain(has_terminal.then_some(SIGHUP)) {
+    for signal in [SIGINT, SIGTERM, SIGQUIT].into_iter().chain((!is_under_nohup()).then_some(SIGHUP)) {
         signal_hook::flag::register(signal, Arc::clone(&is_stopped))?;
     }
     // After Ctrl-Z, it would keep its seat and could not react to a promotion.
@@ -213,6 +215,15 @@ fn catch_signals() -> Result<Arc<AtomicBool>> {
         signal_hook::flag::register(signal, Arc::default())?;
     }
     Ok(is_stopped)
+}
+
+/// Whether the process was started with SIGHUP ignored. Without `/proc`, the sign is that neither output is a terminal.
+fn is_under_nohup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    match status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok()) {
+        Some(ignored) => ignored & (1 << (SIGHUP - 1)) != 0,
+        None => !io::stdout().is_terminal() && !io::stderr().is_terminal(),
+    }
 }
 
 fn ask() -> Result<()> {
@@ -230,7 +241,7 @@ fn event_loop() -> io::Result<Runtime> {
 fn exit_code(record: &Record) -> ExitCode {
     match (record.verdict(), &record.ending) {
         (Verdict::Different, _) => ExitCode::from(DIFFERENT),
-        (Verdict::Equal, None | Some(Ending::Stopped | Ending::Removed)) => ExitCode::SUCCESS,
+        (Verdict::Equal, None | Some(Ending::Stopped)) => ExitCode::SUCCESS,
         (Verdict::Equal | Verdict::Outdated | Verdict::NotCompared, _) => ExitCode::FAILURE,
     }
 }

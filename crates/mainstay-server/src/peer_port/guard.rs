@@ -36,7 +36,9 @@ impl rpc::PeerGuard for Guard {
 
 impl Guard {
     async fn judge(&self, route: Route, peer: &Peer, request: &Parts) -> Result<(), Answer> {
-        if self.is_trial && matches!(route, Route::Hash | Route::RepairEntries | Route::RepairDatabase) {
+        if self.is_trial
+            && matches!(route, Route::Hash | Route::Facts | Route::RepairEntries | Route::RepairDatabase)
+        {
             return Err(Answer::error(
                 StatusCode::NOT_FOUND,
                 "this member is a trial, which keeps its data to itself",

@@ -86,6 +86,18 @@ pub(super) async fn run(
     }
 }
 
+/// Asks the voters once more, since they may show what has ended the trial, such as a client of the v2 API.
+pub(super) async fn renew_remarks(cluster: &mut Cluster, record: &mut Record) {
+    for member in cluster.members().await.map(|(_, members)| members).unwrap_or_default() {
+        if let Some(voter) = record.voters.get_mut(&format!("{:x}", member.id))
+            && let Ok(reached) = cluster.reach(&member).await
+        {
+            let page = cluster.metrics(&reached.endpoint).await;
+            voter.remarks = remarks::of_voter(&member.name, &reached.status, page.as_ref());
+        }
+    }
+}
+
 impl Observer<'_> {
     async fn round(&mut self, own: Option<&NodeHandle>) -> Result<Option<Ending>> {
         let (_, members) = self.cluster.members().await?;

@@ -196,6 +196,11 @@ impl Directory {
             return Ok(None);
         };
         if !record.is_member {
+            // A service manager would otherwise take back a seat that an operator has just freed.
+            ensure!(
+                record.ending != Some(Ending::Removed),
+                "the trial in {shown} was removed from its cluster: choose a new --data-dir"
+            );
             ensure!(
                 record.ending != Some(Ending::Promoted),
                 "the trial in {shown} was promoted to a voter. Find out what promotes learners in this cluster before you try again, with a new --data-dir"

@@ -16,7 +16,7 @@ pub(super) struct Remark {
     pub(super) text: String,
 }
 
-fn remark(weight: &str, text: String) -> Remark {
+pub(super) fn remark(weight: &str, text: String) -> Remark {
     Remark { weight: weight.to_owned(), text }
 }
 
@@ -40,7 +40,7 @@ pub(super) fn of_voter(name: &str, status: &pb::StatusResponse, page: Option<&Me
     let requests: f64 = ["GET", "QGET", "HEAD", "PUT", "POST", "DELETE"].into_iter().filter_map(count).sum();
     if requests > 0.0 {
         let text = format!(
-            "clients use the v2 API of {name} ({requests} requests since its start): move them to v3, and restart it without --enable-v2"
+            "clients use the v2 API of {name} (requests since its start: {requests}): move them to v3, and restart it without --enable-v2"
         );
         found.push(remark("blocks", text));
     } else if page.is_none() && release(version) < Some([3, 6, 0]) {

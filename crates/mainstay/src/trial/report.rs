@@ -7,7 +7,7 @@ use telemetry::log::size;
 
 use super::{
     record::{Ending, Record, Verdict},
-    remarks::Remark,
+    remarks::{Remark, remark},
     usage::Usage,
 };
 
@@ -19,13 +19,20 @@ const NOT_SHOWN: [&str; 4] = [
     "a start on a voter's own files and flags: run `mainstay migrate check DIRECTORY` on a stopped voter",
 ];
 
-fn remarks(record: &Record) -> BTreeSet<&Remark> {
-    record
-        .voters
-        .values()
-        .flat_map(|voter| &voter.remarks)
-        .chain(record.database_remarks.iter().flatten())
-        .collect()
+fn remarks(record: &Record) -> BTreeSet<Remark> {
+    let own = match (record.verdict(), &record.ending) {
+        (Verdict::Different, _) => Some(("blocks", "the data differs: find out which side is wrong")),
+        (_, Some(Ending::Failed(_))) => {
+            Some(("blocks", "the trial has failed, and a voter might fail in the same way"))
+        }
+        (Verdict::NotCompared | Verdict::Outdated, _) => {
+            Some(("surprise", "the current data has not been compared"))
+        }
+        (Verdict::Equal, _) => None,
+    };
+    let of_voters = record.voters.values().flat_map(|voter| &voter.remarks);
+    let found = of_voters.chain(record.database_remarks.iter().flatten()).cloned();
+    found.chain(own.map(|(weight, text)| remark(weight, text.to_owned()))).collect()
 }
 
 pub(super) fn json(record: &Record, is_running: bool) -> String {

@@ -78,12 +78,14 @@ func TestV2ClientsBlock(t *testing.T) {
 	t.Parallel()
 	etcd := harness.MustEtcd(t, "3.5")
 	old := alone(t, etcd, "--enable-v2")
+	r := newTrial(t, old, nil).start()
+	r.agrees(old.Client(t))
 	for _, method := range []string{http.MethodPut, http.MethodDelete} {
 		request := ok(http.NewRequest(method, "http://"+old.Addr+"/v2/keys/leader?value=a", nil))(t)
 		must(t, ok(http.DefaultClient.Do(request))(t).Body.Close())
 	}
 	put(t, old.Client(t), "later", "")
-	expect(t, 1, "BLOCKS: clients use the v2 API", newTrial(t, old, nil, "--for=1ms").args...)
+	r.ends(old.Client(t), 1, 1, "BLOCKS: clients use the v2 API")
 	must(t, old.Stop())
 	expect(t, 1, "PUT /v2/keys/leader", "migrate", "check", old.DataDir)
 	must(t, harness.Start(t, etcd, harness.Options{DataDir: old.DataDir, Args: []string{"--snapshot-count=1"}}).Stop())
@@ -106,4 +108,29 @@ func TestJoinWithPassword(t *testing.T) {
 	must(t, os.WriteFile(file, []byte("\ufeffsecret\r\n"), 0o600))
 	starter.Run(t, command(t, append(join, "--root-password-file", file)...))
 	ok(first.AwaitLog(t.Context(), limit, `(promote member)`))(t)
+}
+
+func TestOnlyEndedLeasesExcuseDeletions(t *testing.T) {
+	t.Parallel()
+	source := alone(t, harness.MustEtcd(t, "3.7"))
+	c := source.Client(t)
+	lease := ok(c.Lease.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 900}))(t).ID
+	during := func(text string, change func()) string {
+		ok(c.KV.Put(t.Context(), &pb.PutRequest{Key: []byte("lock"), Lease: lease}))(t)
+		dir := t.TempDir()
+		copying := starter.Run(t, command(t, "migrate", "from", source.Addr, "--data-dir", dir, "--quiet-for=4s"))
+		ok(copying.AwaitLog(t.Context(), limit, "copying"))(t)
+		must(t, copying.Pause())
+		change()
+		must(t, copying.Resume())
+		await(t, "the copy", func() bool { return !copying.Running() })
+		if !strings.Contains(copying.Log(), text) {
+			t.Fatal("expected", text)
+		}
+		return dir
+	}
+	during("still written to", func() { ok(c.KV.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("lock")}))(t) })
+	dir := during("copied and verified", func() { ok(c.Lease.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: lease}))(t) })
+	copied := harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir}).Client(t)
+	await(t, "the end of the lock", func() bool { return everything(t, copied).Count == 0 })
 }

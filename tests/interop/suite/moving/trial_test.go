@@ -208,7 +208,7 @@ func TestTrialFindsDifference(t *testing.T) {
 		before := checks()
 		await(t, "etcd's own check", func() bool { return checks() > before+1 })
 		must(t, r.Signal(syscall.SIGINT))
-		r.ends(c, 1, 3, "DIFFERENT in")
+		r.ends(c, 1, 3, "BLOCKS: the data differs")
 		expect(t, 1, "went wrong", r.args...)
 		expect(t, 1, "the directory of a trial", "server", "--data-dir", r.dir, "--listen-peer-urls=http://127.0.0.1:0",
 			"--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0")
@@ -254,7 +254,8 @@ func TestLargeDatabaseIsNotScanned(t *testing.T) {
 			t.Error("the voter has read its database for a hash")
 		}
 		expect(t, 0, "", "member", "remove", "mainstay-trial", "--yes", "--endpoints", voter.Addr)
-		r.ends(c, 1, 0, "removed by another program")
+		r.ends(c, 1, 1, "removed by another program")
+		expect(t, 1, "was removed", r.args...)
 	})
 }
 
@@ -301,4 +302,14 @@ func TestRefusedTrialChangesNothing(t *testing.T) {
 	enableUsers(t, c)
 	tries(1, "the role root")
 	tries(1, "RKE2", "--user=root:secret")
+}
+
+func TestTrialIsNoFindingOfMainstay(t *testing.T) {
+	t.Parallel()
+	voter := alone(t, harness.MustTarget(t))
+	newTrial(t, voter, nil).start().agrees(voter.Client(t))
+	out, _ := command(t, "doctor", "--endpoints", voter.Addr, "--timeout=1m").Output()
+	if !bytes.Contains(out, []byte("is a trial")) || bytes.Contains(out, []byte("--quota-backend-bytes")) {
+		t.Fatalf("%s", out)
+	}
 }

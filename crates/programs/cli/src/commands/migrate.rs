@@ -53,8 +53,6 @@ pub(crate) async fn run(context: Context) -> Done {
         staged.put(pair)
     };
     source.read("copying", revision, FIRST_PAGES[0], copy).await?;
-    let leases = source.leases(&copied.leases).await?;
-    staged.grant(&leases)?;
 
     let mut again = Digest::default();
     let add = |pair: &_| {
@@ -81,6 +79,9 @@ pub(crate) async fn run(context: Context) -> Done {
         }
         None => {}
     }
+    // Last, because grants make no revision, and a lease that has ended meanwhile must not start again.
+    let leases = source.leases(copied.leases.keys().copied().collect()).await?;
+    staged.grant(&leases)?;
     let bytes = staged.finish(&member, &copied, raised_to)?;
 
     let row = Row::new(
@@ -177,7 +178,18 @@ async fn later_write(
         Ok(())
     };
     source.read("looking for writes among", newest, FIRST_PAGES[0], look).await?;
+    for (id, keys) in &copied.leases {
+        if written.is_none() && now.leases.get(id) != Some(keys) && source.is_alive(*id).await? {
+            written = Some(format!("a key was deleted before its lease {id:x} had ended"));
+        }
+    }
     let expired = copied.leased - now.leased;
     let is_explained = copied.keys - now.keys == expired && (1..=expired).contains(&(newest - revision));
+    if is_explained && written.is_none() {
+        let keys = output::count(expired, "key");
+        output::eprint_text(&format!(
+            "Warning: the source has dropped {keys} with a lease meanwhile; the copy keeps such keys until they expire\n"
+        ));
+    }
     Ok(written.or_else(|| (!is_explained).then(|| format!("its revision went from {revision} to {newest}"))))
 }

@@ -153,12 +153,18 @@ impl Source {
         Ok(total)
     }
 
+    /// Whether a lease is known to exist. kine cannot tell.
+    pub(super) async fn is_alive(&self, id: i64) -> Done<bool> {
+        let request = pb::LeaseTimeToLiveRequest { id, keys: false };
+        Ok(!self.is_kine && self.client.lease_time_to_live(request).await.map_err(failed)?.granted_ttl > 0)
+    }
+
     /// The time to live in seconds of each lease. `used` are those of the copied keys.
-    pub(super) async fn leases(&self, used: &BTreeSet<i64>) -> Done<BTreeMap<i64, i64>> {
+    pub(super) async fn leases(&self, used: BTreeSet<i64>) -> Done<BTreeMap<i64, i64>> {
         if self.is_kine {
             return Ok(used.iter().map(|id| (*id, (*id).max(1))).collect());
         }
-        let mut ids = used.clone();
+        let mut ids = used;
         match self.client.lease_leases(pb::LeaseLeasesRequest {}).await {
             Ok(list) => ids.extend(list.leases.iter().map(|lease| lease.id)),
             Err(error) if is_unimplemented(&error) => {}

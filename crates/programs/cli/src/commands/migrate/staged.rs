@@ -1,7 +1,7 @@
 //! The database of a copy, until it is verified and becomes a data directory.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     fs::{self, File},
     hash::{DefaultHasher, Hasher},
     os::unix::fs::DirBuilderExt,
@@ -30,7 +30,8 @@ const PAGE_BYTES: usize = 4096;
 pub(super) struct Digest {
     pub(super) keys: i64,
     pub(super) leased: i64,
-    pub(super) leases: BTreeSet<i64>,
+    /// The number of keys of each lease.
+    pub(super) leases: BTreeMap<i64, u64>,
     sum: u64,
 }
 
@@ -42,7 +43,7 @@ impl Digest {
         self.keys += 1;
         if pair.lease != 0 {
             self.leased += 1;
-            self.leases.insert(pair.lease);
+            *self.leases.entry(pair.lease).or_default() += 1;
         }
     }
 }
@@ -140,7 +141,7 @@ fn holds(file: &LocalFile, expected: &Digest) -> Result<bool, BoltError> {
         let Ok(pair) = KeyValue::decode(row) else { return Ok(false) };
         found.add(&pair);
     }
-    for id in &found.leases {
+    for id in found.leases.keys() {
         if snapshot.get(bucket::LEASE, &id.to_be_bytes())?.is_none() {
             return Ok(false);
         }
