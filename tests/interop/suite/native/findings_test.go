@@ -148,6 +148,8 @@ func TestFindings(t *testing.T) {
 		s.run(line)
 	}
 	s.run("put a 2 --user shop")
+	// Otherwise a port may not have loaded the renewed files before they become unusable.
+	s.await()
 	list := filepath.Join(s.dir, "certs", "ca.crl")
 	s.check(os.WriteFile(list, []byte("half a file"), 0o644))
 	s.await("tls-files")
