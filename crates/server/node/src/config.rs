@@ -306,7 +306,7 @@ impl Config {
     }
 
     /// Directory of the files that etcd does not have.
-    pub(crate) fn side_dir(&self) -> PathBuf {
+    pub fn side_dir(&self) -> PathBuf {
         self.data_dir.join("member/mainstay")
     }
 

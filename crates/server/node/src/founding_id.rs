@@ -3,13 +3,17 @@
 //! The ids of a cluster and its members follow from the flags. So members that have lost their directories create a
 //! cluster with the same ids, whose log has the same indexes and terms. Only this identity tells the two apart.
 
-use std::{fmt, io, num::NonZeroU64, path::PathBuf};
+use std::{
+    fmt, io,
+    num::NonZeroU64,
+    path::{Path, PathBuf},
+};
 
 use telemetry::log;
 use vfs::{Disk, OpenMode};
 use wal::Metadata;
 
-use crate::{config::Config, fingerprint::fingerprint};
+use crate::fingerprint::fingerprint;
 
 /// The name of the file in `member/mainstay`.
 pub(crate) const FILE_NAME: &str = "founding";
@@ -44,8 +48,8 @@ impl FoundingId {
     }
 
     /// The stored identity. A member whose file is unreadable has none, and learns it from the others again.
-    pub fn load(config: &Config, disk: &dyn Disk, owner: Metadata) -> Option<FoundingId> {
-        let path = path(config);
+    pub fn load(side_dir: &Path, disk: &dyn Disk, owner: Metadata) -> Option<FoundingId> {
+        let path = path(side_dir);
         let read = disk.open(&path, OpenMode::Read).and_then(|file| {
             let bytes = file.read_vec_at(file.len()?.min(FILE_BYTES_MAX) as usize, 0)?;
             FoundingId::of_file(&String::from_utf8_lossy(&bytes), owner)
@@ -67,8 +71,8 @@ impl FoundingId {
 }
 
 /// The path of the file.
-pub(crate) fn path(config: &Config) -> PathBuf {
-    config.side_dir().join(FILE_NAME)
+pub(crate) fn path(side_dir: &Path) -> PathBuf {
+    side_dir.join(FILE_NAME)
 }
 
 impl FoundingClaim {

@@ -116,7 +116,8 @@ impl Files {
             wal_dir: self.member.wal_dir.as_ref().map(|dir| dir.display().to_string()).unwrap_or_default(),
             name: name.unwrap_or_default(),
             cluster: metadata.cluster_id.to_string(),
-            founding: node::FoundingId::load(&self.member, &*self.disk, *metadata).map(|id| id.to_string()),
+            founding: node::FoundingId::load(&self.member.side_dir(), &*self.disk, *metadata)
+                .map(|id| id.to_string()),
             members,
             committed,
             revision: state.store().revision(),

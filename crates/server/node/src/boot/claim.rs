@@ -27,10 +27,11 @@ pub(super) fn at_start(
     let has_served = state.cluster().members().any(|member| !member.client_urls.is_empty())
         || committed.iter().any(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty());
     if has_served {
-        return Ok(FoundingId::load(config, disk, owner).map_or(FoundingClaim::Missing, FoundingClaim::Known));
+        return Ok(FoundingId::load(&config.side_dir(), disk, owner)
+            .map_or(FoundingClaim::Missing, FoundingClaim::Known));
     }
     // The file remains if only etcd's directories were emptied or restored.
-    let path = founding_id::path(config);
+    let path = founding_id::path(&config.side_dir());
     match disk.remove_file(&path).and_then(|()| disk.sync_dir(&config.side_dir())) {
         Err(source) if source.kind() != ErrorKind::NotFound => Err(BootError::Directory { path, source }),
         _ => Ok(FoundingClaim::Pending),

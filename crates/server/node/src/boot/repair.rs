@@ -323,7 +323,7 @@ impl Repair<'_> {
             urls.remove(own);
         }
         let urls = urls.into_iter().collect();
-        let founding = FoundingId::load(self.config, &**self.disk, metadata);
+        let founding = FoundingId::load(&self.config.side_dir(), &**self.disk, metadata);
         Ok(RepairRequest { founding, cluster: metadata.cluster_id, member: metadata.node_id, urls })
     }
 }

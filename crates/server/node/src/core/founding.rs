@@ -116,7 +116,7 @@ impl Core {
             let local = &self.local;
             log!(Info, "learned the identity of the cluster's founding", "founding" => id.to_string());
             let owner = wal::Metadata { node_id: local.member_id, cluster_id: local.cluster_id };
-            self.journal.save_note(founding_id::path(&local.config), id.file_text(owner));
+            self.journal.save_note(founding_id::path(&local.config.side_dir()), id.file_text(owner));
         }
     }
 }
