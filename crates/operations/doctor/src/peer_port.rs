@@ -31,7 +31,7 @@ impl PeerPort {
             )),
             PeerPort::Anyone => Some((
                 "the peer port accepts callers without a certificate",
-                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `mainstay member update` with its new URL, and restart it there",
+                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `mainstay member update MEMBER URL`, and restart it there",
             )),
         }
     }

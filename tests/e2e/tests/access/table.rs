@@ -102,6 +102,8 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         | Route::UiCluster
         | Route::UiChecks
         | Route::Series
+        // It has the path of the route above.
+        | Route::PeerSeries
         | Route::UiHistory => 200,
         route => at_metrics_port(route),
     }

@@ -151,7 +151,7 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
     ledger::record(&folder, name, certificate.der())?;
     if replaced.is_some() {
         output::eprint_text(&format!(
-            "Note: the replaced key is not revoked. Once the new one is in use, run `mainstay cert revoke {} --replaced{}`\n",
+            "Note: the replaced key is not revoked. Once the new one is in use, run `mainstay cert revoke --replaced {}{}`\n",
             quoted(name),
             dir_flag(context)
         ));

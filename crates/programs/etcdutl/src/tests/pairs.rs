@@ -109,7 +109,8 @@ fn etcd_35_entries_about_its_members_are_accepted() {
     wal.close().unwrap();
     assert!(member.blocks().contains("1 entries that the database lacks cannot be applied"), "a client's");
     set_applied(&member.db(), 3);
-    assert_eq!(member.blocks(), "", "it is applied");
+    assert!(!member.blocks().contains("cannot be applied"), "it is applied");
+    assert!(member.blocks().contains("clients use the v2 API"), "its client may write again");
     migrate(6).unwrap();
     assert!(migrate(5).unwrap_err().text.contains("index 3"), "the log is read on the way down");
 }

@@ -121,7 +121,7 @@ impl<'a> Cluster<'a> {
         if list.entries.is_empty() {
             return;
         }
-        let sync = format!("`mainstay cert sync{}`", dir_flag(context));
+        let sync = ["`", "mainstay cert sync", &dir_flag(context), "`"].concat();
         let copy = format!("copy {} to", shell_path(&folder.revocations()));
         if let Err(failed) = self.stored.replace(&self.client, list).await {
             let what = format!("the list is not stored in the cluster: {}", failed.what);
