@@ -19,7 +19,7 @@ use crate::{
         authority::Authority,
         dir_flag,
         folder::Folder,
-        ledger::Issued,
+        ledger::{self, Issued},
         lists::Stored,
         members::{self, Answer, Member},
         probe::Probe,
@@ -148,6 +148,10 @@ impl<'a> Cluster<'a> {
                     format!("{copy} {name} if it is cut off from the others; {sync} checks again"),
                 ),
                 Answer::Report(_) => {}
+                Answer::NoReport(_) if has_name_without_serial(folder, self.authority, named) => goal.left(
+                    format!("{name} runs etcd or an earlier release, and knows only serial numbers, of which the directory has none for a revoked name"),
+                    format!("upgrade {name}; until then, revoke that certificate by its file or its serial number, and {copy} {name}"),
+                ),
                 Answer::NoReport(probe) => {
                     if let Err(failed) = try_serials(probe, folder, self.authority, named).await {
                         goal.left(
@@ -184,6 +188,14 @@ impl<'a> Cluster<'a> {
     }
 }
 
+/// Whether a name is revoked of which the directory knows no certificate.
+fn has_name_without_serial(folder: &Folder, authority: &Authority, entries: &Entries) -> bool {
+    let issued = ledger::all(folder).unwrap_or_default();
+    let mut names =
+        entries.iter().filter(|entry| is_name_entry(entry)).map(|entry| Entries::from([entry.clone()]));
+    names.any(|name| !issued.iter().any(|one| revokes(&name, &authority.certificate, &one.der)))
+}
+
 /// Fails unless the member accepts a valid certificate, and refuses each of these serial numbers.
 async fn try_serials(probe: &Probe, folder: &Folder, authority: &Authority, entries: &Entries) -> Done {
     let untried = |failed: Failed| Failed::new(format!("cannot be tried: {}", failed.what));
@@ -194,9 +206,6 @@ async fn try_serials(probe: &Probe, folder: &Folder, authority: &Authority, entr
                 return Err(Failed::new("still accepts a revoked certificate"));
             }
         }
-    }
-    if entries.iter().all(|entry| is_name_entry(entry)) {
-        return Err(Failed::new("knows only serial numbers, of which the directory has none for this name"));
     }
     let valid = probe.signed_by(authority, None).await.map_err(untried)?;
     valid.map(drop).ok_or_else(|| Failed::new("refuses a valid certificate too"))
