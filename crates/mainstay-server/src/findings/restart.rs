@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use doctor::{Action, Finding, Kind, Step, Weight};
+use doctor::{Finding, Kind, Weight};
 use usertext::escape::shell_path;
 
 /// The settings of this start that matter for the next.
@@ -53,13 +53,7 @@ impl NextStart {
             };
             forces_new_cluster = settings.storage.force_new_cluster;
         }
-        let what = "the member was started with --force-new-cluster, and has peers now";
-        let why = "a restart with that setting removes all other members";
-        let next = "remove the setting, then restart the member while the others are well; `ok-to-stop` cannot see that a flag or a variable is gone";
-        (forces_new_cluster && has_peers).then(|| Finding {
-            cure: vec![Step::of(Action::FixSettings)],
-            ..finding(Weight::Warn, what.into(), why, next)
-        })
+        (forces_new_cluster && has_peers).then(doctor::of_forced_start)
     }
 }
 
@@ -84,7 +78,7 @@ pub(super) fn of_missing(path: &Path) -> Option<Finding> {
         Weight::Fail,
         format!("{} is gone", shell_path(path)),
         "the member's copy of the data ends with its process",
-        "do not stop it yet. Move the directory back if you can. Otherwise run `mainstay etcdctl snapshot save FILE` at once; then, if the others are a quorum, restart it with an empty directory and `--replace-lost-member`",
+        "do not stop it yet. Move the directory back if you can. Otherwise run `mainstay backup now --to DIRECTORY` at once; then, if the others are a quorum, restart a voter with an empty directory and `--replace-lost-member`, or remove a learner and add it again",
     ))
 }
 

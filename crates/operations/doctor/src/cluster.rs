@@ -87,7 +87,18 @@ pub fn backup_of(seen: &[Seen]) -> Option<Summary> {
             members.filter_map(|(one, report)| Some(report.backup.clone()?.or_named(&one.label()))),
         )
     };
-    by(true).or_else(|| by(false))
+    let mut summary = by(true).or_else(|| by(false))?;
+    // Release 1.0 reports no settings.
+    let mut earlier = states(seen)
+        .filter(|(_, report)| report.settings.backup_to.is_none())
+        .flat_map(|(_, report)| &report.backup);
+    if summary.verdict == Verdict::Unconfirmed
+        && earlier.any(|answer| answer.summary.verdict == Verdict::Late)
+    {
+        let advice = "release 1.0 sees a change of users only in a full backup: finish the upgrade, or run `mainstay backup now --to LOCATION`. If no user has changed, ";
+        summary.next.insert_str(0, advice);
+    }
+    Some(summary)
 }
 
 /// The finding for a backup that is not current.

@@ -39,7 +39,7 @@ pub use releases::{ETCD, FIRST_RELEASE, release_of};
 pub use report::{Alarm, AlarmKind, Depth, Event, Id, Placement, PlacementReport, Report, SharedSettings};
 pub use seen::{Absence, Cause, Seen, alarms, label_of, states};
 pub use space::{has_room, is_filling};
-pub use start::Awaited;
+pub use start::{Awaited, of_forced_start};
 pub use vitals::{ELECTION_PERIOD, Latencies, Vitals};
 
 /// The name of the learner that `mainstay trial` runs. It has no client URL.

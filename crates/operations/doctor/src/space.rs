@@ -7,7 +7,8 @@ use crate::{
     states,
 };
 
-const COMPACT: &str = "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm. If the keys \
+const COMPACT: &str = "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm. Without a backup, \
+    no earlier mistake can be undone then. If the keys \
     themselves fill the database, delete some first, or raise `--quota-backend-bytes`";
 
 /// Whether the database has reached 80 % of its quota.

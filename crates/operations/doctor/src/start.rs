@@ -1,4 +1,4 @@
-//! Why a member that has started does not serve.
+//! Findings about a member's start.
 
 use crate::{Action, Finding, Kind, Step, Weight};
 
@@ -33,5 +33,18 @@ impl Awaited {
             next: next.into(),
             cure: (self == Awaited::Key).then(|| Step::of(Action::FixKey)).into_iter().collect(),
         }
+    }
+}
+
+/// The finding for a member with peers that still has `--force-new-cluster`, without that member.
+pub fn of_forced_start() -> Finding {
+    Finding {
+        kind: Kind::RestartUnsafe,
+        weight: Weight::Warn,
+        what: "the member was started with --force-new-cluster, and has peers now".into(),
+        at: Vec::new(),
+        why: "a restart with that setting removes all other members".into(),
+        next: "remove the setting, then restart the member while the others are well; `ok-to-stop` cannot see that a flag or a variable is gone".into(),
+        cure: vec![Step::of(Action::FixSettings)],
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::{Client, Settings, get_page};
-use doctor::{AlarmKind, Finding, Seen};
+use doctor::{AlarmKind, Depth, Finding, Seen};
 use proto::etcdserverpb as pb;
 use routes::Route;
 use tokio::task::JoinSet;
@@ -79,7 +79,23 @@ impl Prober {
         if matches!(gap, Some(Gap::Unreadable(_))) {
             obstacle = obstacle.or(unchecked.take());
         }
+        if seen.report().is_some_and(|report| report.depth == Depth::Pages) {
+            obstacle = obstacle.or(self.forces_new_cluster(&seen).await.then(doctor::of_forced_start));
+            let what = "it runs etcd or an earlier release, so its data directory, variables and configuration file were not checked";
+            unchecked =
+                Some(Finding::unchecked(what.into(), seen.label(), "make sure that it can start with them"));
+        }
         Probe { seen, absence, obstacle, unchecked }
+    }
+
+    fn address_of_pages<'a>(&'a self, member: &'a Seen) -> &'a str {
+        self.http_addresses.get(&member.id).unwrap_or(&member.endpoint)
+    }
+
+    /// For a member that does not find this itself.
+    async fn forces_new_cluster(&self, member: &Seen) -> bool {
+        let page = get_page(self.address_of_pages(member), &self.settings, Route::Vars.path()).await;
+        has_forcing_flag(&page.unwrap_or_default())
     }
 
     async fn check_current(&self, member: &Seen) -> Done {
@@ -100,12 +116,40 @@ impl Prober {
         // This returns only when the member has applied all that the leader had committed.
         let client = Client::open(&self.settings.only(&member.endpoint)).await?;
         client.member_list(pb::MemberListRequest { linearizable: true }).await?;
-        let address = self.http_addresses.get(&member.id).unwrap_or(&member.endpoint);
-        match get_page(address, &self.settings, Route::Ready.path()).await {
-            Err(error) if report.depth > doctor::Depth::Status && error.http_status() != Some(404) => {
+        match get_page(self.address_of_pages(member), &self.settings, Route::Ready.path()).await {
+            Err(error) if report.depth > Depth::Status && error.http_status() != Some(404) => {
                 Err(Failed::new(format!("it is not ready: {}", Failed::from(error).what)))
             }
             _ => Ok(()),
+        }
+    }
+}
+
+/// Whether the command line in a page `/debug/vars` switches `--force-new-cluster` on.
+fn has_forcing_flag(page: &str) -> bool {
+    let vars: serde_json::Value = serde_json::from_str(page).unwrap_or_default();
+    let words =
+        vars["cmdline"].as_array().into_iter().flatten().filter_map(|word| word.as_str()?.strip_prefix('-'));
+    let mut flags = words
+        .map(|word| word.trim_start_matches('-'))
+        .map(|flag| flag.split_once('=').unwrap_or((flag, "true")));
+    flags
+        .rfind(|(name, _)| *name == "force-new-cluster")
+        .is_some_and(|(_, value)| value.starts_with(['t', 'T', '1']))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_forced_start_is_seen_in_each_spelling() {
+        for (line, expected) in [
+            ("etcd --force-new-cluster --name a", true),
+            ("etcd -force-new-cluster=1", true),
+            ("etcd --force-new-cluster --force-new-cluster=false", false),
+            ("etcd --name force-new-cluster --force-new-cluster-bump-amount=1", false),
+        ] {
+            let page = serde_json::json!({ "cmdline": Vec::from_iter(line.split(' ')) });
+            assert_eq!(super::has_forcing_flag(&page.to_string()), expected, "{line}");
         }
     }
 }
