@@ -114,7 +114,7 @@ impl Demo<'_> {
             "--write-kubeconfig=past",
         ])?;
         self.type_in("kubectl --kubeconfig past -n shop get deployments,services,secrets")?;
-        self.type_in("mainstay undo --from backup --namespace shop --yes")?;
+        self.type_in("mainstay undo --from backup --namespace shop --assume-readable identity --yes")?;
         self.type_in("kubectl -n shop get deployments,services,secrets")?;
         let dir = shell_path(self.dir);
         let store = &self.store;

@@ -18,7 +18,7 @@ use crate::{
 
 /// The number of objects in a page, at most. The first page has one, which usually decides.
 const PAGE_KEYS_MAX: i64 = 256;
-/// kube-apiserver announces each of its processes in a Lease with such a name.
+/// An API server announces each of its processes in a Lease with such a name.
 const SERVER_LEASES: &str = "leases/kube-system/apiserver-";
 
 /// The cluster.
@@ -96,7 +96,7 @@ impl Store<'_> {
         }
         let leases =
             pb::RangeRequest { count_only: true, ..below(format!("{root}{SERVER_LEASES}").as_bytes()) };
-        signs.is_kube_apiserver = self.range(leases).await?.is_some_and(|page| page.count > 0);
+        signs.has_announced_server = self.range(leases).await?.is_some_and(|page| page.count > 0);
         Ok(signs)
     }
 

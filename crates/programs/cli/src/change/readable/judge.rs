@@ -21,8 +21,8 @@ pub(super) struct Evidence {
 pub(super) struct Signs {
     /// The paths of the resources that are encrypted.
     pub(super) encrypted: BTreeSet<String>,
-    /// Whether kube-apiserver uses the store.
-    pub(super) is_kube_apiserver: bool,
+    /// Whether an API server has announced itself in a Lease. `mainstay apiserver` of release 1.0 does not.
+    pub(super) has_announced_server: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,9 +80,9 @@ pub(super) fn judge_plain(path: &str, signs: &Signs) -> Verdict {
     let has_wildcard = signs.encrypted.iter().any(|other| !USUAL.contains(&other.as_str()));
     match path {
         _ if has_wildcard => Verdict::Refused(Doubt::NoObjects),
-        // Encryption may have been turned on since, which leaves no trace. kube-apiserver would then not become ready,
-        // and could not delete the Secret. `mainstay apiserver` does both.
-        SECRETS if signs.is_kube_apiserver || !signs.encrypted.is_empty() => {
+        // Encryption may have been turned on since, which leaves no trace. The API server would then not become ready
+        // at its next start.
+        SECRETS if signs.has_announced_server || !signs.encrypted.is_empty() => {
             Verdict::Refused(Doubt::NoObjects)
         }
         SECRETS => Verdict::Likely,
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_plain_object_without_live_ones_returns_unless_encryption_is_likely() {
-        for (path, encrypted, is_kube_apiserver, expected) in [
+        for (path, encrypted, has_announced_server, expected) in [
             ("deployments", None, true, Readable),
             ("deployments", Some("secrets"), true, Readable),
             ("deployments", Some("namespaces"), false, Refused(NoObjects)),
@@ -149,7 +149,7 @@ mod tests {
             ("secrets", Some("configmaps"), false, Refused(NoObjects)),
         ] {
             let signs =
-                Signs { encrypted: encrypted.map(str::to_owned).into_iter().collect(), is_kube_apiserver };
+                Signs { encrypted: encrypted.map(str::to_owned).into_iter().collect(), has_announced_server };
             assert_eq!(judge_plain(path, &signs), expected, "{path} {signs:?}");
         }
     }
