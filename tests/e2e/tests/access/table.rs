@@ -137,6 +137,8 @@ fn at_peer_port(route: Route, caller: Caller) -> u16 {
         | Route::Hash
         | Route::Facts
         | Route::PeerSeries
+        // It has the path of the route above.
+        | Route::Series
         | Route::RepairEntries
         | Route::RepairDatabase => 403,
         // The member does not exist, which only root is told.
