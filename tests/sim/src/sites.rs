@@ -14,7 +14,7 @@ use crate::{
 
 /// Time between two exchanges of standings, as in `peer`.
 const EXCHANGE_INTERVAL: u64 = 2 * SECOND;
-/// The longest time for which a leader backs off from a member, in election timeouts (docs/sites.md).
+/// The longest time for which a leader backs off from a member, in election timeouts (docs/two-sites.md).
 const BACKOFF_TIMEOUTS_MAX: u64 = 320;
 /// For how many election timeouts a settled leader must stay. This is longer than the wait for a first hand-over.
 const SETTLED_TIMEOUTS: u64 = 12;

@@ -1,7 +1,7 @@
 //! etcdctl: etcd's command-line client, with the same output and exit codes.
 //!
 //! `commands::tree` declares the commands, its siblings implement them, and `print` writes replies in the requested
-//! format. `docs/cli.md` lists the intended differences from the original.
+//! format. `docs/etcdctl.md` lists the intended differences from the original.
 
 mod commands;
 mod connect;

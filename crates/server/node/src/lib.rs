@@ -61,7 +61,7 @@
 //!   `core/loans.rs` recalls its snapshot if writes need the pages.
 //! - **the identity of a founding**: `boot/claim.rs` → `core/founding.rs` → `peer`, which refuses other foundings.
 //! - **the choice of the leader**: `peer` measures round trips and exchanges each member's [`Standing`] →
-//!   `core/ranking.rs` orders the successors → `core/preference.rs` hands over to a better member (`docs/sites.md`).
+//!   `core/ranking.rs` orders the successors → `core/preference.rs` hands over to a better member (`docs/two-sites.md`).
 //! - **a start on damaged files**: `node::boot::repair` determines which data is lost and requests it through
 //!   `node::Donors`. `peer::RepairSource` implements that trait, and `peer::Donor` serves the data on the other
 //!   members, once they know that the caller is a member (`peer::confirm`). Repairs run only at a start: when a

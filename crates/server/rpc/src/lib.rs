@@ -28,7 +28,7 @@
 //! - **lock, election**: `rpc` makes transactions, ranges and a watch on the preceding key, with the caller's
 //!   permissions (`docs/locks.md`).
 //! - **traces, slow calls**: `rpc::trail` makes the spans of a call → the bounded queue of `telemetry::span` →
-//!   `traces` sends them in batches. `rpc::slow` logs slow calls when their reply is ready (`docs/observing.md`).
+//!   `traces` sends them in batches. `rpc::slow` logs slow calls when their reply is ready (`docs/logs-and-traces.md`).
 //! - **audit**: every call is an `rpc::call::Call`, including gateway calls and streams. While the audit log is on,
 //!   each has a `Trail`, from which the thread of `rpc::audit` writes a line (`docs/audit.md`). The core
 //!   reports the user as whom it has judged the call.

@@ -19,7 +19,7 @@ encryption: {keySecret: volume-key}
 backup: {to: "s3://backups/store", secret: bucket}
 `
 
-// changeReleases upgrades the chart of the last release, goes back and upgrades again, as docs/releases.md says.
+// changeReleases upgrades the chart of the last release, goes back and upgrades again, as docs/upgrade-mainstay.md says.
 func changeReleases(r *release) {
 	binary, source := os.Getenv("MAINSTAY_RELEASED"), os.Getenv("MAINSTAY_RELEASED_SOURCE")
 	if binary == "" || source == "" {

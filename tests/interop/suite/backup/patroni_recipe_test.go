@@ -11,12 +11,12 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestPatroniRecipe runs the commands and settings of docs/recipes.md. No user has a password.
+// TestPatroniRecipe runs the commands and settings of docs/integrations.md. No user has a password.
 func TestPatroniRecipe(t *testing.T) {
 	if os.Getenv("POSTGRES_BIN") == "" {
 		t.Skip("it needs Patroni: set POSTGRES_BIN")
 	}
-	page, err := os.ReadFile("../../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../../docs/integrations.md")
 	must(t, err)
 	recipe := regexp.MustCompile("(?s)## Patroni.*?```sh\n(.*?)```.*?```yaml\n(.*?)```").FindStringSubmatch(string(page))
 	// Patroni's user cannot enter the directories of a test.

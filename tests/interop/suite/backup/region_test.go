@@ -19,7 +19,7 @@ import (
 
 // TestRegion runs the commands of the page on moving to another region, and measures loss and time.
 func TestRegion(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/region.md")
+	text, err := os.ReadFile("../../../../docs/region-failover.md")
 	must(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) != 3 {

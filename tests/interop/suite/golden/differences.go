@@ -5,7 +5,7 @@ const fromOld = "status and restore, which upstream has dropped, are there as in
 const noStty = "upstream runs stty, which complains on standard error where there is no terminal"
 
 // ctlDifferences contains the calls of etcdctl whose output differs on purpose, with the reasons.
-// docs/cli.md describes the same differences for users.
+// docs/etcdctl.md describes the same differences for users.
 var ctlDifferences = map[string]string{
 	"snapshot":                          fromOld,
 	"snapshot --help":                   fromOld,

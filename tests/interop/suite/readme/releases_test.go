@@ -97,9 +97,9 @@ func TestReleases(t *testing.T) {
 	}
 	y.sh(network + hardware + security + "\nold=./mainstay_0.1.0_amd64.deb" + firstCluster)
 
-	forth := blockAfter(t, page(t, "releases"), "## The store")
+	forth := blockAfter(t, page(t, "upgrade-mainstay"), "## The store")
 	roll, _, _ := strings.Cut(forth, "roll mainstay_")
-	back := roll + blockAfter(t, page(t, "releases"), "## The way back")
+	back := roll + blockAfter(t, page(t, "upgrade-mainstay"), "## The way back")
 	stop := y.writeWithoutPause()
 	y.expectReleases("0.1")
 	y.sh(forth)
