@@ -69,6 +69,12 @@ fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
         r#""action": "new""#,
     );
     home.says("mainstay __complete member lead :", 0, "m1\t");
+    home.says("mainstay etcdctl member add m2 --learner --peer-urls unix://absent:1", 0, "");
+    home.says(
+        "mainstay --context demo doctor -o jsonl",
+        0,
+        r#"["mainstay","--context=demo","member","remove","#,
+    );
 }
 
 #[test]

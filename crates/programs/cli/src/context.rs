@@ -16,7 +16,7 @@ use client::{Client, Endpoint, Settings, Tls, endpoint_entries, with_usual_port}
 use cmdline::{Call, Flags, typed, value_of, variable_name, words};
 use config::certs_dir::CertsDir;
 
-pub(crate) use self::choice::CONNECTION;
+pub(crate) use self::{advice::with_ports, choice::CONNECTION};
 use self::{
     choice::{Choice, PASSWORDS},
     file::ContextFile,

@@ -36,9 +36,7 @@ pub(crate) fn read(words: &mut Vec<String>, variables: &[(String, String)]) -> D
     let mut flags: Vec<_> =
         SHARED.iter().filter_map(|name| Some(((*name).to_owned(), value(name)?))).collect();
     if let Some((_, endpoints)) = flags.iter_mut().find(|(name, _)| name == "endpoints") {
-        // Our commands accept a host without a port, and etcdctl does not.
-        let entries = client::endpoint_entries(std::slice::from_ref(endpoints));
-        *endpoints = entries.iter().map(|entry| client::with_usual_port(entry)).collect::<Vec<_>>().join(",");
+        *endpoints = crate::context::with_ports(endpoints);
     }
     if let Some(file) = value("password-file").filter(|_| value("password").is_none()) {
         flags.push(("password".to_owned(), password::read(Path::new(&file)).map_err(Failed::misused)?));

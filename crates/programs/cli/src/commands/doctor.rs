@@ -27,7 +27,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let survey = Survey::of(&context).await?;
     let mut found = examine(&context, &survey).await;
     for finding in &mut found {
-        finding.next = context.advice(&finding.next);
+        context.address(finding);
     }
     if context.format == Format::Plain {
         output::say(context.header().replace(": ", ":\n"))?;

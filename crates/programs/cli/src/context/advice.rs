@@ -2,13 +2,15 @@
 
 use client::Reason;
 use cmdline::typed;
+use doctor::{Action, Finding};
 
 use super::{CONNECTION, Context};
 use crate::{fail::Failed, flag, output};
 
 /// The commands in advice that ask a cluster.
-const CONNECTING: [&str; 20] = [
+const CONNECTING: [&str; 21] = [
     "backup",
+    "cert",
     "compact",
     "debug",
     "del",
@@ -30,29 +32,49 @@ const CONNECTING: [&str; 20] = [
     "undo",
 ];
 
+/// How a value is written as part of an argument.
+type Quote = fn(&str) -> String;
+
 impl Context {
     /// A command of ours for the user to paste, with the typed flags that lead it to the same cluster. Passwords are left out.
     pub(crate) fn suggest(&self, command: &str) -> String {
+        let (program, rest) = command.split_once(' ').unwrap_or((command, ""));
+        [vec![program.into()], self.connection_flags(output::quoted), vec![rest.into()]].concat().join(" ")
+    }
+
+    fn connection_flags(&self, quote: Quote) -> Vec<String> {
         let names = [flag::CONTEXT.0, flag::PASSWORD_FILE.0].into_iter().chain(CONNECTION);
         let typed =
             names.filter(|name| self.is_typed(typed::Text(name))).filter_map(|name| self.flags.find(name));
         let word = |entry: &cmdline::Entry| {
-            // etcdctl needs the ports.
-            let all: Vec<_> = client::endpoint_entries(&entry.given)
-                .iter()
-                .map(|one| client::with_usual_port(one))
-                .collect();
-            let all = all.join(",");
             let last = entry.given.last().map_or("", String::as_str);
             let value = match entry.flag.name {
-                "endpoints" => &all,
+                "endpoints" => &with_ports(&entry.given.join(",")),
                 "user" => last.split(':').next().unwrap_or_default(),
                 _ => last,
             };
-            format!(" --{}={}", entry.flag.name, output::quoted(value))
+            format!("--{}={}", entry.flag.name, quote(value))
         };
-        let (program, rest) = command.split_once(' ').unwrap_or((command, ""));
-        format!("{program}{} {rest}", typed.map(word).collect::<String>())
+        typed.map(word).collect()
+    }
+
+    /// Gives those flags to the commands in the advice and in the cure of a finding, unless they have them.
+    pub(crate) fn address(&self, finding: &mut Finding) {
+        finding.next = self.advice(&finding.next);
+        if self.contexts.existing().is_none() {
+            return;
+        }
+        for step in finding.cure.iter_mut().filter(|step| step.action == Action::Run) {
+            let Some(command) = step.args.get(1).filter(|name| CONNECTING.contains(&name.as_str())) else {
+                continue;
+            };
+            let mut program = self.program_for(command, str::to_owned);
+            // Steps run without a shell, which would set the variables.
+            if program[0] != "mainstay" {
+                program.insert(0, "env".into());
+            }
+            step.args.splice(..1, program);
+        }
     }
 
     /// A text in which our commands have those flags. For users without contexts it stays as it is.
@@ -68,8 +90,9 @@ impl Context {
             let name = command.split([' ', ',']).next().unwrap_or_default();
             let begins =
                 before.is_empty() || ["`", ": ", "  ", "or ", "; "].iter().any(|end| before.ends_with(end));
-            if begins && CONNECTING.contains(&name) && !command.contains("--endpoints") {
-                before + &self.program_for(name) + rest
+            let has_own_target = command.contains("--endpoints") || command.starts_with("cert init");
+            if begins && CONNECTING.contains(&name) && !has_own_target {
+                before + &self.program_for(name, output::quoted).join(" ") + " " + rest
             } else {
                 before + PROGRAM + rest
             }
@@ -77,21 +100,21 @@ impl Context {
     }
 
     /// etcdctl lacks two of our flags, but takes their variables.
-    fn program_for(&self, command: &str) -> String {
+    fn program_for(&self, command: &str, quote: Quote) -> Vec<String> {
         let mut rest = self.clone();
-        let mut variables = String::new();
+        let mut variables = Vec::new();
         for name in [flag::CERTS_DIR, flag::PASSWORD_FILE]
             .into_iter()
             .filter(|name| command == "etcdctl" && self.is_typed(*name))
         {
-            variables += &format!(
-                "{}={} ",
+            variables.push(format!(
+                "{}={}",
                 cmdline::variable_name("MAINSTAY", name.0),
-                output::quoted(self.flags.get(name))
-            );
+                quote(self.flags.get(name))
+            ));
             rest.flags.reset(name.0);
         }
-        variables + &rest.suggest("mainstay")
+        [variables, vec!["mainstay".into()], rest.connection_flags(quote)].concat()
     }
 
     /// Whether the command is `get` or `history`, without `--from`.
@@ -119,5 +142,22 @@ impl Context {
             failed.what.insert_str(0, &self.header());
         }
         failed
+    }
+}
+
+/// Our commands accept hosts without a port in a list of endpoints, and etcdctl does not.
+pub(crate) fn with_ports(list: &str) -> String {
+    let entries = client::endpoint_entries(&Vec::from_iter(list.split(',').map(str::to_owned)));
+    entries.iter().map(|entry| client::with_usual_port(entry)).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_host_of_a_list_gets_the_port() {
+        assert_eq!(with_ports("db1, db2:7,https://db3:8,db4"), "db1:2379,db2:7,https://db3:8,db4:2379");
+        assert_eq!(with_ports("[db1,db2]"), "db1:2379,db2:2379");
     }
 }
