@@ -100,6 +100,9 @@ func (c *cluster) holdIsRespected() {
 	c.expect(c.root, 0, "member lead m3 --for 1m"+c.httpFlag())
 	c.expect(c.root, 0, "member ok-to-stop m1 --wait --hold")
 	c.expect(c.root, 0, "status", "a stop of m1 is held", map[int]string{3: "can lose 0", 5: "can lose 1"}[len(c.voters)])
+	if c.hasUsers {
+		c.expect(c.viewer, 0, "status", "can lose 1 unless a stop is held")
+	}
 	for _, change := range []string{"remove m2 --yes", "update m2 http://127.0.0.1:1", "add m9 http://127.0.0.1:1 --voter"} {
 		c.expect(c.root, 1, "member "+change, "a stop of m1 is held")
 	}

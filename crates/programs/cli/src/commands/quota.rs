@@ -174,7 +174,10 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
         return goal;
     }
     let say = |text: String| output::eprint_text(&usertext::escape::controls(format!("Warning: {text}\n")));
-    let seen = survey::members(client).await.unwrap_or_default();
+    let seen = survey::members(client).await.unwrap_or_else(|failed| {
+        say(format!("it is not known whether the members enforce limits: {}", failed.what));
+        Vec::new()
+    });
     let mut exceeded = None;
     for member in space_pages::quotas_of(&seen, &space_pages::logged_in(client)).await {
         match member.report {

@@ -16,7 +16,7 @@ use super::{
     encryption::members as encrypted,
     placement,
     releases::Releases,
-    survey::{self, Survey},
+    survey::{self, Held, Survey},
 };
 use crate::{
     context::Context,
@@ -102,6 +102,9 @@ fn details(survey: &Survey) -> Vec<String> {
     let mut parts = vec![format!("{counted}/{} members", quorum.voters)];
     parts.extend((quorum.unknown > 0).then(|| format!("{} not known", quorum.unknown)));
     parts.push(match quorum.needed.saturating_sub(counted + quorum.unknown) {
+        0 if survey.held == Held::Unknown && quorum.spare() > 0 => {
+            format!("can lose {} unless a stop is held", quorum.spare())
+        }
         0 => format!("can lose {}", quorum.spare()),
         missing => format!("{missing} more needed"),
     });
@@ -123,7 +126,9 @@ fn details(survey: &Survey) -> Vec<String> {
         doctor::backup_of(seen).map(|backup| backup.verdict).filter(|verdict| *verdict != Verdict::Current);
     parts.extend(verdict.map(|verdict| format!("backup {}", verdict.name())));
     parts.extend(survey.has(Kind::EncryptionKey).then(|| "key source failing".to_owned()));
-    parts.extend(survey.held.map(|id| format!("a stop of {} is held", label_of(id, seen))));
+    if let Held::Member(id) = survey.held {
+        parts.push(format!("a stop of {} is held", label_of(id, seen)));
+    }
     parts
 }
 
@@ -165,7 +170,8 @@ pub(crate) async fn status(context: Context) -> Done {
         for ((row, one), member) in rows.iter_mut().zip(seen).zip(&keys) {
             row.fields.insert("release".into(), json!(releases.of(one.id)));
             row.fields.extend(placement::fields(Layout { seen }, one));
-            row.fields.extend((survey.held == Some(one.id)).then(|| ("stop_held".to_owned(), json!(true))));
+            row.fields
+                .extend((survey.held == Held::Member(one.id)).then(|| ("stop_held".to_owned(), json!(true))));
             row.fields.extend((!problems.is_empty()).then(|| ("findings".to_owned(), json!(problems))));
             row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));
             row.fields.extend(member.key().map(|key| ("encryption".to_owned(), json!(key))));

@@ -9,7 +9,7 @@ pub(super) mod report;
 pub(super) mod roll;
 mod views;
 
-use client::{Client, Reason, Settings};
+use client::{Client, Settings};
 use doctor::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 use proto::etcdserverpb as pb;
 
@@ -30,10 +30,19 @@ pub(super) struct Survey {
     pub(super) found: Vec<Finding>,
     /// What this one look shows, but may be gone in a moment.
     pub(super) fleeting: Vec<Finding>,
-    /// The member that a tool has been allowed to stop, and that is not back yet.
-    pub(super) held: Option<u64>,
+    pub(super) held: Held,
     /// For the members that serve; `None` without a quorum.
     pub(super) client: Option<Client>,
+}
+
+/// Whether a tool has been allowed to stop a member, which is not back yet.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Held {
+    #[default]
+    Nobody,
+    Member(u64),
+    /// The key could not be read.
+    Unknown,
 }
 
 impl Survey {
@@ -42,8 +51,8 @@ impl Survey {
         let http = [flag::METRICS, flag::HTTP_ENDPOINTS]
             .map(|flag| context.flags.optional(flag).unwrap_or_default());
         let mut survey = Survey::take(&context.settings()?, &http.join(",")).await?;
-        for finding in &mut survey.found {
-            finding.next = context.advice(&finding.next);
+        for finding in survey.found.iter_mut().chain(&mut survey.fleeting) {
+            context.address(finding);
         }
         Ok(survey)
     }
@@ -71,9 +80,12 @@ impl Survey {
         let settings = logged_in(&client);
         let mut found = report::complete_all(&mut seen, &settings, http_endpoints).await;
         let client = serving(client, &mut seen).await;
-        let mut held = None;
+        let mut held = Held::Nobody;
         if let Some(client) = &client {
-            held = note_hold(client, &mut seen).await;
+            held = note_hold(client, &mut seen).await.unwrap_or_else(|failed| {
+                found.push(hold_unchecked(failed));
+                Held::Unknown
+            });
             quotas::note_history(&settings, &mut seen).await;
             found.extend(quotas::look(client, &seen).await);
         } else if !Quorum::of(&seen).is_lost() {
@@ -172,10 +184,7 @@ async fn serving(first: Client, seen: &mut [Seen]) -> Option<Client> {
     if is_leaderless || quorum.serving + quorum.unknown + absent < quorum.needed {
         return None;
     }
-    let read = first.member_list(pb::MemberListRequest { linearizable: true }).await;
-    if read.is_err_and(|error| error.reason() != Some(Reason::PermissionDenied)) {
-        return None;
-    }
+    first.member_list(pb::MemberListRequest { linearizable: true }).await.ok()?;
     if quorum.is_lost() {
         for absence in
             seen.iter_mut().filter(|one| is_absent(one)).filter_map(|one| one.status.as_mut().err())
@@ -186,12 +195,26 @@ async fn serving(first: Client, seen: &mut [Seen]) -> Option<Client> {
     Some(first)
 }
 
-/// Users who may not read the key see no hold.
-async fn note_hold(client: &Client, seen: &mut [Seen]) -> Option<u64> {
-    let hold = Slot::read(client).await.ok()?.hold?;
-    let member = seen.iter_mut().find(|one| one.id == hold.member && !hold.is_over(one))?;
+async fn note_hold(client: &Client, seen: &mut [Seen]) -> Done<Held> {
+    let hold = Slot::read(client).await?.hold;
+    let member =
+        hold.and_then(|hold| seen.iter_mut().find(|one| one.id == hold.member && !hold.is_over(one)));
+    let Some(member) = member else { return Ok(Held::Nobody) };
     member.status.iter_mut().for_each(|report| report.is_held = true);
-    Some(member.id)
+    Ok(Held::Member(member.id))
+}
+
+/// A note, because a cluster with a hold is healthy too.
+fn hold_unchecked(failed: Failed) -> Finding {
+    Finding {
+        kind: Kind::Unchecked,
+        weight: Weight::Note,
+        what: format!("it is not known whether the stop of a member is held: {}", failed.what),
+        at: Vec::new(),
+        why: "the cluster could then lose one member fewer".into(),
+        next: if failed.next.is_empty() { "run the command as root".into() } else { failed.next },
+        cure: Vec::new(),
+    }
 }
 
 #[cfg(test)]
