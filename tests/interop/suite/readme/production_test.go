@@ -2,6 +2,7 @@ package readme
 
 import (
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -124,7 +125,12 @@ func TestProduction(t *testing.T) {
 	machines := paths.Replace(replace(t, strings.Join(blocks(page(t, "machines")), ""), "export MAINSTAY_ENDPOINTS=", moved))
 	machines = replace(t, machines, "mainstay cert revoke db3\n", retired+"mainstay cert revoke db3\n")
 	script := "set -eu\nbackups=" + backups + network + remote + checks + "set -x\n" + commands + refusals + machines + "kill -9 0\n"
-	shell := command(t, target, t.TempDir(), script)
+	runToTheEnd(t, command(t, target, t.TempDir(), script))
+}
+
+// runToTheEnd fails unless the shell reaches its last command.
+func runToTheEnd(t *testing.T, shell *exec.Cmd) {
+	t.Helper()
 	out, err := os.ReadFile(run(t, shell))
 	if err != nil {
 		t.Fatal(err)

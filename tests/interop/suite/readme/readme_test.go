@@ -41,15 +41,7 @@ func TestPages(t *testing.T) {
 			if script == "" {
 				t.Fatal("there are no commands")
 			}
-			shell := command(t, target, t.TempDir(), "set -eu\n"+script+"kill -9 0\n")
-			out, err := os.ReadFile(run(t, shell))
-			if err != nil {
-				t.Fatal(err)
-			}
-			// The last command kills the members, and the shell with them.
-			if status, ok := shell.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGKILL {
-				t.Fatalf("%v\n%s", shell.ProcessState, out)
-			}
+			runToTheEnd(t, command(t, target, t.TempDir(), "set -eu\n"+script+"kill -9 0\n"))
 		})
 	}
 }

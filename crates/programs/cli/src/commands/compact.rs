@@ -9,7 +9,10 @@ use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::survey::members;
+use super::{
+    backup::members::{Answer, ask},
+    survey::members,
+};
 use crate::{
     change::{Goal, Plan},
     context::Context,
@@ -43,7 +46,7 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     let mut seen = members(&client).await?;
     seen.retain(|one| one.cause() != Some(Cause::NotStarted));
-    let backup = behind(&context, client.settings(), &seen, wanted).await;
+    let backup = behind(&context, client.settings(), &seen, wanted).await?;
     let revision = backup.as_ref().map_or(wanted, |backup| stored(backup).min(wanted));
     let Some(mut goal) = plan(revision, &seen, backup.is_some()).ask(&context, Some(&client)).await? else {
         return Ok(());
@@ -112,12 +115,34 @@ pub(crate) async fn run(context: Context) -> Done {
 
 /// The members' backup, if it lacks changes up to `revision`, which its writer will read from the history. A verdict is
 /// good for a while after its writer has gone, so this waits until the changes are known to be stored.
-async fn behind(context: &Context, settings: &Settings, seen: &[Seen], revision: i64) -> Option<Summary> {
+async fn behind(
+    context: &Context,
+    settings: &Settings,
+    seen: &[Seen],
+    revision: i64,
+) -> Done<Option<Summary>> {
     if context.flags.get(flag::ACCEPT_LOSS) {
-        return None;
+        return Ok(None);
     }
     let (begun, deadline) = (backup::clock(), Instant::now() + WRITER_RETURNS);
-    let mut backup = super::backup::members::ask(settings, seen).await?;
+    let mut backup = match ask(settings, seen).await {
+        Answer::Kept(backup) => *backup,
+        // A member that is down must not keep a full database from being emptied.
+        Answer::NotKept { absent } => {
+            for member in absent {
+                output::eprint_text(&format!(
+                    "Not checked: whether {member} alone writes a backup, which would get a gap\n"
+                ));
+            }
+            return Ok(None);
+        }
+        Answer::Unknown => {
+            return Err(Failed::new(
+                "nothing was compacted: a member does not say whether its backup still needs the history",
+            )
+            .next("a longer `--timeout`; or --accept-loss, which may leave a gap in that backup"));
+        }
+    };
     // The member's clock may be ahead, so its time must also move.
     let since = backup.until.map_or(begun, |until| until.max(begun));
     for round in 0.. {
@@ -130,7 +155,7 @@ async fn behind(context: &Context, settings: &Settings, seen: &[Seen], revision:
             (_, None) => true,
         };
         if is_stored {
-            return None;
+            return Ok(None);
         }
         if is_failing && backup.obstacle.is_some() || Instant::now() >= deadline {
             break;
@@ -139,9 +164,11 @@ async fn behind(context: &Context, settings: &Settings, seen: &[Seen], revision:
             output::eprint_text("waiting for the backup to store the last changes\n");
         }
         tokio::time::sleep(PAUSE).await;
-        backup = super::backup::members::ask(settings, seen).await.unwrap_or(backup);
+        if let Answer::Kept(newer) = ask(settings, seen).await {
+            backup = *newer;
+        }
     }
-    Some(backup)
+    Ok(Some(backup))
 }
 
 /// The revision up to which a backup needs no history. Its writer compares the newest one with the cluster's.
