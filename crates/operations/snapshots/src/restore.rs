@@ -95,6 +95,12 @@ impl Restore {
                 &[("leased-keys", claims.into())],
             );
         }
+        if self.initial_cluster.contains("https://") {
+            log.warn(
+                "certificates that `mainstay cert revoke` revoked after this snapshot may work again; once the cluster runs, run `mainstay cert sync`",
+                &[],
+            );
+        }
         self.log_step(log, "restored snapshot");
         Ok(())
     }

@@ -98,6 +98,18 @@ func TestRevocationIsRefusedOrFinal(t *testing.T) {
 	s.expect(root, true)
 }
 
+func TestSnapshotRestoreWarnsOfLaterRevocations(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.found()
+	s.run("etcdctl snapshot save saved.db")
+	for scheme, warns := range map[string]bool{"http": false, "https": true} {
+		url := scheme + "://" + s.address()
+		out := s.run("etcdutl snapshot restore saved.db --data-dir " + scheme + " --initial-advertise-peer-urls " + url + " --initial-cluster default=" + url)
+		s.check(unless(strings.Contains(out, "mainstay cert sync") == warns, "%s: %s", scheme, out))
+	}
+}
+
 func TestMembersWithTheFlagsOfEtcd(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 2)

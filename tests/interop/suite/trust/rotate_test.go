@@ -190,4 +190,16 @@ func TestEtcdAndAPIServer(t *testing.T) {
 		s.start(m)
 	}
 	api.writes()
+
+	// etcd cannot refuse a name whose certificates the directory has forgotten, whatever else the list holds.
+	for _, name := range []string{"cay", "dan"} {
+		s.run("cert user " + name)
+	}
+	revoke("cay")
+	s.run("cert revoke dan --offline")
+	s.copy(etcd, "ca.crl")
+	for _, record := range []string{"issued/dan", "earlier/dan", "dan.crt"} {
+		s.check(os.RemoveAll(s.path("certs/" + record)))
+	}
+	s.refused("cert sync", "knows only serial numbers")
 }
